@@ -46,8 +46,8 @@ export function copiesChanged(
   turn: Turn,
 ): void {
   const { raising } = state
-  // The first message of a life is no change.
-  if (raising.defaultN !== undefined) raising.repeatUntil = turn.now + oldPutMsMax
+  // Also at the first message of a life: the change may have come just before the last life ended.
+  raising.repeatUntil = turn.now + oldPutMsMax
   raising.defaultN = defaultN
   raising.nByBucket = new Map(nByBucket)
   restartRaising(state, turn)

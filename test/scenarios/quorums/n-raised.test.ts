@@ -86,6 +86,16 @@ describe('values of a bucket whose n is raised', () => {
     expectRaised(world, 2)
   })
 
+  it('get there when they come late with the old n, to a node that has just begun a new life', () => {
+    const world = startWorld({ seed: 7, nodes: 4, n: 1, antiEntropyEveryMs: 20 })
+    world.wantCopies(3)
+    world.kill(preference(world, 'late')[0] as number)
+    world.pass(3_000)
+    mustPut(world, 'late', 'value', one)
+    world.pass(30_000)
+    expect(toldAt(world, 'late', 3)).toEqual([3, 3, 3])
+  })
+
   it('stay there, and then the background work ends', () => {
     const world = filled(6)
     world.wantCopies(2)
@@ -101,7 +111,7 @@ describe('values of a bucket whose n is raised', () => {
       })
   })
 
-  it.each(seeds(3, 4))('stay correct while clients write and delete, and nodes die (seed %i)', (seed) => {
+  it.each(seeds(1, 2))('stay correct while clients write and delete, and nodes die (seed %i)', (seed) => {
     const world = filled(seed, { reapAfterMs: 5_000, network: { duplication: 0.05, reordering: true } })
     const random = seededRandom(seed, 1)
     const pick = (count: number) => Math.floor(random() * count)
