@@ -61,7 +61,10 @@ function placeRing(crew: Crew, partitions: number): Uint16Array {
   return bestOf(drafts).owners
 }
 
-/** Fewest rows that name a node twice; then none that name a host or zone twice; then fewest of these and moves together; then the first. */
+/**
+ * The plan with the fewest rows that name a node twice. Among equals the first that keeps hosts apart, then zones, then the one with the
+ * fewest spoilt rows and moves together.
+ */
 export function bestOf(drafts: readonly Arrangement[]): Arrangement {
   const ranked = drafts.map((draft) => ({
     draft,
@@ -78,7 +81,7 @@ export function bestOf(drafts: readonly Arrangement[]): Arrangement {
 
 function rankOf([ofNodes = 0, ...ofGroups]: readonly number[], moves: number): readonly number[] {
   const rows = ofGroups.reduce((sum, each) => sum + each, 0)
-  return [ofNodes, Math.min(rows, 1), rows + moves]
+  return [ofNodes, ...ofGroups.map((each) => Math.min(each, 1)), rows + moves]
 }
 
 /**

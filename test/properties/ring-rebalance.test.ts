@@ -123,6 +123,10 @@ describe('any sequence of changes', () => {
 
   test('of hosts in zones keeps them apart whenever they can be', () => {
     const labels: Labels = (number) => ({ host: `host ${number}`, zone: `zone ${number % 4}` })
+    // The hosts can be apart, and their zones cannot.
+    const joins = [0, 1, 4].map((label): Change => ({ type: 'join', weight: 1, label }))
+    const unchanged: Change = { type: 'weigh', which: 0, weight: 1 }
+    const hostsApartInOneZone = { partitions: 8, copies: 2, changes: [...joins, unchanged] }
     fc.assert(
       fc.property(
         fc.record({ ...size, changes: changesWith(fc.constant(1)) }),
@@ -140,7 +144,7 @@ describe('any sequence of changes', () => {
           }
         },
       ),
-      { numRuns: runs(60) },
+      { numRuns: runs(60), examples: [[hostsApartInOneZone]] },
     )
   })
 })
