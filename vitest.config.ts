@@ -18,6 +18,7 @@ export default defineConfig({
   test: {
     pool: 'forks',
     reporters: ['default', './test/retried.ts'],
+    setupFiles: ['./test/seeded.ts'],
     // Tests on real threads wait for much of their time, so there are more files at once than cores.
     maxWorkers: 4,
     projects: [
