@@ -1,12 +1,17 @@
 import { readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 
 const system = 'test/**/*.system.test.ts'
 const long = 'test/**/*.long.test.ts'
 /** Tests on real threads are tried up to three times in CI (test/retried.ts). */
 const retry = process.env.CI === undefined ? 0 : 2
-/** Node loads the built product itself: Vitest would transform each of its modules again in each process. */
-const server = { deps: { external: [/\/dist\//] } }
+/**
+ * Tests name files of src/ and get those of dist/, which Node loads itself. Vitest would transform each module again in each process, and
+ * its modules call each other through getters. Coverage is measured on src/.
+ */
+const dist = fileURLToPath(new URL('dist/', import.meta.url))
+const alias = process.argv.includes('--coverage') ? [] : [{ find: /^(\.\.\/)+src\//, replacement: dist }]
 /** Tests that move the clock of ringspun/testing, which holds for a whole process: each file has one of its own. */
 const movesClock = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .map((file) => `test/${file.replaceAll('\\', '/')}`)
@@ -16,6 +21,8 @@ const simulated = ['test/scenarios/**/*.test.ts', 'test/sim/**/*.test.ts']
 // The folder and the name of a file say when it runs (CONTRIBUTING.md).
 export default defineConfig({
   test: {
+    alias,
+    server: { deps: { external: [/\/dist\//] } },
     pool: 'forks',
     reporters: ['default', './test/retried.ts'],
     setupFiles: ['./test/seeded.ts'],
@@ -37,10 +44,10 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'system', include: [system], exclude: movesClock, retry, server, isolate: false },
+        test: { name: 'system', include: [system], exclude: movesClock, retry, isolate: false },
       },
-      { extends: true, test: { name: 'clock', include: movesClock, retry, server } },
-      { extends: true, test: { name: 'long', include: [long], retry, server } },
+      { extends: true, test: { name: 'clock', include: movesClock, retry } },
+      { extends: true, test: { name: 'long', include: [long], retry } },
     ],
     testTimeout: 60_000,
     hookTimeout: 60_000,

@@ -6,15 +6,15 @@ import type { StatusTable } from '../../../src/runtime/shared/status-table.js'
 import type { DamageReports } from '../../../src/runtime/threads/full-disk.js'
 import type { Life, MachineEvents } from '../../../src/runtime/threads/machine-options.js'
 
-// The watch takes Node's own timers, which a test cannot move.
-vi.mock('../../../src/runtime/threads/clock.js', () => ({
+// The watch takes Node's own timers, which a test cannot move. Paths from the root name the sources themselves, which Vitest can mock.
+vi.mock('/src/runtime/threads/clock.js', () => ({
   now: () => Date.now(),
   setInterval: (...call: Parameters<typeof setInterval>) => setInterval(...call),
   clearInterval: (timer: NodeJS.Timeout) => clearInterval(timer),
 }))
 // Other files of this process may have loaded the watch with Node's timers already.
 vi.resetModules()
-const { NodeWatch } = await import('../../../src/runtime/threads/node-watch.js')
+const { NodeWatch } = await import('/src/runtime/threads/node-watch.js')
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
