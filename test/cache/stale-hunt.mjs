@@ -90,6 +90,8 @@ async function look({ cluster, floors, ends, ready, stop = () => {} }) {
     if (faults.length > 0) stop()
     await setImmediate()
   }
+  // A value is kept decoded when it is read again. So some are kept when the cluster closes.
+  for (let read = 0; read < 3; read++) for (const [key, name] of names.entries()) partOf(key).peek(name)
   await cluster.close()
   for (const [key, name] of names.entries()) {
     try {
@@ -233,6 +235,7 @@ async function huntInThreads(random) {
   }
   await change(writer, [joinNode, () => cluster.faults.kill(1), () => cluster.faults.wipe(2)], isOver)
   const cutOff = isOver() ? [] : await findCutOff(cluster, writer, steps >= 1_000)
+  if (!isOver()) await writer.setAll()
   tell(stopAt, 1)
   const [{ looks, hits, faults }] = await looked
   await cluster.close()
