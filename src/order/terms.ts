@@ -7,7 +7,7 @@
 import { float64At, latin1Slice, latin1Write, onlyMalformed, viewOf } from '../base/bytes.js'
 import { limits } from '../base/limits.js'
 import { codecs } from '../types/numbers.js'
-import { findLatest, findOnly, only } from '../versions/encoded-object.js'
+import { findLatest, findOnly, ValuePlace } from '../versions/encoded-object.js'
 import { latestOf } from '../versions/merge.js'
 import { codecOf } from '../versions/mode.js'
 import { decodeVerified } from '../versions/object-codec.js'
@@ -47,6 +47,8 @@ function withKey(key: string, start: number): string {
   return latin1Slice(room, 0, end)
 }
 
+const place = new ValuePlace()
+
 /** The entry of an encoded object. Undefined: it is deleted, or lacks one of the fields. `keyStart`: where the user's key begins. */
 export function objectEntry(
   bytes: Uint8Array,
@@ -56,10 +58,10 @@ export function objectEntry(
   key: string,
   keyStart: number,
 ): string | undefined {
-  const isLatest = findLatest(bytes, start, end)
+  const isLatest = findLatest(bytes, start, end, place)
   if (isLatest === false) return undefined
-  if (isLatest || findOnly(bytes, start, end))
-    return valueEntry(bytes, only.start, only.end, only.encoding, fields, key, keyStart)
+  if (isLatest || findOnly(bytes, start, end, place))
+    return valueEntry(bytes, place.start, place.end, place.encoding, fields, key, keyStart)
   try {
     const latest = latestOf(decodeVerified(viewOf(bytes, start, end)))
     const { value, encoding, deleted, type } = latest

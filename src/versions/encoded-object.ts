@@ -22,23 +22,29 @@ import {
   stampAt,
 } from './object-layout.js'
 
-/**
- * What `findOnly` and `findLatest` have found: encoding byte, begin and end of the value. Valid until the next call of a function of this
- * file. `stampAt`: where the stamp is, in an object that may have siblings.
- */
-export const only = { encoding: 0, stampAt: 0, start: 0, end: 0 }
+/** Where a value lies within its encoded object. A caller makes one, and has it filled again for each object. */
+export class ValuePlace {
+  encoding = 0
+  /** Where the stamp is, in an object that may have siblings. */
+  stampAt = 0
+  start = 0
+  end = 0
+}
+
+/** For the functions of this file. */
+const found = new ValuePlace()
 
 /**
- * Finds the value of an object that has one value and no expiry, which is nearly every object, and writes its place into
- * `only`. Returns false for any other object.
+ * Finds the value of an object that has one value and no expiry, which is nearly every object, and fills `place`.
+ * Returns false for any other object.
  */
-export function findOnly(bytes: Uint8Array, start: number, end: number): boolean {
+export function findOnly(bytes: Uint8Array, start: number, end: number, place = found): boolean {
   const kind = bytes[start + 1] as number
   if (bytes[start] !== format || kind > linesKind) return false
   let at = start + 2
   if (kind === latestKind) {
     if (bytes[at] !== 0) return false
-    only.encoding = bytes[start + 3] as number
+    place.encoding = bytes[start + 3] as number
     at = afterVarint(bytes, start + dotCounterAt, end) + 4
   } else {
     const entries = bytes[at++] as number
@@ -49,36 +55,41 @@ export function findOnly(bytes: Uint8Array, start: number, end: number): boolean
       if (kind === linesKind) at = afterVarint(bytes, at - 4, end) + 4
     }
     if (bytes[at++] !== 1) return false
-    only.stampAt = afterVarint(bytes, bytes[at] === 0 ? at + 9 : at + 1, end)
-    at = only.stampAt + 8
+    place.stampAt = afterVarint(bytes, bytes[at] === 0 ? at + 9 : at + 1, end)
+    at = place.stampAt + 8
     const flags = bytes[at] as number
     if ((flags & ~(lineFlag | attemptFlag)) !== 0) return false
-    only.encoding = bytes[at + 1] as number
+    place.encoding = bytes[at + 1] as number
     at += 2
     if ((flags & lineFlag) !== 0) at = afterVarint(bytes, at, end)
     if ((flags & attemptFlag) !== 0) at += 8
     at = afterVarint(bytes, at, end)
   }
   if (at > end - 4) return false
-  only.start = at
-  only.end = end - 4
+  place.start = at
+  place.end = end - 4
   return true
 }
 
 /**
- * Finds the value of a last-write-wins object, which may have an expiry, and writes its place into `only`. False: it is deleted.
+ * Finds the value of a last-write-wins object, which may have an expiry, and fills `place`. False: it is deleted.
  * Undefined: only decoding can tell.
  */
-export function findLatest(bytes: Uint8Array, start: number, end: number): boolean | undefined {
+export function findLatest(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  place: ValuePlace,
+): boolean | undefined {
   if (!isLatest(bytes, start, end)) return undefined
   const flags = bytes[start + 2] as number
   if ((flags & deletedFlag) !== 0) return false
   if ((flags & ~expiresFlag) !== 0) return undefined
-  only.encoding = bytes[start + 3] as number
+  place.encoding = bytes[start + 3] as number
   const at = afterVarint(bytes, start + dotCounterAt, end) + (flags === 0 ? 4 : 12)
   if (at > end - 4) return undefined
-  only.start = at
-  only.end = end - 4
+  place.start = at
+  place.end = end - 4
   return true
 }
 
@@ -121,7 +132,7 @@ export function stampOf({ bytes, start }: Located): Stamp {
 /** The greatest stamp of an object whose checksum was verified. */
 export function latestStamp(encoded: Uint8Array): Stamp {
   if (encoded[1] === latestKind) return stampOfLatest(encoded, 0)
-  if (findOnly(encoded, 0, encoded.length)) return float64At(encoded, only.stampAt)
+  if (findOnly(encoded, 0, encoded.length)) return float64At(encoded, found.stampAt)
   return latestOf(decodeVerified(encoded)).stamp
 }
 
@@ -164,7 +175,7 @@ export function modeOf(bytes: Uint8Array): Mode {
 export function modeAt(whole: Uint8Array, start: number, end: number): Mode {
   // A row that was cut off may end before the byte.
   if (whole[start + 1] === latestKind) return modes[whole[start + 3] ?? 0] as Mode
-  if (findOnly(whole, start, end)) return modes[only.encoding] as Mode
+  if (findOnly(whole, start, end)) return modes[found.encoding] as Mode
   let volatile = true
   let copies = 1
   const isWhole = eachSibling(whole, start, end, (_flags, encoding) => {

@@ -9,8 +9,8 @@ import {
   findOnly,
   isVolatileEncoded,
   type Located,
-  only,
   replaces,
+  ValuePlace,
 } from '../../src/versions/encoded-object.js'
 import { merge } from '../../src/versions/merge.js'
 import { isVolatile } from '../../src/versions/mode.js'
@@ -298,7 +298,8 @@ describe('answers without decoding', () => {
       fc.property(fc.oneof(latestObject, anyObject), keyHash, fc.nat(40), (original, hash, before) => {
         const bytes = encodeObject(bare(original), hash)
         const around = Buffer.concat([Buffer.alloc(before, 0xff), bytes, Buffer.alloc(9, 0xff)])
-        const isFound = findOnly(around, before, before + bytes.length)
+        const only = new ValuePlace()
+        const isFound = findOnly(around, before, before + bytes.length, only)
         const [sibling] = original.siblings
         const isPlain = original.siblings.length === 1 && sibling?.deleted === false && sibling.expires === 0
         expect(isFound).toBe(isPlain)

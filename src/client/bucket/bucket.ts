@@ -10,7 +10,7 @@ import type { Put, PutAnswered } from '../../protocol/write.js'
 import type { KeyWords } from '../../ring/hash.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { encodeContext } from '../../versions/context-codec.js'
-import { findOnly, only } from '../../versions/encoded-object.js'
+import { findOnly, ValuePlace } from '../../versions/encoded-object.js'
 import { mergeAll } from '../../versions/merge-function.js'
 import type { Context, StoredObject } from '../../versions/object.js'
 import { hasValidChecksumIn } from '../../versions/object-codec.js'
@@ -77,6 +77,7 @@ export class ClusterBucket<T> implements Bucket<T> {
   readonly internalKeys: BucketKeys
   private readonly merge: ((a: T, b: T) => T) | undefined
   private readonly codec: 'auto' | 'bytes'
+  private readonly place = new ValuePlace()
   readonly declared: Indexes
   readonly types: TypedKeys
   private readonly toGetResult: (answer: Answer, message: Get) => GetResult<T>
@@ -214,9 +215,9 @@ export class ClusterBucket<T> implements Bucket<T> {
     if (
       isEnough &&
       (r > 1 || copy.isWhole || hasValidChecksumIn(data, hash, valueStart, valueEnd)) &&
-      findOnly(bytes, valueStart, valueEnd)
+      findOnly(bytes, valueStart, valueEnd, this.place)
     ) {
-      const { encoding, start, end } = only
+      const { encoding, start, end } = this.place
       const value = isRaw(encoding, this.codec)
         ? copy.aligned(start, end)
         : decodeBytes(bytes, start, end, encoding)

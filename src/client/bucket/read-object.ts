@@ -10,7 +10,7 @@ import { absent } from '../../buffer/reader.js'
 import type { Get, GetAnswered } from '../../protocol/read.js'
 import { KeyWords } from '../../ring/hash.js'
 import { wall } from '../../runtime/threads/clock.js'
-import { findLatest, only } from '../../versions/encoded-object.js'
+import { findLatest, ValuePlace } from '../../versions/encoded-object.js'
 import type { StoredObject } from '../../versions/object.js'
 import { hasValidChecksumIn } from '../../versions/object-codec.js'
 import { expiresFlag } from '../../versions/object-layout.js'
@@ -99,6 +99,7 @@ export class ValueReads {
   private readonly name: string
   private readonly keys: BucketKeys
   /** In the order in which they will be read, from `next` on. */
+  private readonly place = new ValuePlace()
   private readonly expected: ExpectedKey[] = []
   private next = 0
   /** The value of `Generations.changes` for which their words hold. */
@@ -155,7 +156,7 @@ export class ValueReads {
     else shared.checkView()
     const found = shared.read(expected ?? keys.words, n, r, expected !== undefined)
     if (found === undefined) return undefined
-    const value = found === absent ? null : valueIn(shared.copy)
+    const value = found === absent ? null : valueIn(shared.copy, this.place)
     if (value === undefined) return undefined
     meter.countSharedGet(keys.counts, value === null ? 0 : 1)
     meter.endGets(begunAt)
@@ -163,24 +164,25 @@ export class ValueReads {
   }
 }
 
-function valueIn(copy: ObjectCopy): Uint8Array | null | undefined {
+function valueIn(copy: ObjectCopy, place: ValuePlace): Uint8Array | null | undefined {
   const { bytes, valueStart, valueEnd } = copy
-  const isFound = findLatest(bytes, valueStart, valueEnd)
+  const isFound = findLatest(bytes, valueStart, valueEnd, place)
   if (isFound !== true) return isFound === false ? null : undefined
   const hasExpiry = ((bytes[valueStart + 2] as number) & expiresFlag) !== 0
   // The expiry stands in front of the value.
-  if (hasExpiry && float64At(bytes, only.start - 8) <= wall()) return null
-  return isRaw(only.encoding, 'bytes') ? copy.view(only.start, only.end) : undefined
+  if (hasExpiry && float64At(bytes, place.start - 8) <= wall()) return null
+  return isRaw(place.encoding, 'bytes') ? copy.view(place.start, place.end) : undefined
 }
 
 /**
- * For caches, whose buckets keep the last write: finds the stored bytes of a key in shared memory, and notes their place in `only`, within
- * `shared.copy`. False: the key does not exist. Undefined: only `get` can tell.
+ * For caches, whose buckets keep the last write: finds the stored bytes of a key in shared memory, and fills `place` with where they lie
+ * in `shared.copy`. False: the key does not exist. Undefined: only `get` can tell.
  */
 export function locate(
   { internalKeys, properties }: { readonly internalKeys: BucketKeys; readonly properties: BucketProperties },
   { shared, requests }: ClusterCore,
   key: KeyInput,
+  place: ValuePlace,
 ): boolean | undefined {
   requests.check(undefined)
   internalKeys.prepare(key)
@@ -193,5 +195,5 @@ export function locate(
   const { copy } = shared
   const { bytes, data, valueStart, valueEnd } = copy
   const isWhole = r > 1 || copy.isWhole || hasValidChecksumIn(data, keyWords.hash, valueStart, valueEnd)
-  return isWhole ? findLatest(bytes, valueStart, valueEnd) : undefined
+  return isWhole ? findLatest(bytes, valueStart, valueEnd, place) : undefined
 }

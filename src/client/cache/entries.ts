@@ -9,7 +9,7 @@ import type { Millis } from '../../base/units.js'
 import { keySlot } from '../../runtime/shared/invalidations.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import { cacheWall, now, setTimeout } from '../../runtime/threads/clock.js'
-import { only } from '../../versions/encoded-object.js'
+import { ValuePlace } from '../../versions/encoded-object.js'
 import type { KeyInput, PutOptions } from '../api.js'
 import type { ClusterBucket } from '../bucket/bucket.js'
 import { expiresMax } from '../bucket/change.js'
@@ -37,6 +37,7 @@ export class Entries {
   private readonly prefix: string
   private readonly numbers: () => KeptNumbers | undefined
   private readonly found = new Entry(new Uint8Array())
+  private readonly place = new ValuePlace()
   private readonly areShared: boolean
   private readonly decoded: DecodedValues | undefined
 
@@ -84,15 +85,15 @@ export class Entries {
   }
 
   private findIn(bucket: Bytes, key: KeyInput): Entry | false | undefined {
-    const isFound = locate(bucket, this.core, key)
+    const isFound = locate(bucket, this.core, key, this.place)
     if (this.numbers()?.isRestored === false) return undefined
     if (isFound !== true) return isFound
     const { found } = this
     const { bytes, data } = (this.core.shared as SharedReads).copy
     found.bytes = bytes
     found.data = data
-    found.start = only.start
-    found.end = only.end
+    found.start = this.place.start
+    found.end = this.place.end
     return this.isDeleted(key, found) ? false : found
   }
 
