@@ -45,6 +45,17 @@ const noRow: Stored = { high: 0, low: 0, copies: 1 }
 /** Shorter keys are written faster by a loop than by a native call. */
 const shortKey = 12
 
+/** Where an entry is to be written. */
+interface Room {
+  /** Of the index: that of the key, or `~slot` of an empty one. */
+  readonly slot: number
+  /** Of the arena: the first, and how many. */
+  readonly unit: number
+  readonly units: number
+  /** Undefined: a large entry, in a run of segments. */
+  readonly queue: Queue | undefined
+}
+
 export class ObjectBuffer extends UnflushedEntries {
   /** Limits of single buckets. */
   readonly limits = new BucketLimits(this)
@@ -138,9 +149,16 @@ export class ObjectBuffer extends UnflushedEntries {
       const row = this.staleRow(key, hash) ?? stored
       if (!this.replace(key, () => this.makeRoomFor(slot, units, queue))) return false
       slot = index.find(key, hash)
-      return this.writeEntry(slot, key, hash, own, state, row, arena.nextUnit(queue), units, queue)
+      return this.writeEntry({ slot, unit: arena.nextUnit(queue), units, queue }, key, hash, own, state, row)
     }
-    return this.writeEntry(slot, key, hash, value, state, stored, arena.nextUnit(queue), units, queue)
+    return this.writeEntry(
+      { slot, unit: arena.nextUnit(queue), units, queue },
+      key,
+      hash,
+      value,
+      state,
+      stored,
+    )
   }
 
   /** The key's slot, or `~slot` of an empty one. The index grows first if it is too full. */
@@ -182,7 +200,8 @@ export class ObjectBuffer extends UnflushedEntries {
     const row = this.staleRow(key, hash) ?? stored
     const unit = this.replace(key, () => this.makeRunFor(key, hash, units))
     if (unit === 0) return false
-    return this.writeEntry(this.index.find(key, hash), key, hash, own, state, row, unit, units, undefined)
+    const room = { slot: this.index.find(key, hash), unit, units, queue: undefined }
+    return this.writeEntry(room, key, hash, own, state, row)
   }
 
   /** The unit of a run for a large entry; 0 if there is no room. */
@@ -192,20 +211,14 @@ export class ObjectBuffer extends UnflushedEntries {
     return this.findSlot(key, hash) >= 0 || makeSlot(this) ? makeRun(this, units, pool * 2) : 0
   }
 
-  /**
-   * Writes the entry, then points the slot to it. `slot` may be `~slot` of an empty one. No `queue`: a large
-   * entry in a run.
-   */
+  /** Writes the entry, then points the slot to it. */
   private writeEntry(
-    slot: number,
+    { slot, unit, units, queue }: Room,
     key: Key,
     hash: number,
     value: Uint8Array,
     state: ObjectState,
     stored: Stored,
-    unit: number,
-    units: number,
-    queue: Queue | undefined,
   ): boolean {
     const { words, index, arena } = this
     if (slot < 0 && !index.canFill(~slot)) {

@@ -62,10 +62,10 @@ class Trimming {
     while (pools.isOver(pool, wanted) && this.steps++ < stepsMax) {
       const segment = this.nextSegment()
       if (segment < 0) return
-      if ((arena.trimmed[segment] as number) === 0 && this.dropExpired()) return
+      if ((arena.trimmed[segment] as number) === 0 && this.dropExpired() === 'done') return
       // The segment may have gone with its expired entries.
       if (isTrimmed(entries, segment)) continue
-      if (!this.step(segment)) return
+      if (this.step(segment) === 'stuck') return
     }
   }
 
@@ -81,30 +81,31 @@ class Trimming {
     return segment >= 0 || second === exhausted ? segment : oldestOf(entries, second)
   }
 
-  private dropExpired(): boolean {
-    if (this.hasDroppedExpired) return false
+  /** Once in a trimming: expired entries go before any live one. */
+  private dropExpired(): 'done' | 'go-on' {
+    if (this.hasDroppedExpired) return 'go-on'
     this.hasDroppedExpired = true
     const { entries, pool, wanted } = this
-    return dropExpired(entries, () => !entries.pools.isOver(pool, wanted), pool)
+    return dropExpired(entries, () => !entries.pools.isOver(pool, wanted), pool) ? 'done' : 'go-on'
   }
 
-  /** Evicts the next entry of a segment, or moves it to the end of the main queue. False: the pool cannot be trimmed further now. */
-  private step(segment: number): boolean {
+  /** Evicts the next entry of a segment, or moves it to the end of the main queue. 'stuck': the pool cannot be trimmed further now. */
+  private step(segment: number): 'stuck' | 'go-on' {
     const { entries } = this
     const { arena, index, words } = entries
     const unit = arena.firstUnit(segment) + (arena.trimmed[segment] as number)
     const queue = arena.queueOfSegment(segment)
     if (unit === this.newest) {
-      if (this.exhausted >= 0) return false
+      if (this.exhausted >= 0) return 'stuck'
       this.exhausted = queue
-      return true
+      return 'go-on'
     }
     const units = entries.units(unit)
     const slot = index.findUnit(words[unit * 2 + entryWord.hash] as number, unit)
     const isUnflushed = slot >= 0 && (entries.state(unit) & entryState.unflushed) !== 0
     if (isUnflushed) {
       this.noteOverdue(segment, unit)
-      return false
+      return 'stuck'
     }
     const isUsed =
       slot >= 0 &&
@@ -112,7 +113,8 @@ class Trimming {
       wasUsed(entries, slot, unit) &&
       entries.endOf(unit) > entries.now
     const isRun = arena.isRun(segment)
-    if (isUsed && !isRun && !arena.hasRoom(units, mainOf(queue))) return this.makeRoom(units, mainOf(queue))
+    if (isUsed && !isRun && !arena.hasRoom(units, mainOf(queue)))
+      return this.makeRoom(units, mainOf(queue)) ? 'go-on' : 'stuck'
     if (isUsed) noteSurvival(entries, slot, queue)
     if (isRun && isUsed) arena.moveRun(segment, mainOf(queue))
     else {
@@ -121,7 +123,7 @@ class Trimming {
       if (isUsed) entries.move(slot, unit, units, mainOf(queue))
       else if (slot >= 0) entries.evict(slot, unit)
     }
-    return true
+    return 'go-on'
   }
 
   /** Notes the unflushed entries of a segment from `first` on, as many as are to be evicted next. */
@@ -143,7 +145,7 @@ class Trimming {
     }
   }
 
-  /** Any entry may have moved then, the newest too. */
+  /** Answers whether the queue has room now. Any entry may have moved then, the newest too. */
   private makeRoom(units: number, queue: Queue): boolean {
     const { entries, newest } = this
     const { index, words } = entries
