@@ -44,6 +44,21 @@ export type FetchedRows = Map<Key, Uint8Array | Error | undefined>
 /** Room for the key and the header of an entry. The object buffer limits an entry as a whole. */
 const mergedMarginBytes = 70_000
 
+/** What the turn has found under one key. An actor reads a key before it writes it, so the write need not look for it again. */
+class LastRead implements Located {
+  /** Undefined after a write, which may move any object in memory. */
+  key: Key | undefined
+  found: 'in-memory' | 'fetched' | 'unreadable' | 'nothing' = 'nothing'
+  /** Where the object is, if it is in memory or fetched. */
+  bytes: Uint8Array = new Uint8Array(0)
+  start = 0
+  end = 0
+
+  get object(): Located | undefined {
+    return this.found === 'in-memory' || this.found === 'fetched' ? this : undefined
+  }
+}
+
 export class HostTurn implements Turn {
   now: Millis = 0
   wall: Millis = 0
@@ -52,12 +67,7 @@ export class HostTurn implements Turn {
   /** Messages of this turn, in order. */
   readonly outbox: Envelope[] = []
   fetched: FetchedRows | undefined
-  /** The key that was read last, if memory holds it: then the turn need not add it to a listing of volatile keys. */
-  private keyInMemory: Key | undefined
-  /** The key to which `readAs` and `located` belong; undefined after a write, which makes them invalid. */
-  private lastKey: Key | undefined
-  private readAs: 'nothing' | 'bytes' | 'unreadable' = 'nothing'
-  private readonly located: Located = { bytes: new Uint8Array(0), start: 0, end: 0 }
+  private readonly lastRead = new LastRead()
   readonly incarnation: Incarnation
   readonly catchUp: Turn['catchUp']
   readonly deciders: Deciders
@@ -212,27 +222,28 @@ export class HostTurn implements Turn {
   }
 
   locate(key: Key, hash: number): Located | undefined | typeof unreadable {
-    const memory = this.ports.storage?.memory
-    this.lastKey = key
-    if (memory?.locate(key, hash, this.located, true) === true) {
-      this.keyInMemory = key
-      this.readAs = 'bytes'
-      return this.located
-    }
-    this.keyInMemory = undefined
-    return this.locateFetched(key)
+    const read = this.read(key, hash, true)
+    return read.found === 'unreadable' ? unreadable : read.object
   }
 
-  private locateFetched(key: Key): Located | undefined | typeof unreadable {
+  /** `isUse`: memory counts it as a use of the object. */
+  private read(key: Key, hash: number, isUse: boolean): LastRead {
+    const read = this.lastRead
+    read.key = key
+    if (this.ports.storage?.memory.locate(key, hash, read, isUse) === true) {
+      read.found = 'in-memory'
+      return read
+    }
     const row = this.fetched?.get(key)
-    this.readAs = row === undefined ? 'nothing' : row instanceof Error ? 'unreadable' : 'bytes'
-    if (row instanceof Error) return unreadable
-    if (row === undefined) return undefined
-    const { located } = this
-    located.bytes = row
-    located.start = 0
-    located.end = row.length
-    return located
+    if (row === undefined) read.found = 'nothing'
+    else if (row instanceof Error) read.found = 'unreadable'
+    else {
+      read.found = 'fetched'
+      read.bytes = row
+      read.start = 0
+      read.end = row.length
+    }
+    return read
   }
 
   put(partition: Partition, key: Key, hash: number, object: StoredObject, level: Level): void {
@@ -266,8 +277,10 @@ export class HostTurn implements Turn {
     if (this.isCleared(key)) return
     const { memory, trees } = storage
     const isHint = isHintKey(key)
-    const before = isHint && !volatile ? undefined : this.objectBefore(key, hash)
-    const wasDurable = volatile && this.wasDurable(before)
+    const read = isHint && !volatile ? undefined : this.readBeforeWrite(key, hash)
+    const before = read?.object
+    const wasInMemory = read?.found === 'in-memory'
+    const wasDurable = volatile && read !== undefined && isDurable(read)
     let stored: Stored | undefined
     if (!isHint) {
       stored = trees.update(hash, before, encoded, this.now)
@@ -275,7 +288,7 @@ export class HostTurn implements Turn {
       this.lists?.update(key, before, encoded)
       if (isMortal(encoded)) this.mortalWrites++
     }
-    this.lastKey = undefined
+    this.lastRead.key = undefined
     if (!memory.put(key, hash, encoded, volatile ? 'volatile' : 'unflushed', stored)) {
       throw new Error('invariant broken: the object buffer is full of unflushed objects')
     }
@@ -283,14 +296,9 @@ export class HostTurn implements Turn {
     this.fetched?.delete(key)
     if (volatile) {
       // A key that was in memory is listed already.
-      if (this.keyInMemory !== key) this.walks?.volatileKeys.add(partition, key, hash)
+      if (!wasInMemory) this.walks?.volatileKeys.add(partition, key, hash)
       this.deleteStored(partition, key, hash, wasDurable)
     } else this.journal?.write(key, hash, encoded, level)
-  }
-
-  private wasDurable(before: Located | undefined): boolean {
-    if (before === undefined) return this.readAs === 'unreadable'
-    return !modeAt(before.bytes, before.start, before.end).volatile
   }
 
   /**
@@ -310,20 +318,16 @@ export class HostTurn implements Turn {
   }
 
   /** The object that is about to be replaced. */
-  private objectBefore(key: Key, hash: number): Located | undefined {
-    const { memory, trees } = this.ports.storage as HostStorage
-    if (this.lastKey !== key) {
-      if (memory.locate(key, hash, this.located, false)) this.readAs = 'bytes'
-      else this.locateFetched(key)
-    }
-    this.lastKey = undefined
-    if (this.readAs === 'bytes') return this.located
+  private readBeforeWrite(key: Key, hash: number): LastRead {
+    const read = this.lastRead.key === key ? this.lastRead : this.read(key, hash, false)
+    read.key = undefined
     // The tree cannot remove an object whose version is unreadable.
-    if (this.readAs === 'unreadable') {
+    if (read.found === 'unreadable') {
+      const { trees } = this.ports.storage as HostStorage
       trees.markUnsound(trees.partitionOf(hash))
       this.accounts?.markUnknown(trees.partitionOf(hash))
     }
-    return undefined
+    return read
   }
 
   delete(partition: Partition, key: Key, hash: number, known?: Uint8Array): void {
@@ -331,7 +335,7 @@ export class HostTurn implements Turn {
     if (storage !== undefined && !isHintKey(key)) {
       const { memory, trees } = storage
       // The object in memory may be newer than `known`.
-      const found = this.objectBefore(key, hash)
+      const found = this.readBeforeWrite(key, hash).object
       const was = found ?? (known && { bytes: known, start: 0, end: known.length })
       const stored = trees.update(hash, was, undefined, this.now)
       // A volatile object that was evicted since it was listed has nothing in the store.
@@ -388,4 +392,11 @@ export class HostTurn implements Turn {
     const { partition, copiesMin, leaves, sums, since } = found
     return this.ports.storage?.trees.correct(partition, copiesMin, leaves, sums, since) ?? 0
   }
+}
+
+/** True when the object is in the store or its log. An unreadable one is a row. */
+function isDurable({ found, object }: LastRead): boolean {
+  return object === undefined
+    ? found === 'unreadable'
+    : !modeAt(object.bytes, object.start, object.end).volatile
 }

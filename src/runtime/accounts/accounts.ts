@@ -297,6 +297,14 @@ export class Accounts {
 
   // -- expiry -------------------------------------------------------------------------------------------
 
+  // The accounts move from `asOf` to `until` over several turns, in the order of the hashes. Meanwhile an object is counted at the time
+  // of its side of `passed`, and a write must subtract it at that same time:
+  //
+  //     hashes:   0 ........................ passed ........................ 2^32
+  //               counted as of `until`      counted as of `asOf`
+  //
+  // Say `asOf` is 100, `until` 200, and a key ends at 150. Below `passed` it was visited and counts as dead; above, it still counts as live.
+
   /** The time of the account of this hash, for an object that is counted there now and ends at `ends`. */
   private timeOf(hash: number, ends: Millis): Millis {
     if (this.passed === 0) return this.asOf

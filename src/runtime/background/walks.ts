@@ -118,19 +118,27 @@ export class Walks {
     else begin()
   }
 
+  /** Chooses the cheapest way that is right now. A way that has become wrong while its page waited begins here again. */
   private read(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
-    const { partition, form = 'versions' } = wanted
-    if (wanted.priority === 'client' && this.isInMemory(wanted.prefix)) {
-      this.keyLists.prepare({ ...wanted, form }, this.ports.now(), (page) => {
-        // Memory may have evicted objects while the page waited.
-        if (!this.isInMemory(wanted.prefix)) return this.read(wanted, done)
-        done({ ...page(this.ports.wall()), sum: this.sum(wanted) })
-      })
-      return
-    }
+    const isListing = wanted.priority === 'client'
+    if (isListing && this.isInMemory(wanted.prefix)) this.readFromMemory(wanted, done)
     // A listing of a small bucket mostly meets empty partitions, and an iterator of the store costs 100 microseconds. A comparison
     // reads the rows all the same, because it corrects the trees.
-    if (wanted.priority === 'client' && this.storage.trees.isEmpty(partition)) return done(noRows)
+    else if (isListing && this.storage.trees.isEmpty(wanted.partition)) done(noRows)
+    else this.readFromStore(wanted, done)
+  }
+
+  private readFromMemory(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
+    const { form = 'versions' } = wanted
+    this.keyLists.prepare({ ...wanted, form }, this.ports.now(), (page) => {
+      // Memory may have evicted objects while the page waited.
+      if (!this.isInMemory(wanted.prefix)) return this.read(wanted, done)
+      done({ ...page(this.ports.wall()), sum: this.sum(wanted) })
+    })
+  }
+
+  private readFromStore(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
+    const { partition } = wanted
     const unflushed = this.unflushedOf(wanted)
     const sumBefore = this.unflushed.sums?.[partition]
     const first = before(wanted.prefix)

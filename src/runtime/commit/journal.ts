@@ -49,6 +49,24 @@ interface Taken extends Flushed {
   readonly token: number
 }
 
+/** One commit of the store: what the journal collects for it until it begins, and what its end releases. */
+class Batch {
+  level: CommitLevel = 'os'
+  /** When it begins at the latest. */
+  due: Millis = Number.POSITIVE_INFINITY
+  /** The shortest time that one of its writes may wait. */
+  waitMsMin: Millis = Number.POSITIVE_INFINITY
+  readonly gates: Gate[] = []
+  readonly deletions = new Map<Key, RowKey>()
+  /** Objects that get their rows at once, with their hashes: large ones, instead of being logged, and overdue ones. */
+  readonly largeObjects = new Map<Key, number>()
+  /** Rows that are not objects, such as the history of membership. */
+  readonly otherRows = new Map<RowKey, Uint8Array>()
+  /** From its beginning on: all objects whose rows it writes, and whether a flush ends with them. */
+  readonly taken: Taken[] = []
+  endsFlush = false
+}
+
 interface JournalCounters {
   commits: number
   syncs: number
@@ -64,24 +82,11 @@ export class Journal {
   private readonly lacksSince: () => Stamp | undefined
   private readonly redo = new RecordEncoder()
   private readonly flush: Flush
-  /** Objects whose rows are written with the next batch: large ones, instead of being logged, and overdue ones. */
-  private largeObjects = new Map<Key, number>()
-  /** Rows that the next batch deletes, and those that the batch under way deletes. */
-  private deletions = new Map<Key, RowKey>()
-  private deletionsUnderWay: ReadonlyMap<Key, RowKey> = new Map()
-  /** Rows of the next batch that are not objects, such as the history of membership. */
-  private otherRows = new Map<RowKey, Uint8Array>()
+  private next = new Batch()
+  private committing: Batch | undefined
   /** Counts the deletions of this life. */
   deletionCount = 0
-  private level: CommitLevel = 'os'
-  /** When the next batch starts at the latest. */
-  private batchDue: Millis = Number.POSITIVE_INFINITY
-  /** The shortest time that a write since the last batch may wait. */
-  private waitMsMin: Millis = Number.POSITIVE_INFINITY
-  private gates: Gate[] = []
   private isCommitting = false
-  /** Objects whose rows are in the batch under way: the store may or may not have them yet. */
-  underWay: readonly { readonly key: Key; readonly hash: number }[] = []
   private sequence: number
   /** The last batch that is on disk. Other nodes remember this number, so it must survive a power failure. */
   syncedSequence: number
@@ -129,6 +134,11 @@ export class Journal {
     })
   }
 
+  /** Objects whose rows are in the batch under way: the store may or may not have them yet. */
+  get underWay(): readonly { readonly key: Key; readonly hash: number }[] {
+    return this.committing?.taken ?? []
+  }
+
   /** Notes the stamp of an object that is written. The next batch stores the greatest. */
   noteStamp(stamp: Stamp): void {
     if (stamp > this.stampFloor) this.stampFloor = stamp
@@ -136,20 +146,20 @@ export class Journal {
 
   /** Has the next batch log this object. */
   write(key: Key, hash: number, value: Uint8Array, level: Level): void {
-    if (!this.redo.object(key, hash, value)) this.largeObjects.set(key, hash)
+    if (!this.redo.object(key, hash, value)) this.next.largeObjects.set(key, hash)
     this.persist(level)
   }
 
   /** Starts a batch soon, for the writes so far. */
   persist(level: Level): void {
-    if (level === 'disk') this.level = 'disk'
+    if (level === 'disk') this.next.level = 'disk'
     // Nothing was written since the last batch began, so no other batch is due. An answer that needs that batch waits in `gate`.
     if (this.redo.bytes === 0) return
     const linger = level === 'memory' ? logEveryMs : sharedBatchMs
     // The time of a batch is set only when it becomes earlier, to read the clock seldom.
-    if (linger < this.waitMsMin) {
-      this.waitMsMin = linger
-      this.batchDue = Math.min(this.batchDue, this.ports.now() + linger)
+    if (linger < this.next.waitMsMin) {
+      this.next.waitMsMin = linger
+      this.next.due = Math.min(this.next.due, this.ports.now() + linger)
     }
   }
 
@@ -157,19 +167,19 @@ export class Journal {
   delete(partition: Partition, key: Key): void {
     this.redo.deleted(key)
     this.persist('os')
-    this.largeObjects.delete(key)
+    this.next.largeObjects.delete(key)
     this.deletionCount++
     this.storage.memory.hasPendingDeletes = true
-    this.deletions.set(key, objectRow(partition, key))
+    this.next.deletions.set(key, objectRow(partition, key))
   }
 
   /** Has the next batch write a row that is not an object. */
   writeRow(row: RowKey, value: Uint8Array): void {
-    this.otherRows.set(row, value)
+    this.next.otherRows.set(row, value)
   }
 
   isDeleted(key: Key): boolean {
-    return this.deletions.has(key) || this.deletionsUnderWay.has(key)
+    return this.next.deletions.has(key) || this.committing?.deletions.has(key) === true
   }
 
   /** Sends `envelope` when all writes so far have reached `level`, or `otherwise` if the store fails. */
@@ -178,8 +188,8 @@ export class Journal {
       this.release(otherwise)
       return
     }
-    if (level === 'disk') this.level = 'disk'
-    this.gates.push({ level, envelope, otherwise })
+    if (level === 'disk') this.next.level = 'disk'
+    this.next.gates.push({ level, envelope, otherwise })
   }
 
   /** Calls back when all objects received before `begunAt` have their rows. */
@@ -201,7 +211,7 @@ export class Journal {
   /** When the journal needs `pump` without a new write; undefined: never. */
   nextDue(): Millis | undefined {
     if (this.failed !== undefined || this.isCommitting) return undefined
-    let due = Math.min(this.flush.nextDue(), this.batchDue)
+    let due = Math.min(this.flush.nextDue(), this.next.due)
     if (this.unsyncedSince > 0) due = Math.min(due, this.unsyncedSince + syncEveryMs)
     return due === Number.POSITIVE_INFINITY ? undefined : due
   }
@@ -212,7 +222,7 @@ export class Journal {
   }
 
   get idle(): boolean {
-    return !this.isCommitting && this.gates.length === 0 && this.redo.bytes === 0
+    return !this.isCommitting && this.next.gates.length === 0 && this.redo.bytes === 0
   }
 
   /** Starts a batch if none is under way and one is due. */
@@ -220,16 +230,16 @@ export class Journal {
     if (this.isCommitting || this.failed !== undefined || this.commitLast()) return
     const now = this.ports.now()
     // A deletion is logged, and its key may have an older row. So the log stays until the batch with the deletion is stored.
-    if (this.flush.begin(now, this.sequence) && this.deletions.size === 0) this.flushDone(now)
+    if (this.flush.begin(now, this.sequence) && this.next.deletions.size === 0) this.flushDone(now)
     const syncDue = this.unsyncedSince > 0 && now >= this.unsyncedSince + syncEveryMs
-    if (syncDue) this.level = 'disk'
-    if (syncDue || this.gates.length > 0 || this.flush.wantsBatch(now) || this.isBatchDue(now))
+    if (syncDue) this.next.level = 'disk'
+    if (syncDue || this.next.gates.length > 0 || this.flush.wantsBatch(now) || this.isBatchDue(now))
       this.commitBatch(now)
   }
 
   private isBatchDue(now: Millis): boolean {
     if (this.redo.bytes === 0) return false
-    return this.redo.bytes >= batchBytesMin || now >= this.batchDue || this.onDrained !== undefined
+    return this.redo.bytes >= batchBytesMin || now >= this.next.due || this.onDrained !== undefined
   }
 
   private flushDone(now: Millis): void {
@@ -250,46 +260,11 @@ export class Journal {
   }
 
   private commitBatch(now: Millis): void {
-    const { memory, store } = this.storage
-    const writes: Write[] = []
-    this.deletionsUnderWay = this.deletions
-    this.deletions = new Map()
-    for (const row of this.deletionsUnderWay.values()) writes.push({ row, value: undefined })
-    const taken: Taken[] = []
-    const objects: Taken[] = []
-    const take = (key: Key, hash: number, view: Uint8Array, token: number, stored: Stored) => {
-      const value = copyBytes(view)
-      writes.push({ row: objectRow(this.partitionOf(hash), key), value })
-      // The object is volatile now and was not logged. A record of its row keeps the log from restoring the one it replaced.
-      if (modeOf(value).volatile) this.redo.rowWritten(key)
-      const { high: storedHigh, low: storedLow, copies: storedCopies } = stored
-      const object = { key, hash, token, value, storedHigh, storedLow, storedCopies }
-      taken.push(object)
-      if (!isHintKey(key)) objects.push(object)
-    }
-    for (const [key, hash] of memory.limits.takeOverdue()) this.largeObjects.set(key, hash)
-    for (const [key, hash] of this.largeObjects) {
-      const current = memory.handOut(key, hash)
-      if (current !== undefined) take(key, hash, current.value, current.token, current.stored)
-    }
-    const room = Math.min(this.flush.portion(now), limits.batchOperationsMax - writes.length)
-    if (room > 0) memory.handOutNext(room, limits.batchBytesMax, take, this.flush.since)
-    const flushEnds = this.flush.isLastBatch
-    for (const [row, value] of this.otherRows) writes.push({ row, value })
-    this.otherRows = new Map()
-    const { gates, level } = this
-    this.largeObjects = new Map()
-    this.gates = []
-    this.level = 'os'
-    this.batchDue = Number.POSITIVE_INFINITY
-    this.waitMsMin = Number.POSITIVE_INFINITY
-    const logged = this.redo.take()
-    if (logged !== undefined) {
-      this.flush.noteLogged(logged.length)
-      writes.push({ row: redoRow(this.sequence + 1), value: logged })
-    }
-    if (writes.length === 0 && gates.length === 0 && level === 'os' && !this.metaDirty) {
-      if (flushEnds) this.flushDone(now)
+    const batch = this.next
+    this.next = new Batch()
+    const writes = this.writesOf(batch, now)
+    if (writes.length === 0 && batch.gates.length === 0 && batch.level === 'os' && !this.metaDirty) {
+      if (batch.endsFlush) this.flushDone(now)
       // No batch follows whose end would continue the drain.
       if (this.onDrained !== undefined) this.ports.wake()
       return
@@ -298,13 +273,51 @@ export class Journal {
     this.metaDirty = false
     // Everything received before this time is in this batch or an earlier one.
     this.storedUntil = this.ports.wall()
-    const { trees } = this.storage
+    const { memory, store, trees } = this.storage
     for (const hash of memory.takeOrphanedRows()) trees.markUnsound(trees.partitionOf(hash))
+    const objects = batch.taken.filter(({ key }) => !isHintKey(key))
     for (const row of trees.rowsOf(this.sequence, objects)) writes.push(row)
     writes.push({ row: metaRow, value: this.meta() })
     this.isCommitting = true
-    this.underWay = taken
-    store.commit(writes, level, (error) => this.committed(error, taken, gates, level, flushEnds))
+    this.committing = batch
+    store.commit(writes, batch.level, (error) => this.committed(error, batch))
+  }
+
+  /** In this order: deletions, rows of objects, other rows, and the record of the log. */
+  private writesOf(batch: Batch, now: Millis): Write[] {
+    const writes: Write[] = []
+    for (const row of batch.deletions.values()) writes.push({ row, value: undefined })
+    this.takeObjects(batch, now)
+    for (const { key, hash, value } of batch.taken)
+      writes.push({ row: objectRow(this.partitionOf(hash), key), value })
+    for (const [row, value] of batch.otherRows) writes.push({ row, value })
+    const logged = this.redo.take()
+    if (logged !== undefined) {
+      this.flush.noteLogged(logged.length)
+      writes.push({ row: redoRow(this.sequence + 1), value: logged })
+    }
+    return writes
+  }
+
+  /** Takes the objects that get their rows by this batch: those that cannot wait, and then the portion of the flush. */
+  private takeObjects(batch: Batch, now: Millis): void {
+    const { memory } = this.storage
+    const { deletions, largeObjects, taken } = batch
+    const take = (key: Key, hash: number, view: Uint8Array, token: number, stored: Stored) => {
+      const value = copyBytes(view)
+      // The object is volatile now and was not logged. A record of its row keeps the log from restoring the one it replaced.
+      if (modeOf(value).volatile) this.redo.rowWritten(key)
+      const { high: storedHigh, low: storedLow, copies: storedCopies } = stored
+      taken.push({ key, hash, token, value, storedHigh, storedLow, storedCopies })
+    }
+    for (const [key, hash] of memory.limits.takeOverdue()) largeObjects.set(key, hash)
+    for (const [key, hash] of largeObjects) {
+      const current = memory.handOut(key, hash)
+      if (current !== undefined) take(key, hash, current.value, current.token, current.stored)
+    }
+    const room = Math.min(this.flush.portion(now), limits.batchOperationsMax - deletions.size - taken.length)
+    if (room > 0) memory.handOutNext(room, limits.batchBytesMax, take, this.flush.since)
+    batch.endsFlush = this.flush.isLastBatch
   }
 
   /** Loads the memory that the next `markFlushed` calls read, all at once. */
@@ -342,7 +355,7 @@ export class Journal {
   private commitLast(): boolean {
     if (this.onDrained === undefined || this.isCommitting || this.storage.memory.unflushedObjects > 0)
       return false
-    if (this.gates.length > 0 || this.redo.bytes > 0) return false
+    if (this.next.gates.length > 0 || this.redo.bytes > 0) return false
     const done = this.onDrained
     this.deleteLog()
     this.sequence++
@@ -357,17 +370,10 @@ export class Journal {
     return true
   }
 
-  private committed(
-    error: Error | undefined,
-    taken: readonly Taken[],
-    gates: readonly Gate[],
-    level: CommitLevel,
-    flushEnds: boolean,
-  ): void {
+  private committed(error: Error | undefined, { taken, gates, level, endsFlush }: Batch): void {
     this.isCommitting = false
     if (error !== undefined) return this.fail(error, gates)
-    this.deletionsUnderWay = new Map()
-    this.underWay = []
+    this.committing = undefined
     this.counters.commits++
     if (level === 'disk') {
       this.syncedSequence = this.sequence
@@ -377,7 +383,7 @@ export class Journal {
     } else if (this.unsyncedSince === 0) this.unsyncedSince = this.ports.now()
     this.counters.flushed += taken.length
     const { memory, highWater } = this.storage
-    if (this.deletions.size === 0) memory.hasPendingDeletes = false
+    if (this.next.deletions.size === 0) memory.hasPendingDeletes = false
     for (let at = 0; at < taken.length; at++) {
       if (at % prefetchMax === 0) this.prefetch(taken, at)
       const { key, hash, token } = taken[at] as Taken
@@ -385,7 +391,7 @@ export class Journal {
     }
     highWater.note(this.ports.life.incarnation, this.sequence, level === 'disk')
     for (const gate of gates) this.release(gate.envelope)
-    if (flushEnds) this.flushDone(this.ports.now())
+    if (endsFlush) this.flushDone(this.ports.now())
     this.pump()
     this.ports.wake()
   }
@@ -395,8 +401,7 @@ export class Journal {
     for (const gate of gates) this.release(gate.otherwise)
     if (this.failed !== undefined) return
     this.failed = error
-    for (const gate of this.gates) this.release(gate.otherwise)
-    this.gates = []
+    for (const gate of this.next.gates.splice(0)) this.release(gate.otherwise)
     if (this.onDrained === undefined) this.ports.fatal(error)
     else this.onDrained(error)
   }
