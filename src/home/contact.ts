@@ -1,6 +1,10 @@
 // The contact of this host with its home. It begins by a meeting, and goes on with a watch and a beat every second. When beats do not come
 // back by the watch, the connection was lost, or the home was set back, the contact begins anew: watches are known to die without a word.
 //
+//     join --> meet --> open a watch --> beat each second --> own beat comes back --> beat each second
+//       ^      (judge)                   `isOpen`             `isCaughtUp`                    |
+//       '------------------ pause <-- `check` throws, or `isOver` is set <--------------------'
+//
 // Owed keys are carried only while there is contact, and not while this host begins anew (walks.ts).
 
 import { RingspunError } from '../base/errors.js'

@@ -3,8 +3,12 @@
 //   client --put--> gateway --put--> coordinator --replicate--> replicas
 //          <-- put-answered | put-failed --      <-- replicated | replicate-failed --
 //
-// A last-write-wins put needs no coordinator while all primaries are healthy: the gateway sends `replicate` itself. A put that
-// depends on the stored value goes to the node that decides about the partition (actors/deciders.ts).
+// A last-write-wins put needs no coordinator while all primaries are healthy:
+//
+//   client --put--> gateway --replicate--> replicas
+//          <-- put-answered --   <-- replicated | replicate-failed --
+//
+// A put that depends on the stored value goes to the node that decides about the partition (actors/deciders.ts).
 
 import type { ErrorCode, ErrorDetails } from '../base/errors.js'
 import type { Incarnation, Key, Millis, NodeId } from '../base/units.js'

@@ -127,7 +127,17 @@ export function noteReadPrimaryLost(tally: ReadTally, index: number): void {
   tally.primariesLost |= 1 << index
 }
 
-/** enough: r slots, or all n, have an answer, pr of them from their primary. lost: that cannot become true any more. */
+/**
+ * The first row that holds decides. An answer is *sure* when it is complete and its primary can lack no hint. A slot is *open* until it has
+ * answered or failed. *pr is met* by pr sure answers of primaries, or by answers of all primaries.
+ *
+ *     pr is met, and r answers are sure                                         enough
+ *     pr is met, all n slots have answered, and a primary or a hint among them  enough
+ *     pr cannot be met any more                                                 lost
+ *     pr is met, no slot is open, and r have a complete answer or a hint        enough
+ *     the open slots can still make it r such answers, or answers of all n      waiting
+ *     otherwise                                                                 lost
+ */
 export function readVerdict(tally: ReadTally): ReadVerdict {
   const { n, r, pr, complete, incomplete, failed, primariesAnswered, primariesLost } = tally
   const all = (1 << n) - 1

@@ -6,7 +6,7 @@ import {
   chooseLogWriters,
   logWriterAnswered,
   startLogRotation,
-} from '../../src/actors/gateway/unseen-writes.js'
+} from '../../src/actors/gateway/log-writers.js'
 import { preferenceList } from '../../src/ring/preference.js'
 import { createRing } from '../../src/ring/ring.js'
 

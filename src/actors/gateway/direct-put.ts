@@ -34,9 +34,9 @@ import { isHealthy } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { putByCoordinator } from './coordinated-put.js'
 import { hintFailed, sendHint } from './direct-put-hints.js'
+import { chooseLogWriters, logWriterAnswered } from './log-writers.js'
 import { isOver, open, type RequestKind } from './open-requests.js'
 import { type GatewayState, PendingDirectPut } from './state.js'
-import { chooseLogWriters, logWriterAnswered } from './unseen-writes.js'
 
 const nothing = Buffer.alloc(0)
 
@@ -65,7 +65,8 @@ export function putDirect(state: GatewayState, ring: Ring, envelope: Envelope<Pu
   if (needsCoordinator(state, ring, list, message, turn)) return false
   const object = newVersion(state, message, turn)
   const { travelEnd } = turn
-  // A bit for each replica that logs the version before it answers: dw of them. The others log it within 20 ms.
+  // A bit for each replica that answers only when the version is at `level`, for 'disk' fsynced: dw of them. The others answer from
+  // memory, and log it within 20 ms.
   const logWriters = level === 'memory' ? 0 : chooseLogWriters(state.logRotation, ring, list, n, dw, turn.now)
   const request = nextRequest(state)
   open(state, request, new PendingDirectPut(state, envelope, list, object, travelEnd, logWriters), turn)

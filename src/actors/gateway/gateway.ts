@@ -19,13 +19,14 @@ import { replicated, replicateFailed } from './direct-put.js'
 import { get } from './get.js'
 import { hintFetched } from './hint-reads.js'
 import { nodesChanged, requestSweepDue, ringChanged } from './kinds.js'
+import { startLogRotation } from './log-writers.js'
 import { put } from './put.js'
 import { entriesFailed, entriesFetched, range } from './range.js'
 import { fetched, fetchFailed } from './read.js'
 import { pageFailed, pageFetched, scan } from './scan.js'
 import type { GatewayState, PendingDecision } from './state.js'
 import { accountsFailed, accountsFetched, tally } from './tally.js'
-import { startLogRotation, UnseenWrites } from './unseen-writes.js'
+import { UnseenWrites } from './unseen-writes.js'
 
 /** Differs from the actor of the node's vnodes, which is the incarnation itself. */
 function actorOf(incarnation: Incarnation): Incarnation {

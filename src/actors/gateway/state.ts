@@ -18,7 +18,8 @@ import type { Level, PriorRead, Put } from '../../protocol/write.js'
 import { type ReadTally, WriteTally } from '../../quorum/tally.js'
 import type { Ring } from '../../ring/ring.js'
 import type { Stamp, StoredObject } from '../../versions/object.js'
-import type { LogRotation, UnseenWrites } from './unseen-writes.js'
+import type { LogRotation } from './log-writers.js'
+import type { UnseenWrites } from './unseen-writes.js'
 
 /** Replicas that were asked, and the generation of each at that moment. A later generation has lost the question. */
 export interface Asked {

@@ -37,7 +37,7 @@ import { seen } from '../../versions/vector.js'
 import { isHealthy, nextFallback, takesWrites } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { forwardToReceivers } from './handoff/giver.js'
-import { addPending, type PendingPut } from './pending.js'
+import { type Asked, addPending, type PendingPut } from './pending.js'
 import { isAmong, type VnodeState } from './state.js'
 import { isInTerm, notePutAnswered, notePutBegun, refuseAsOther } from './term.js'
 
@@ -75,8 +75,6 @@ export function coordinate(
     list,
     tally: new WriteTally(n, message.w, message.dw, message.pw),
     asked: [],
-    slots: [],
-    generations: [],
     writers: 0,
     insisted: 0,
     encoded: encodeObject(object, message.hash),
@@ -190,9 +188,7 @@ function storeOwnCopy(
   // With dw 0 the answer does not wait for the disk: the version goes into the log now, and the next fsync covers it.
   turn.put(self.partition, key, hash, object, dw === 0 && level === 'disk' ? 'os' : level)
   forwardToReceivers(state, { key, hash, object: pending.encoded, level: dw === 0 ? 'memory' : level }, turn)
-  pending.asked.push(self.node)
-  pending.slots.push(slot)
-  pending.generations.push(0)
+  pending.asked.push({ node: self.node, slot, generation: 0 })
   noteStored(pending.tally, slot, level === 'memory', !state.isUnsure)
   if (level === 'memory' || dw === 0) return
   pending.writers |= 1 << slot
@@ -211,7 +207,8 @@ function fallbackFor(state: VnodeState, pending: PendingPut): NodeId | undefined
   const { list, tally, asked, envelope } = pending
   // A coordinator that is a fallback itself keeps one hint, for the primary that the gateway named.
   const isFallback = (envelope.message as Put).fallbackFor !== 0
-  return nextFallback(state, list, tally.n, isFallback ? [...asked, state.self.node] : asked)
+  const taken = asked.map(({ node }) => node)
+  return nextFallback(state, list, tally.n, isFallback ? [...taken, state.self.node] : taken)
 }
 
 /** Sends `replicate` to the slot's primary, or `store-hint` to a fallback. */
@@ -229,9 +226,7 @@ function sendVersion(
   const object = pending.encoded
   const primary = pending.list[slot] as NodeId
   if (level !== 'memory' && (pending.tally.pw === 0 || node === primary)) pending.writers |= 1 << slot
-  pending.asked.push(node)
-  pending.slots.push(slot)
-  pending.generations.push(generationOf(state, node))
+  pending.asked.push({ node, slot, generation: generationOf(state, node) })
   if (node === primary) {
     const copy = new Copy(key, hash, object, level)
     turn.send(vnodeAddress(node, state.self.partition), copy, request, pending.travelEnd)
@@ -249,16 +244,14 @@ export function versionStored(
   { level, astray }: Replicated,
   turn: Turn,
 ): void {
-  const index = pending.asked.indexOf(from.node)
-  if (index < 0) return
-  countCopy(pending, index, level, astray)
+  const asked = pending.asked.find(({ node }) => node === from.node)
+  if (asked === undefined) return
+  countCopy(pending, asked, level, astray)
   answerPut(state, request, pending, turn)
 }
 
-/** `index`: of the node in `asked`. */
-function countCopy(pending: PendingPut, index: number, level: Level, astray = false): void {
-  const slot = pending.slots[index] as number
-  const atHome = pending.asked[index] === pending.list[slot] && !astray
+function countCopy(pending: PendingPut, { node, slot }: Asked, level: Level, astray = false): void {
+  const atHome = node === pending.list[slot] && !astray
   if (astray) notePrimaryLost(pending.tally, slot)
   // With pw only primaries count as durable: a read of the primaries would not find the write in a hint.
   const isDurable = level === pending.level && (pending.tally.pw === 0 || atHome)
@@ -272,11 +265,11 @@ export function versionRefused(
   { code }: ReplicateFailed,
   turn: Turn,
 ): void {
-  const index = pending.asked.indexOf(from.node)
-  if (index < 0) return
+  const asked = pending.asked.find(({ node }) => node === from.node)
+  if (asked === undefined) return
   const hasNoRoom = code === 'overloaded' && from.kind === 'hinted-handoff'
-  if (!hasNoRoom || !insistOnHint(state, request, pending, index, turn)) {
-    replaceNode(state, request, pending, index, true, turn)
+  if (!hasNoRoom || !insistOnHint(state, request, pending, asked, turn)) {
+    replaceNode(state, request, pending, asked, true, turn)
   }
   answerPut(state, request, pending, turn)
 }
@@ -286,11 +279,11 @@ export function replicasChanged(state: VnodeState, turn: Turn): void {
   for (const [request, pending] of state.pending) {
     if (pending.type !== 'put') continue
     // The loop also meets the fallbacks that it appends. They are healthy.
-    for (let index = 0; index < pending.asked.length; index++) {
-      const node = pending.asked[index] as number
+    for (const asked of pending.asked) {
+      const { node } = asked
       if (node === 0 || node === state.self.node) continue
-      const isLost = !takesWrites(state, node) || generationOf(state, node) !== pending.generations[index]
-      if (isLost || !isHealthy(state, node)) replaceNode(state, request, pending, index, isLost, turn)
+      const isLost = !takesWrites(state, node) || generationOf(state, node) !== asked.generation
+      if (isLost || !isHealthy(state, node)) replaceNode(state, request, pending, asked, isLost, turn)
     }
     answerPut(state, request, pending, turn)
   }
@@ -301,17 +294,17 @@ function replaceNode(
   state: VnodeState,
   request: RequestId,
   pending: PendingPut,
-  index: number,
+  asked: Asked,
   isLost: boolean,
   turn: Turn,
 ): void {
   const { tally } = pending
-  const slot = pending.slots[index] as number
+  const { slot } = asked
   const bit = 1 << slot
   const wantsDurable = pending.level !== 'memory' && tally.dw > countBits(tally.durable)
   const isDone = (tally.stored & bit) !== 0 && (!wantsDurable || (tally.durable & bit) !== 0)
-  const isReplaced = pending.slots.lastIndexOf(slot) !== index
-  const isPrimary = pending.asked[index] === pending.list[slot]
+  const isReplaced = pending.asked.findLast((each) => each.slot === slot) !== asked
+  const isPrimary = asked.node === pending.list[slot]
   if (isLost && isPrimary && (tally.primariesStored & bit) === 0) notePrimaryLost(tally, slot)
   if (isDone || isReplaced) return
   pending.writers &= ~bit
@@ -355,17 +348,16 @@ function insistOnHint(
   state: VnodeState,
   request: RequestId,
   pending: PendingPut,
-  index: number,
+  asked: Asked,
   turn: Turn,
 ): boolean {
   const { tally } = pending
-  const slot = pending.slots[index] as number
+  const { node, slot } = asked
   const hopeful = ((1 << tally.n) - 1) & ~tally.failed & ~(1 << slot)
   if (countBits(tally.stored | hopeful) >= tally.w) return false
   if (((pending.insisted >>> slot) & 1) === 1) return false
   pending.insisted |= 1 << slot
-  const node = pending.asked[index] as NodeId
-  pending.asked[index] = 0
+  asked.node = 0
   sendVersion(state, request, pending, slot, node, pending.level, turn, true)
   return true
 }
@@ -375,11 +367,9 @@ function replaceWriters(state: VnodeState, request: RequestId, pending: PendingP
   const { tally, level } = pending
   if (level === 'memory' || tally.dw === 0) return
   const { key, hash } = pending.envelope.message as Put
-  for (let index = 0; index < pending.asked.length; index++) {
+  for (const { node, slot } of pending.asked) {
     if (countBits(pending.writers | tally.durable) >= tally.dw) return
-    const slot = pending.slots[index] as number
     const bit = 1 << slot
-    const node = pending.asked[index] as NodeId
     const isInMemory = (tally.stored & bit) !== 0 && ((tally.durable | pending.writers) & bit) === 0
     if (!isInMemory || node === state.self.node || node !== pending.list[slot] || !isHealthy(state, node))
       continue

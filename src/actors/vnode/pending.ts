@@ -27,12 +27,8 @@ export interface PendingPut {
   /** The preference list when the put began: the primaries, then the nodes that can be fallbacks. */
   readonly list: readonly NodeId[]
   readonly tally: WriteTally
-  /** The nodes that were asked to store the version, in order. 0: that one was asked again, and stands further back. */
-  readonly asked: NodeId[]
-  /** The slot for which each of them was asked. */
-  readonly slots: number[]
-  /** The life in which each of them was asked. In a later life it has lost the request. */
-  readonly generations: number[]
+  /** The nodes that were asked to store the version, in order. The last one for a slot fills it. */
+  readonly asked: Asked[]
   /** Slots, as bits, whose node is to write through. */
   writers: number
   /** Slots, as bits, whose fallback was told that the put needs the hint for its quorum. */
@@ -53,6 +49,14 @@ export interface PendingPut {
   /** Of the term in which the put was decided (term.ts); 0 for a put without a decider. */
   readonly term: Stamp
   answered: boolean
+}
+
+export interface Asked {
+  /** 0: the node was asked again, and stands further back. */
+  node: NodeId
+  readonly slot: number
+  /** The life in which the node was asked. In a later life it has lost the request. */
+  readonly generation: number
 }
 
 /** A walk's request to its current peer. The rows of a page are stored under the same number. */
