@@ -3,7 +3,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readFileSync } from 'node:fs'
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
@@ -18,6 +18,7 @@ class JobProcesses {
   readonly file: string
   private readonly isShared: boolean
   private readonly read: string[][] = []
+  private readonly descriptor: number
   private readBytes = 0
   /** When a process was killed, by its id. */
   readonly killedAt = new Map<string, number>()
@@ -26,18 +27,32 @@ class JobProcesses {
     this.dir = dir
     this.file = join(temporary(), 'notes')
     this.isShared = isShared
+    this.descriptor = openSync(this.file, 'a+')
+    onTestFinished(() => closeSync(this.descriptor))
   }
 
   get notes(): readonly string[][] {
-    const added = existsSync(this.file) ? readFileSync(this.file).subarray(this.readBytes) : Buffer.alloc(0)
+    const bytes = Buffer.alloc(fstatSync(this.descriptor).size - this.readBytes)
+    const added = bytes.subarray(0, readSync(this.descriptor, bytes, 0, bytes.length, this.readBytes))
     const whole = added.subarray(0, added.lastIndexOf('\n') + 1)
     this.readBytes += whole.length
     for (const line of whole.toString().split('\n').slice(0, -1)) this.read.push(line.split(' '))
     return this.read
   }
 
-  count(word: string): number {
-    return this.notes.filter(([what]) => what === word).length
+  /** Resolves when so many notes are new that `matches`. */
+  async untilNoted(what: string, count: number, matches: (note: string[]) => boolean): Promise<void> {
+    let at = this.notes.length
+    let left = count
+    const areThere = () => {
+      for (const { notes } = this; at < notes.length; at++) if (matches(notes[at] as string[])) left--
+      return left <= 0
+    }
+    await until(what, areThere, 120_000)
+  }
+
+  untilJobsAreDone(): Promise<void> {
+    return this.untilNoted('jobs are completed', 10, ([what]) => what === 'completed')
   }
 
   async start(role: 'add' | 'work' | 'both' | 'finish'): Promise<ChildProcess> {
@@ -45,10 +60,10 @@ class JobProcesses {
       stdio: ['ignore', 'inherit', 'inherit'],
     })
     onTestFinished(() => void child.kill('SIGKILL'))
-    await until(
+    await this.untilNoted(
       'the process is open',
-      () => this.notes.some(([what, pid]) => what === 'open' && pid === String(child.pid)),
-      120_000,
+      1,
+      ([what, pid]) => what === 'open' && pid === `${child.pid}`,
     )
     return child
   }
@@ -66,6 +81,8 @@ class JobProcesses {
     const child = await this.start('finish')
     const [code] = await once(child, 'exit')
     expect(code).toBe(0)
+    const added = this.notes.filter(([what]) => what === 'added')
+    console.log(`${added.length} jobs were added, ${this.killedAt.size} of their processes killed`)
   }
 
   /** What must not have happened. */
@@ -104,41 +121,50 @@ class JobProcesses {
   }
 }
 
+/** RINGSPUN_RUNS=34 makes 204 rounds of each test. */
+const rounds = runs(6)
+const timeout = 600_000 + rounds * 30_000
 const pause = () => new Promise((resolve) => setTimeout(resolve, 300 + Math.random() * 700))
 
-test('one process is killed again and again, with its cluster', async () => {
-  const processes = new JobProcesses(temporary(), false)
-  for (let round = 0; round < runs(6); round++) {
-    const child = await processes.start('both')
-    const before = processes.count('completed')
-    await until('it has completed jobs', () => processes.count('completed') > before + 10)
-    await pause()
-    await processes.kill(child)
-  }
-  await processes.finish()
-  expect(processes.faults).toEqual([])
-}, 900_000)
-
-test('processes that share a cluster are killed, its holder, and all at once', async () => {
-  const processes = new JobProcesses(sharedDirectory(), true)
-  const start = () => Promise.all((['add', 'work', 'work'] as const).map((role) => processes.start(role)))
-  const killAll = () => Promise.all(members.map((member) => processes.kill(member)))
-  let members = await start()
-  for (let round = 0; round < runs(6); round++) {
-    const before = processes.count('completed')
-    await until('the others have completed jobs', () => processes.count('completed') > before + 10)
-    await pause()
-    if (round % 4 === 1) await killHolder(processes.dir)
-    else if (round % 4 === 3) {
-      await Promise.all([killHolder(processes.dir), killAll()])
-      members = await start()
-    } else {
-      const [oldest] = members.splice(1, 1)
-      await processes.kill(oldest as ChildProcess)
-      members.push(await processes.start('work'))
+test(
+  'one process is killed again and again, with its cluster',
+  async () => {
+    const processes = new JobProcesses(temporary(), false)
+    for (let round = 0; round < rounds; round++) {
+      const child = await processes.start('both')
+      await processes.untilJobsAreDone()
+      await pause()
+      await processes.kill(child)
     }
-  }
-  await killAll()
-  await processes.finish()
-  expect(processes.faults).toEqual([])
-}, 900_000)
+    await processes.finish()
+    expect(processes.faults).toEqual([])
+  },
+  timeout,
+)
+
+test(
+  'processes that share a cluster are killed, its holder, and all at once',
+  async () => {
+    const processes = new JobProcesses(sharedDirectory(), true)
+    const start = () => Promise.all((['add', 'work', 'work'] as const).map((role) => processes.start(role)))
+    const killAll = () => Promise.all(members.map((member) => processes.kill(member)))
+    let members = await start()
+    for (let round = 0; round < rounds; round++) {
+      await processes.untilJobsAreDone()
+      await pause()
+      if (round % 4 === 1) await killHolder(processes.dir)
+      else if (round % 4 === 3) {
+        await Promise.all([killHolder(processes.dir), killAll()])
+        members = await start()
+      } else {
+        const [oldest] = members.splice(1, 1)
+        await processes.kill(oldest as ChildProcess)
+        members.push(await processes.start('work'))
+      }
+    }
+    await killAll()
+    await processes.finish()
+    expect(processes.faults).toEqual([])
+  },
+  timeout,
+)
