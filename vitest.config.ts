@@ -25,6 +25,7 @@ export default defineConfig({
     server: { deps: { external: [/\/dist\//] } },
     pool: 'forks',
     reporters: ['default', './test/retried.ts'],
+    globalSetup: ['./test/build.ts'],
     setupFiles: ['./test/seeded.ts'],
     // Tests on real threads wait for much of their time, so there are more files at once than cores.
     maxWorkers: 4,

@@ -1,8 +1,8 @@
-// How much of a test runs: in `npm test` a tenth of its seeds and generated cases, and some rows of a table whose rows take long;
+// How much of a test runs: in `npm test` a twentieth of its seeds and generated cases, and some rows of a table whose rows take long;
 // in `npm run test:long` all. The seeds of the short run are the first of the long one.
 
 /** 1 is all runs. More than 1 looks for what is rare: `RINGSPUN_RUNS=50 npx vitest run FILE`. */
-const share = Number(process.env['RINGSPUN_RUNS'] ?? 0.1)
+const share = Number(process.env['RINGSPUN_RUNS'] ?? 0.05)
 
 /** The number of runs out of `all`, at least 1. */
 export function runs(all: number): number {

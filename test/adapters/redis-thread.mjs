@@ -1,4 +1,4 @@
-// A thread of redis.system.test.ts: attaches to the cluster, opens the cache with a tier of its own, and sets the values that it is told.
+// A thread of redis.long.test.ts: attaches to the cluster, opens the cache with a tier of its own, and sets the values that it is told.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { Redis } from 'ioredis'

@@ -26,7 +26,7 @@ import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Store } from '../../../dist/storage/store.js'
 import type { Key } from '../../../src/base/units.js'
-import { isWhole, some } from '../../runs.js'
+import { some } from '../../runs.js'
 import { replaceFile } from '../../storage/replace-file.js'
 import {
   all,
@@ -119,7 +119,7 @@ describe('opened again', () => {
     expect(cluster.bucket('plain').properties).toMatchObject({ w: 1, dw: 0 })
   })
 
-  test.runIf(isWhole)('three times, it has the keys of all earlier lives', async () => {
+  test('three times, it has the keys of all earlier lives', async () => {
     const dir = temporary()
     for (let life = 1; life <= 3; life++) {
       const cluster = await Cluster.open({ ...quick, dir })
@@ -270,14 +270,11 @@ describe('refused', () => {
     },
   )
 
-  test.runIf(isWhole)(
-    'with a bucket whose quorum does not fit the new defaults: no data is damaged',
-    async () => {
-      const error = await refusalOf({ dir: made(), n: 2 })
-      expect(error.code).toBe('quorum-invalid')
-      expect(error.message).toMatch(/bucket made: .*buckets\.json/)
-    },
-  )
+  test('with a bucket whose quorum does not fit the new defaults: no data is damaged', async () => {
+    const error = await refusalOf({ dir: made(), n: 2 })
+    expect(error.code).toBe('quorum-invalid')
+    expect(error.message).toMatch(/bucket made: .*buckets\.json/)
+  })
 
   test('a directory that holds something else', async () => {
     const dir = temporary()
@@ -301,7 +298,7 @@ describe('refused', () => {
 })
 
 describe('made', () => {
-  test.runIf(isWhole)('makes missing directories, at any depth, for their owner only', async () => {
+  test('makes missing directories, at any depth, for their owner only', async () => {
     const dir = join(temporary(), 'a', 'b')
     const cluster = await openCluster({ dir })
     await cluster.bucket('kept').put('k', 'v')
@@ -319,7 +316,7 @@ describe('made', () => {
     ])
   })
 
-  test.runIf(isWhole)('through a symbolic link', async () => {
+  test('through a symbolic link', async () => {
     const parent = temporary()
     mkdirSync(join(parent, 'real'))
     symlinkSync(join(parent, 'real'), join(parent, 'link'))
@@ -361,21 +358,18 @@ describe('lost while it is in use', () => {
     expect((await again.bucket('kept').get('k', { r: 3 })).values).toEqual(['v'])
   })
 
-  test.runIf(isWhole)(
-    'the folder of one node: the node begins again, and takes its data from the others',
-    async () => {
-      const dir = made()
-      const log: string[] = []
-      const cluster = await openCluster({ dir, log: (_level, text) => log.push(text) })
-      rmSync(join(dir, 'node-2'), { recursive: true })
-      await until('node 2 is back', () => log.some((text) => text.startsWith('node 2 is up (start 2)')))
-      expect(log.join()).toContain(`node 2 ended: ${join(dir, 'node-2')} was deleted`)
-      await expect
-        .poll(async () => (await cluster.verify({ deep: true })).equal, { timeout: 30_000 })
-        .toBe(true)
-      await cluster.close()
-      const again = await openCluster({ dir })
-      expect((await again.bucket('kept').get('k', { r: 3 })).values).toEqual(['v'])
-    },
-  )
+  test('the folder of one node: the node begins again, and takes its data from the others', async () => {
+    const dir = made()
+    const log: string[] = []
+    const cluster = await openCluster({ dir, log: (_level, text) => log.push(text) })
+    rmSync(join(dir, 'node-2'), { recursive: true })
+    await until('node 2 is back', () => log.some((text) => text.startsWith('node 2 is up (start 2)')))
+    expect(log.join()).toContain(`node 2 ended: ${join(dir, 'node-2')} was deleted`)
+    await expect
+      .poll(async () => (await cluster.verify({ deep: true })).equal, { timeout: 30_000 })
+      .toBe(true)
+    await cluster.close()
+    const again = await openCluster({ dir })
+    expect((await again.bucket('kept').get('k', { r: 3 })).values).toEqual(['v'])
+  })
 })

@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openDataDirectory } from '../../../dist/storage/data-directory.js'
-import { isWhole, some } from '../../runs.js'
+import { some } from '../../runs.js'
 import { replaceFile } from '../../storage/replace-file.js'
 import { all, openCluster, refusalOf, temporary, textOf, until } from '../../threads/cluster-helpers.js'
 import { attachedHands, type Hand } from '../application/attached-hands.js'
@@ -99,26 +99,23 @@ test('while all threads write and read, no read sees a value from before the las
   expect(clears.length).toBeGreaterThan(3)
 })
 
-test.runIf(isWhole)(
-  'a listing that is open while its bucket is cleared goes on among the new keys',
-  async () => {
-    const bucket = (await openCluster()).bucket<number>('carts')
-    await bucket.putMany(numbers(300))
-    const page = await bucket.scan({ limit: 50 })
-    const found: string[] = []
-    for await (const key of bucket.keys({ limit: 10 })) {
-      if (found.length === 50) {
-        await bucket.clear()
-        await bucket.put('new', 1)
-      }
-      found.push(textOf(key))
+test('a listing that is open while its bucket is cleared goes on among the new keys', async () => {
+  const bucket = (await openCluster()).bucket<number>('carts')
+  await bucket.putMany(numbers(300))
+  const page = await bucket.scan({ limit: 50 })
+  const found: string[] = []
+  for await (const key of bucket.keys({ limit: 10 })) {
+    if (found.length === 50) {
+      await bucket.clear()
+      await bucket.put('new', 1)
     }
-    // Pages that were asked for before the clear may still come.
-    expect(found.length).toBeLessThan(300)
-    const rest = await all(bucket.keys({ cursor: page.cursor }))
-    expect(rest.map(textOf).filter((key) => key !== 'new')).toEqual([])
-  },
-)
+    found.push(textOf(key))
+  }
+  // Pages that were asked for before the clear may still come.
+  expect(found.length).toBeLessThan(300)
+  const rest = await all(bucket.keys({ cursor: page.cursor }))
+  expect(rest.map(textOf).filter((key) => key !== 'new')).toEqual([])
+})
 
 test('cleared values stay away after a restart, and an older version does not open the directory', async () => {
   const dir = temporary()
@@ -142,25 +139,22 @@ test('cleared values stay away after a restart, and an older version does not op
   expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-invalid' })
 })
 
-test.runIf(isWhole)(
-  'a bucket in memory alone is cleared without the disk, and keeps what is durable later',
-  async () => {
-    const dir = temporary()
-    const file = () => readFileSync(join(dir, 'buckets.json'), 'utf8')
-    let cluster = await openCluster({ dir })
-    const cache = cluster.bucket<number>('cache', { durability: 'memory' })
-    await cache.clear()
-    const first = file()
-    for (let i = 0; i < 5; i++) {
-      await cache.put('k', i)
-      expect(await cache.clear()).toBe(1)
-    }
-    expect(file()).toBe(first)
-    await cluster.setBucket('cache', { durability: 'disk', dw: 1 })
-    await cache.put('durable', 1)
-    await cluster.close()
-    cluster = await openCluster({ dir })
-    expect((await cluster.bucket('cache').get('durable')).value).toBe(1)
-    await cluster.close()
-  },
-)
+test('a bucket in memory alone is cleared without the disk, and keeps what is durable later', async () => {
+  const dir = temporary()
+  const file = () => readFileSync(join(dir, 'buckets.json'), 'utf8')
+  let cluster = await openCluster({ dir })
+  const cache = cluster.bucket<number>('cache', { durability: 'memory' })
+  await cache.clear()
+  const first = file()
+  for (let i = 0; i < 5; i++) {
+    await cache.put('k', i)
+    expect(await cache.clear()).toBe(1)
+  }
+  expect(file()).toBe(first)
+  await cluster.setBucket('cache', { durability: 'disk', dw: 1 })
+  await cache.put('durable', 1)
+  await cluster.close()
+  cluster = await openCluster({ dir })
+  expect((await cluster.bucket('cache').get('durable')).value).toBe(1)
+  await cluster.close()
+})

@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest'
 import { RingspunError } from '../../../dist/index.js'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { isWhole, some } from '../../runs.js'
+import { some } from '../../runs.js'
 import { openCluster, temporary, until } from '../../threads/cluster-helpers.js'
 
 test('a key in memory is read at once, and an absent key has a result too', async () => {
@@ -30,52 +30,46 @@ test('a key in memory is read at once, and an absent key has a result too', asyn
   expect(() => bucket.getSync('k')).toThrow('closed')
 })
 
-test.runIf(isWhole)(
-  'soon after a start, reads of shared memory know whether the directory has a key',
-  async () => {
-    const dir = temporary()
-    const open = async () => {
-      const cluster = await openCluster({ dir, dw: 0 })
-      return { cluster, bucket: cluster.bucket<string>('b', { conflicts: 'last-write-wins' }) }
-    }
-    const first = await open()
-    await until('a new one holds nothing', () => first.bucket.getSync('here')?.values.length === 0)
-    const timeout = 60_000
-    await first.bucket.put('here', 'one', { timeout })
-    await first.bucket.put('deleted', 'one', { timeout })
-    await first.bucket.delete('deleted', { timeout })
-    await first.bucket.put('expired', 'one', { timeout, ttl: 1 })
-    await first.cluster.close()
-    const { bucket } = await open()
-    for (const [key, values] of [
-      ['never', []],
-      ['here', ['one']],
-      ['deleted', []],
-      ['expired', []],
-    ] as const) {
-      // No request brings the key into memory.
-      await until(`${key} is known`, () => bucket.getSync(key) !== undefined)
-      expect(bucket.getSync(key)?.values).toEqual(values)
-    }
-  },
-)
+test('soon after a start, reads of shared memory know whether the directory has a key', async () => {
+  const dir = temporary()
+  const open = async () => {
+    const cluster = await openCluster({ dir, dw: 0 })
+    return { cluster, bucket: cluster.bucket<string>('b', { conflicts: 'last-write-wins' }) }
+  }
+  const first = await open()
+  await until('a new one holds nothing', () => first.bucket.getSync('here')?.values.length === 0)
+  const timeout = 60_000
+  await first.bucket.put('here', 'one', { timeout })
+  await first.bucket.put('deleted', 'one', { timeout })
+  await first.bucket.delete('deleted', { timeout })
+  await first.bucket.put('expired', 'one', { timeout, ttl: 1 })
+  await first.cluster.close()
+  const { bucket } = await open()
+  for (const [key, values] of [
+    ['never', []],
+    ['here', ['one']],
+    ['deleted', []],
+    ['expired', []],
+  ] as const) {
+    // No request brings the key into memory.
+    await until(`${key} is known`, () => bucket.getSync(key) !== undefined)
+    expect(bucket.getSync(key)?.values).toEqual(values)
+  }
+})
 
-test.runIf(isWhole)(
-  'with one copy, all keys are read at once again after the next life of a thread has begun',
-  async () => {
-    const cluster = await openCluster({ n: 1, r: 1, w: 1, dw: 0, durability: 'memory' })
-    const bucket = cluster.bucket<number>('one', { conflicts: 'last-write-wins' })
-    const keys = Array.from({ length: 200 }, (_, at) => `k${at}`)
-    await bucket.putMany(keys.map((key, at) => [key, at]))
-    const found = () => keys.map((key) => bucket.getSync(key)?.value)
-    const wanted = keys.map((_, at) => at)
-    await until('all are read', () => !found().includes(undefined))
-    cluster.faults.kill(2)
-    expect(found()).toContain(undefined)
-    await until('all are read again', () => !found().includes(undefined))
-    expect(found()).toEqual(wanted)
-  },
-)
+test('with one copy, all keys are read at once again after the next life of a thread has begun', async () => {
+  const cluster = await openCluster({ n: 1, r: 1, w: 1, dw: 0, durability: 'memory' })
+  const bucket = cluster.bucket<number>('one', { conflicts: 'last-write-wins' })
+  const keys = Array.from({ length: 200 }, (_, at) => `k${at}`)
+  await bucket.putMany(keys.map((key, at) => [key, at]))
+  const found = () => keys.map((key) => bucket.getSync(key)?.value)
+  const wanted = keys.map((_, at) => at)
+  await until('all are read', () => !found().includes(undefined))
+  cluster.faults.kill(2)
+  expect(found()).toContain(undefined)
+  await until('all are read again', () => !found().includes(undefined))
+  expect(found()).toEqual(wanted)
+})
 
 test('every kind of value comes back equal, and in memory of its own', async () => {
   const cluster = await openCluster()

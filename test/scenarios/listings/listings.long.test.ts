@@ -1,7 +1,6 @@
 // A listing has each key once that exists from its beginning to its end, while other keys come and go and a node dies.
 
 import { expect, test } from 'vitest'
-import { isWhole } from '../../runs.js'
 import { all, openCluster, temporary, textOf } from '../../threads/cluster-helpers.js'
 
 const keys = (name: string, count: number) => Array.from({ length: count }, (_, i) => `${name}:${i}`)
@@ -54,7 +53,7 @@ test.each([
   expect(await bucket.count({ prefix: 'lasting:12' })).toBe(111)
 })
 
-test.runIf(isWhole)('other requests of the thread go on while a listing is read', async () => {
+test('other requests of the thread go on while a listing is read', async () => {
   const cluster = await openCluster({})
   const bucket = cluster.bucket<string>('carts')
   await bucket.putMany(

@@ -10,7 +10,6 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type RedisClient, redisTier } from '../../dist/adapters/redis.js'
 import type { Cache, CacheOptions } from '../../dist/index.js'
 import { openSmall } from '../client/helpers.js'
-import { isWhole } from '../runs.js'
 import { hasRedis, startRedis, startRedisCluster } from './redis-servers.js'
 
 const prefix = 'users:'
@@ -90,7 +89,7 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     await expectSharing(nodeRedis(path))
   })
 
-  test.runIf(isWhole)('the same through a cluster of Redis', async () => {
+  test('the same through a cluster of Redis', async () => {
     const ports = await startRedisCluster()
     const nodes = ports.map((port) => ({ host: '127.0.0.1', port }))
     await expectSharing(async () => {

@@ -12,7 +12,6 @@ import { Cluster } from '../../dist/index.js'
 import { runByTurns, runLoad } from '../../dist/load/index.js'
 import { ReplyReader } from '../../dist/load/targets/redis/pipe.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from '../cli/helpers.js'
-import { isWhole } from '../runs.js'
 
 const short = { seconds: 1, warmUpSeconds: 0.2, keys: 500 }
 
@@ -55,7 +54,7 @@ describe('a cluster', () => {
     expect(structuredClone(report)).toEqual(report)
   })
 
-  test.runIf(isWhole)('gets as many requests as are due, and siblings of concurrent writers', async () => {
+  test('gets as many requests as are due, and siblings of concurrent writers', async () => {
     const cluster = await openCluster()
     const drawn = []
     const workload = {
@@ -120,7 +119,7 @@ test('the same seed draws the same operations in the same order', async () => {
 })
 
 describe('a server on loopback', () => {
-  test.runIf(isWhole)('beside an empty target: the keys of others stay, its own go', async () => {
+  test('beside an empty target: the keys of others stay, its own go', async () => {
     const serving = await serve(
       '--dir',
       temporary(),
@@ -198,7 +197,7 @@ describe('the command', () => {
     expect(JSON.parse(json.stdout)).toMatchObject({ holds: true, reports: [{ target: 'empty:' }] })
   })
 
-  test.runIf(isWhole)('takes a workload of the user, and fails when its check does', () => {
+  test('takes a workload of the user, and fails when its check does', () => {
     const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
     onTestFinished(() => rmSync(dir, { recursive: true }))
     const file = join(dir, 'own.mjs')
@@ -240,7 +239,7 @@ describe('the command', () => {
     )
   })
 
-  test.runIf(isWhole)('ends early by Ctrl+C, with its report, and deletes its keys', async () => {
+  test('ends early by Ctrl+C, with its report, and deletes its keys', async () => {
     const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
     const program = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
     const target = `redis://127.0.0.1:${serving.port}`
@@ -272,16 +271,13 @@ describe('the command', () => {
     await serving.end('SIGTERM')
   })
 
-  test.runIf(isWhole)(
-    'ends with status 1 when a service level does not hold, and 64 for wrong options',
-    () => {
-      const missed = run('--sla', 'p50=1ms@2000000000')
-      expect(missed.status).toBe(64)
-      expect(run('--sla', 'p99=1s@100').status).toBe(0)
-      expect(run('--sla', 'get:p0.1=0ms').status).toBe(1)
-      expectRefused(run('--thread', '2'), 64, /did you mean --threads/)
-      expectRefused(run('--event', '100ms kill node 1'), 64, /empty: has no nodes/)
-      expectRefused(run('--seconds', '-1'), 64, /--seconds/)
-    },
-  )
+  test('ends with status 1 when a service level does not hold, and 64 for wrong options', () => {
+    const missed = run('--sla', 'p50=1ms@2000000000')
+    expect(missed.status).toBe(64)
+    expect(run('--sla', 'p99=1s@100').status).toBe(0)
+    expect(run('--sla', 'get:p0.1=0ms').status).toBe(1)
+    expectRefused(run('--thread', '2'), 64, /did you mean --threads/)
+    expectRefused(run('--event', '100ms kill node 1'), 64, /empty: has no nodes/)
+    expectRefused(run('--seconds', '-1'), 64, /--seconds/)
+  })
 })
