@@ -1,9 +1,9 @@
 // A put without a coordinator: the gateway makes the version, sends it to all n replicas at once and collects their answers.
 // Dynamo 6.4: where versions are timestamps, any node may coordinate. One hop to each replica and one back, not two and two.
 //
-// Only for last-write-wins values, while all primaries are healthy and the ring does not change. When that ends before the put
-// is answered, a coordinator takes the put over (coordinated-put.ts) and makes a later version, which replaces this one. After
-// the answer this put must not make another version: a replica that fails then gets a hint (direct-put-hints.ts).
+// Only for last-write-wins values, while all primaries are healthy and the ring does not change. When replicas fail so that
+// w copies, or dw durable ones, cannot be reached, a coordinator takes the put over (coordinated-put.ts) and makes a later version, which
+// replaces this one. Otherwise the put is answered, makes no other version, and a replica that has failed gets a hint (direct-put-hints.ts).
 //
 // Invariants: the stamp is greater than every stamp of this thread, and than the clock at the start of any node. A replica that holds a
 // greater stamp says so and becomes the coordinator. Since 2w > n, two write quorums overlap. So among the replicas that have answered a

@@ -3,21 +3,21 @@
 // covers them all. Spread over the logs of all nodes the same puts need more batches, fsyncs and wake-ups
 // (docs/decisions/hot-path.md has the figures).
 //
-// Then the next node has its turn, so that logs grow alike. The turn passes early when the node has logged nothing for a while,
+// Then the shift of the next node begins, so that logs grow alike. A shift ends early when the node has logged nothing for a while,
 // so that new puts do not wait for a log that is stuck.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { threadsMax } from '../../protocol/address.js'
 import type { Ring } from '../../ring/ring.js'
 
-const putsPerTurn = 1024
+const putsPerShift = 1024
 const silentMsMax = 10
 
 export interface LogRotation {
-  /** The node that has its turn, 0 before the first put, and how many more puts it serves. */
+  /** The node whose shift it is, 0 before the first put, and how many more puts it serves. */
   node: NodeId
   left: number
-  /** When it last confirmed a put, or when its turn began. */
+  /** When it last confirmed a put, or when its shift began. */
   answeredAt: Millis
 }
 
@@ -39,7 +39,7 @@ export function chooseLogWriters(
   if (--writers.left < 0 || now - writers.answeredAt > silentMsMax) {
     // A node that has left the ring has index -1: the first node follows it.
     writers.node = nodes[(nodes.indexOf(writers.node) + 1) % nodes.length] as NodeId
-    writers.left = putsPerTurn - 1
+    writers.left = putsPerShift - 1
     writers.answeredAt = now
   }
   let chosen = 0

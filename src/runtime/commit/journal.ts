@@ -31,7 +31,7 @@ import type { Flushed } from './trees.js'
 
 /** How long a write that no client waits for (dw 0) may wait for others to share its batch. */
 const sharedBatchMs = 5
-/** How long a write of level `memory` may wait for a batch. Until then only the end of the process loses it. */
+/** How long a write of level `memory` may wait for a batch. Until then it survives the death of a thread, but not of the process. */
 const logEveryMs = 20
 /** How long a logged write may wait for an fsync when no answer waits for it. */
 const syncEveryMs = 1_000
