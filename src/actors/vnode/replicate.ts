@@ -1,4 +1,4 @@
-// The one way into the store: puts, read repair, syncs, hints, transfers and bulk load all send `replicate`. It merges the object
+// The way of a copy into the store: puts, read repair, syncs, hints, transfers and bulk load all send `replicate`. It merges the object
 // that comes with the stored one. It is idempotent, so each sender may repeat it.
 
 import { assert } from '../../base/assert.js'
