@@ -124,6 +124,7 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
     put,
     coordinator,
     generation: generationOf(state, coordinator),
+    wasPrimary: fallbackFor === 0,
     silentAt: turn.now + coordinatorSilentMs,
     hasSecondCoordinator: false,
   }
@@ -180,16 +181,27 @@ function areHealthyLate(
   return healthy * 8 > silent
 }
 
-/** The coordinator has not answered in time. If it is not healthy, the next one gets the put too; either may still answer. */
+/** The coordinator has not answered in time. If it may never, the next one gets the put too; either may still answer. */
 function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: Turn): void {
   const { put, coordinator } = pending
-  if (pending.hasSecondCoordinator || isHealthy(state, coordinator) || !mayTryAgain(put)) return
+  if (pending.hasSecondCoordinator || !mayTryAgain(put)) return
+  if (isHealthy(state, coordinator) && !mayHavePassedOn(state, pending)) return
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
   if (next === undefined || !isHealthy(state, next)) return
   pending.hasSecondCoordinator = true
   put.mayBeStored = true
   attempt(state, put, next, turn)
+}
+
+/** A coordinator that is no primary any more passes the put on to one. The gateway does not know to which, nor whether that one has died. */
+function mayHavePassedOn(
+  { ring }: GatewayState,
+  { wasPrimary, coordinator, envelope }: PendingAttempt,
+): boolean {
+  if (!wasPrimary || ring === undefined) return false
+  const { hash, n } = envelope.message
+  return !preferenceList(ring, partitionOf(ring, hash)).slice(0, n).includes(coordinator)
 }
 
 export const attemptKind: RequestKind<PendingAttempt> = {

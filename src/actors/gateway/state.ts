@@ -102,6 +102,8 @@ export interface PendingAttempt {
   readonly put: CoordinatedPut
   readonly coordinator: NodeId
   readonly generation: number
+  /** The coordinator was a primary of the key when it was asked, and no fallback. */
+  readonly wasPrimary: boolean
   /** When another coordinator is asked too, if this one is silent. */
   readonly silentAt: Millis
   /** Another coordinator was asked too. */

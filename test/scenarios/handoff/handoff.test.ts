@@ -150,6 +150,25 @@ describe('a node that joins', () => {
     expect(audit(world, { repairs: false, deep: true })).toMatchObject({ differing: 0 })
   })
 
+  it('and dies with a put that the old owner has passed on: another coordinator answers it', () => {
+    const world = startWorld({ seed: 1, nodes: 4, partitions: 32 })
+    const key = keys.find((each) => partitionOfKey(world, each) % 5 === 0) as string
+    const [old, , , via] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
+    world.add(5)
+    world.pass(1_000)
+    // The put comes to the old owner when the partition has moved.
+    world.network.clog(via, old, 200)
+    const request = world.client.put(key, 'value', { w: 2, via })
+    begin(world, stolenBy(world, 5))
+    world.pass(190)
+    expect(preference(world, key).slice(0, 3)).not.toContain(old)
+    world.network.clog(old, 5, 100)
+    world.pass(30)
+    world.kill(5)
+    expect(answerOf(world, request).type).toBe('put-answered')
+    expect(values(world, key, { r: 3 })).toEqual(['value'])
+  })
+
   it.each(seeds(21, 24))('while an old owner dies: the same (%i)', (seed) => {
     const world = filled(seed, 4)
     world.add(5)
