@@ -1,10 +1,11 @@
 // Queues and workers of BullMQ on a cluster. Each call of `bullmq` stands for a process: it knows of the others only what they tell.
 
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Job, UnrecoverableError, type Worker, withBackend } from 'bullmq'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { bullmq } from '../../dist/adapters/bullmq.js'
 import { Cluster } from '../../dist/index.js'
 import { expectRefused, openShared, small } from '../client/helpers.js'
@@ -222,6 +223,19 @@ test('a child that fails has its parent fail, go on or wait, as the flow says', 
   await until('the other parent has failed', () => failures.length === 1)
   expect(failures[0]).toMatch(/^child bull:bad-parts:.* failed$/)
   expect(await (await queue('wholes').getJob(waits))?.getState()).toBe('waiting-children')
+})
+
+test('a delayed job begins though its timer fires before the clock says that it is due', async () => {
+  const { queue, worker } = await startProcess()
+  const idle = worker('early', async () => {}, { drainDelay: 3_600 })
+  await once(idle, 'drained')
+  const done = completed(idle, 1)
+  const job = await queue('early').add('later', {}, { delay: 1_000 })
+  const now = Date.now
+  const behind = vi.spyOn(Date, 'now').mockImplementation(() => now() - 100)
+  onTestFinished(() => behind.mockRestore())
+  await done
+  expect(await job.getState()).toBe('completed')
 })
 
 test('what cannot be kept is refused', async () => {

@@ -136,9 +136,18 @@ export class JobQueue {
   private expect(dueAt: Millis): void {
     if (dueAt >= this.dueAt) return
     this.dueAt = dueAt
+    this.ringAt(dueAt)
+  }
+
+  /** A timer may fire before the clock says so. A worker that is woken then finds nothing due, and nothing would wake it again. */
+  private ringAt(dueAt: Millis): void {
     clearTimeout(this.dueTimer)
     const ms = Math.min(Math.max(dueAt - Date.now(), 0), timerMsMax)
     this.dueTimer = setTimeout(() => {
+      if (Date.now() < dueAt) {
+        this.ringAt(dueAt)
+        return
+      }
       this.news++
       this.work.ring(1)
     }, ms).unref()
