@@ -238,6 +238,19 @@ test('a delayed job begins though its timer fires before the clock says that it 
   expect(await job.getState()).toBe('completed')
 })
 
+test('cleaning a state that has no list removes no job of another state', async () => {
+  const { queue, worker } = await startProcess()
+  const mail = queue('clean')
+  const done = completed(
+    worker('clean', async () => {}),
+    1,
+  )
+  const job = await mail.add('kept', {})
+  await done
+  expect(await mail.clean(0, 0, 'paused')).toEqual([])
+  expect(await mail.clean(0, 0, 'completed')).toEqual([job.id])
+})
+
 test('what cannot be kept is refused', async () => {
   const { flows, queue } = await startProcess()
   const parent = { id: '1', queue: 'bull:flows' }

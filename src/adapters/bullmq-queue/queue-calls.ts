@@ -133,8 +133,10 @@ export abstract class QueueCalls extends EventEmitter {
     return operate.drain(this.queue, delayed)
   }
 
-  cleanJobsByState(state: string, until: Millis, limit = 0): Promise<string[]> {
-    return operate.clean(this.queue, listOf(state) ?? 'completed', until, limit)
+  /** No job is in the state `paused`: those of a paused queue wait. */
+  async cleanJobsByState(state: string, until: Millis, limit = 0): Promise<string[]> {
+    const list = listOf(state)
+    return list === undefined ? [] : operate.clean(this.queue, list, until, limit)
   }
 
   obliterate({ force, count }: { force: boolean; count: number }): Promise<number> {
