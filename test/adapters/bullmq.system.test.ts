@@ -251,6 +251,14 @@ test('cleaning a state that has no list removes no job of another state', async 
   expect(await mail.clean(0, 0, 'completed')).toEqual([job.id])
 })
 
+test('progress is kept as its JSON, whatever the object holds', async () => {
+  const mail = (await startProcess()).queue('progress')
+  const job = await mail.add('long', {})
+  await job.updateProgress({ at: new Date(0), seen: new Set([1]), share: Number.NaN })
+  const { progress } = (await mail.getJob(job.id as string)) as Job
+  expect(progress).toEqual({ at: '1970-01-01T00:00:00.000Z', seen: {}, share: null })
+})
+
 test('what cannot be kept is refused', async () => {
   const { flows, queue } = await startProcess()
   const parent = { id: '1', queue: 'bull:flows' }

@@ -46,8 +46,10 @@ export abstract class QueueCalls extends EventEmitter {
   }
 
   async updateProgress(id: string, progress: JobProgress): Promise<void> {
-    await operate.setFields(this.queue, id, 'updateProgress', { progress })
-    this.queue.tell('progress', { jobId: id, data: JSON.stringify(progress) })
+    // BullMQ's own stores keep its JSON, so applications pass what a bucket would refuse.
+    const data = JSON.stringify(progress) ?? '0'
+    await operate.setFields(this.queue, id, 'updateProgress', { progress: JSON.parse(data) as JobProgress })
+    this.queue.tell('progress', { jobId: id, data })
   }
 
   async addLog(id: string, row: string, kept?: number): Promise<number> {
