@@ -259,6 +259,27 @@ test('progress is kept as its JSON, whatever the object holds', async () => {
   expect(progress).toEqual({ at: '1970-01-01T00:00:00.000Z', seen: {}, share: null })
 })
 
+test('the largest job that is accepted runs, and fails with errors that are cut to fit', async () => {
+  const { queue, worker } = await startProcess()
+  const mail = queue('largest')
+  const { valueBytesMax } = cluster.options
+  const dataOf = (free: number) => 'x'.repeat(valueBytesMax - free)
+  await expectRefused(() => mail.add('too large', dataOf(64 * 1024)), 'value-too-large')
+  const job = await mail.add('large', dataOf(65 * 1024), { attempts: 3 })
+  await expectRefused(() => job.updateData(dataOf(1024)), 'value-too-large')
+  const errors: Error[] = []
+  let attempts = 0
+  worker('largest', async () => {
+    throw new Error(`attempt ${++attempts} ${'!'.repeat(attempts === 3 ? 200_000 : 20_000)}`)
+  }).on('error', (error) => errors.push(error))
+  await expect.poll(() => job.getState()).toBe('failed')
+  expect(await mail.getJob(job.id as string)).toMatchObject({
+    attemptsMade: 3,
+    failedReason: expect.stringMatching(/^attempt 3 !{10000}/),
+  })
+  expect(errors).toEqual([])
+})
+
 test('what cannot be kept is refused', async () => {
   const { flows, queue } = await startProcess()
   const parent = { id: '1', queue: 'bull:flows' }

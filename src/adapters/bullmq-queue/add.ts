@@ -5,6 +5,7 @@
 import type { JobJson, ParentKeys } from 'bullmq'
 import { expectChild, forgetChild, makeParent, tellParent } from './children.js'
 import { admitOnce } from './deduplication.js'
+import { checkJobSize } from './job-size.js'
 import type { JobQueue } from './queue.js'
 import { delayed, JobError, type JobFields, keyOf, present, type StoredJob, waiting } from './records.js'
 
@@ -99,6 +100,7 @@ export function storedJob(queue: JobQueue, job: JobJson, id: string, turn: numbe
   // BullMQ gives results that a new job cannot have.
   const { failedReason: _reason, returnvalue: _value, stacktrace: _trace, ...given } = job
   const fields: JobFields = present({ ...given, id, opts, delay, priority, timestamp })
+  checkJobSize(fields, queue.store.valueBytesMax)
   const stored = { queue: queue.name, list: 'wait', rank: 0, turn, job: fields } as const
   return delay > 0 ? delayed(stored, turn, timestamp + delay) : waiting(stored, turn, opts.lifo === true)
 }

@@ -7,6 +7,7 @@ import type { JobJson, KeepJobs } from 'bullmq'
 import type { Millis } from '../../base/units.js'
 import { hasChildren, type JobName, releaseParent, waitsFor } from './children.js'
 import { isAwaited } from './ending.js'
+import { withErrorsCut } from './job-size.js'
 import type { JobQueue } from './queue.js'
 import { delayed, type Finished, JobError, present, type StoredJob, waiting } from './records.js'
 import { keptJobs, removeJob } from './remove.js'
@@ -37,7 +38,10 @@ async function changeOwn(
   command: string,
   next: (stored: StoredJob) => StoredJob,
 ): Promise<StoredJob> {
-  const change = (stored: StoredJob | undefined) => next(checkLock(stored, id, token, command))
+  const change = (stored: StoredJob | undefined) => {
+    const changed = next(checkLock(stored, id, token, command))
+    return { ...changed, job: withErrorsCut(changed.job, queue.store.valueBytesMax) }
+  }
   return (await queue.store.change<StoredJob>(queue.jobKey(id), change, endless)) as StoredJob
 }
 

@@ -5,6 +5,7 @@
 import type { JobJson, RetryOptions } from 'bullmq'
 import type { Millis } from '../../base/units.js'
 import { expectAgain, makeParent } from './children.js'
+import { checkJobSize, withErrorsCut } from './job-size.js'
 import type { JobQueue } from './queue.js'
 import {
   delayed,
@@ -38,7 +39,12 @@ export async function setFields(
   command: string,
   fields: Partial<JobJson>,
 ): Promise<void> {
-  await edit(queue, id, command, (stored) => ({ ...stored, job: { ...stored.job, ...fields } }))
+  const { valueBytesMax } = queue.store
+  await edit(queue, id, command, (stored) => {
+    const job = { ...stored.job, ...fields }
+    checkJobSize(job, valueBytesMax)
+    return { ...stored, job: withErrorsCut(job, valueBytesMax) }
+  })
 }
 
 /** Its log then goes when it goes. */

@@ -47,9 +47,11 @@ export class JobStore {
   readonly bucket: Bucket<unknown>
   /** Names this thread. */
   readonly tag = randomUUID().slice(0, 8)
+  readonly valueBytesMax: number
   private latest = 0
 
-  constructor(cluster: Pick<Cluster, 'bucket'>, bucket: string) {
+  constructor(cluster: Pick<Cluster, 'bucket' | 'options'>, bucket: string) {
+    this.valueBytesMax = cluster.options.valueBytesMax
     this.bucket = cluster.bucket(bucket, { exact: true, indexes })
   }
 
