@@ -82,7 +82,7 @@ class JobProcesses {
     const [code] = await once(child, 'exit')
     expect(code).toBe(0)
     const added = this.notes.filter(([what]) => what === 'added')
-    console.log(`${added.length} jobs were added, ${this.killedAt.size} of their processes killed`)
+    process.stdout.write(`${added.length} jobs were added, ${this.killedAt.size} of their processes killed\n`)
   }
 
   /** What must not have happened. */

@@ -33,7 +33,7 @@ import {
 
 const hour = 3_600_000
 /** Far more than any tombstone or message lasts here: an hour in the long run. */
-const ages = runs(hour)
+const ages = Math.max(hour / 10, runs(hour))
 const latest = { conflicts: 'last-write-wins' } as const
 
 /** Tombstones are kept for at least two seconds, the longest time that a copy travels. */
