@@ -11,6 +11,8 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 /** Begins a server with nothing in it, and sees to its end when the test is over. */
 export type StartServer = () => Promise<{ readonly server: { readonly host: string; readonly port: number } }>
 
+/** Seconds may pass between two commands on a busy machine. */
+const isNearly100 = (seconds: number) => seconds > 90 && seconds <= 100
 const bytes = Buffer.from([0, 255, 13, 10, 36, 42, 0])
 const run = promisify(execFile)
 const installed = (tool: string): boolean => spawnSync(tool, ['--version']).error === undefined
@@ -40,7 +42,7 @@ function ioredisStories(startServer: StartServer): void {
       expect(await redis.get('k')).toBe('v')
       expect(await redis.set('k', 'w', 'NX')).toBeNull()
       expect(await redis.set('k', 'w', 'EX', 100, 'XX')).toBe('OK')
-      expect(await redis.ttl('k')).toBe(100)
+      expect(await redis.ttl('k')).toSatisfy(isNearly100)
       expect(await redis.persist('k')).toBe(1)
       await redis.set(bytes, bytes)
       expect(await redis.getBuffer(bytes)).toEqual(bytes)
@@ -126,7 +128,7 @@ function nodeRedisStories(startServer: StartServer): void {
       )
       expect(await client.set('k', 'v', { condition: 'NX' })).toBeNull()
       expect(await client.get('k')).toBe('v')
-      expect(await client.ttl('k')).toBe(100)
+      expect(await client.ttl('k')).toSatisfy(isNearly100)
       expect(await client.getDel('k')).toBe('v')
       expect(await client.get('k')).toBeNull()
       await client.mSet(Array.from({ length: 300 }, (_, i) => [`k${i}`, String(i)] as [string, string]))

@@ -50,7 +50,8 @@ export function hurtNodes(open: Open): void {
 function endNodes(open: Open): void {
   test('a node that is wiped comes back equal, without any client', async () => {
     const cluster = await open(4)
-    await fill(cluster, 0, { w: 3 })
+    // By the primaries: a hint that node 2 kept for a slow one would be wiped with it.
+    await fill(cluster, 0, { w: 3, pw: 3 })
     await cluster.faults.wipe(2)
     await until('node 2 has a new life', () => nodeOf(cluster, 2).generation === 2)
     await healed(cluster)
