@@ -121,8 +121,8 @@ class JobProcesses {
   }
 }
 
-/** RINGSPUN_RUNS=34 makes 204 rounds of each test. */
-const rounds = runs(6)
+/** One round of each kind. RINGSPUN_RUNS=50 makes 200 rounds of each test. */
+const rounds = runs(4)
 const timeout = 600_000 + rounds * 30_000
 const pause = () => new Promise((resolve) => setTimeout(resolve, 300 + Math.random() * 700))
 

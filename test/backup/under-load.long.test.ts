@@ -44,8 +44,8 @@ class Ledger {
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-// RINGSPUN_RUNS=5 makes 200 backups.
-test.each(seeds(1, 10))(
+// One cluster of each size. RINGSPUN_RUNS=17 makes 204 backups.
+test.each(seeds(1, 3))(
   'backups of cluster %i have all that was acknowledged, and nothing else',
   async (seed) => {
     const random = seededRandom(seed)

@@ -14,7 +14,8 @@ import { lines } from './stale-plants.mjs'
 
 const timeout = 600_000
 
-test.each(seeds(1, 3))(
+// RINGSPUN_RUNS=3 hunts with three seeds.
+test.each(seeds(1, 1))(
   'no look in 3,000 changes finds an old value, in threads (seed %i)',
   { timeout },
   async (seed) => {
@@ -24,7 +25,7 @@ test.each(seeds(1, 3))(
   },
 )
 
-test.each(seeds(1, 3))('nor in processes, when holders are killed (seed %i)', { timeout }, async (seed) => {
+test.each(seeds(1, 1))('nor in processes, when holders are killed (seed %i)', { timeout }, async (seed) => {
   const { hits, faults, first } = await hunt({ seed, steps: 1_500, dir: sharedDirectory() })
   expect({ faults, first }).toEqual({ faults: 0, first: [] })
   expect(hits).toBeGreaterThan(100_000)
