@@ -223,7 +223,7 @@ const errors = [
       const events = []
       worker.on('error', (error) => events.push(error.message))
       worker.on('exit', (code) => events.push(code))
-      await once(worker, 'exit').catch(() => once(worker, 'exit'))
+      await watchExit(worker).first
       hold(events.join() === 'uncaught on purpose,1', `it ended with ${events}`)
       other.postMessage(1)
       hold((await message(other)) === 2, 'the other thread answers')
