@@ -181,7 +181,7 @@ function areHealthyLate(
   return healthy * 8 > silent
 }
 
-/** The coordinator has not answered in time. If it may never, the next one gets the put too; either may still answer. */
+/** The coordinator is silent. If it is not healthy, or has passed the put on, the next one gets it too; either may still answer. */
 function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: Turn): void {
   const { put, coordinator } = pending
   if (pending.hasSecondCoordinator || !mayTryAgain(put)) return
