@@ -8,7 +8,6 @@ import { basename, dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { BucketProperties, ClusterStatus } from '../../dist/index.js'
 import { Cluster } from '../../dist/index.js'
-import { isWhole } from '../runs.js'
 import { replaceFile } from '../storage/replace-file.js'
 import { openCluster, quick, refusalOf, temporary, until } from '../threads/cluster-helpers.js'
 import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
@@ -55,7 +54,7 @@ test('one loader runs for a key, however many processes ask', async () => {
   expect(new Set(seen.flatMap(({ values }) => values)).size).toBe(1)
 })
 
-test.runIf(isWhole)('properties that one process gives a bucket hold in all of them', async () => {
+test('properties that one process gives a bucket hold in all of them', async () => {
   const { members } = await openMembers(2)
   const [one, two] = members as Two
   await one.do('setBucket', { name: 'carts', properties: { r: 1 } })
@@ -122,7 +121,7 @@ test('when the holder is killed, another is begun, and requests go on', async ()
   expect(holderOf(dir)).not.toBe(second)
 })
 
-test.runIf(isWhole)('a load that outlives the holder does not replace what was set since', async () => {
+test('a load that outlives the holder does not replace what was set since', async () => {
   const { dir, members } = await openMembers(2)
   const [one, two] = members as Two
   await two.do('load', { key: 'other', calls: 1 })
@@ -150,45 +149,39 @@ async function openWhenFree(dir: string) {
   }
 }
 
-test.runIf(isWhole)(
-  'the memory of a dead holder is not used when another process has written to the directory since',
-  async () => {
-    const { dir, members } = await openMembers(1)
-    const [one] = members as [Member]
-    await one.do('put', { key: 'k', value: 'old', options: { w: 3, dw: 3 } })
-    // Stopped, it keeps the memory, and begins no holder.
-    one.child.kill('SIGSTOP')
-    await killHolder(dir)
-    const cluster = await openWhenFree(dir)
-    await cluster.bucket('default').put('k', 'new', { w: 3, dw: 3 })
-    await cluster.close()
-    one.child.kill('SIGCONT')
-    await one.do('putAgain', { key: 'other', value: 1 })
-    for (let i = 0; i < 20; i++) expect(await one.do('get', { key: 'k' })).toEqual(['new'])
-    expect(['new', 'not in memory']).toContain(String(await one.do('getSync', { key: 'k' })))
-  },
-)
+test('the memory of a dead holder is not used when another process has written to the directory since', async () => {
+  const { dir, members } = await openMembers(1)
+  const [one] = members as [Member]
+  await one.do('put', { key: 'k', value: 'old', options: { w: 3, dw: 3 } })
+  // Stopped, it keeps the memory, and begins no holder.
+  one.child.kill('SIGSTOP')
+  await killHolder(dir)
+  const cluster = await openWhenFree(dir)
+  await cluster.bucket('default').put('k', 'new', { w: 3, dw: 3 })
+  await cluster.close()
+  one.child.kill('SIGCONT')
+  await one.do('putAgain', { key: 'other', value: 1 })
+  for (let i = 0; i < 20; i++) expect(await one.do('get', { key: 'k' })).toEqual(['new'])
+  expect(['new', 'not in memory']).toContain(String(await one.do('getSync', { key: 'k' })))
+})
 
-test.runIf(isWhole)(
-  'a process that never lets its event loop run stops reading the memory of a dead holder',
-  async () => {
-    const { dir, members } = await openMembers(2)
-    const [one, two] = members as Two
-    await one.do('put', { key: 'k', value: 'old', options: { w: 3, dw: 3 } })
-    await two.do('get', { key: 'k', options: { r: 3 } })
-    const isSpinning = new Promise((resolve) => {
-      two.heard = resolve
-    })
-    const spun = two.do('spin', { key: 'k', msMax: 20_000 })
-    expect(await isSpinning).toEqual({ spinning: '["old"]' })
-    await killHolder(dir)
-    await one.do('putAgain', { key: 'k', value: 'new' })
-    expect(await spun).toBe('memory does not answer')
-    expect(await two.do('get', { key: 'k' })).toEqual(['new'])
-  },
-)
+test('a process that never lets its event loop run stops reading the memory of a dead holder', async () => {
+  const { dir, members } = await openMembers(2)
+  const [one, two] = members as Two
+  await one.do('put', { key: 'k', value: 'old', options: { w: 3, dw: 3 } })
+  await two.do('get', { key: 'k', options: { r: 3 } })
+  const isSpinning = new Promise((resolve) => {
+    two.heard = resolve
+  })
+  const spun = two.do('spin', { key: 'k', msMax: 20_000 })
+  expect(await isSpinning).toEqual({ spinning: '["old"]' })
+  await killHolder(dir)
+  await one.do('putAgain', { key: 'k', value: 'new' })
+  expect(await spun).toBe('memory does not answer')
+  expect(await two.do('get', { key: 'k' })).toEqual(['new'])
+})
 
-test.runIf(isWhole)('options that differ from those of the running nodes are named', async () => {
+test('options that differ from those of the running nodes are named', async () => {
   const { dir, members } = await openMembers(1)
   const other = await Member.start()
   const open = (given: object) => other.say('open', { options: { dir, shared: true, ...given } })
@@ -204,7 +197,7 @@ test.runIf(isWhole)('options that differ from those of the running nodes are nam
   expect(String(await members[0]?.do('log'))).toContain('node 1 is up')
 })
 
-test.runIf(isWhole)('a relative directory is relative to the process that opens it', async () => {
+test('a relative directory is relative to the process that opens it', async () => {
   const dir = sharedDirectory()
   const member = await Member.start()
   const given = { ...options, dir: basename(dir), shared: { lingerMs: 0 } }
@@ -260,25 +253,22 @@ test('processes with another version of ringspun are told which, by either side'
   expect(error.message).toContain('ringspun 99.0.0')
 })
 
-test.runIf(isWhole)(
-  'a holder refuses another version while it is used, and then makes way for it',
-  async () => {
-    const { dir, members } = await openMembers(1, { shared: { lingerMs: 60_000 } })
-    const greet = async () => {
-      const socket = connect(join(dir, 'processes', 'socket'))
-      socket.write('{"ringspun":"99.0.0","format":99,"process":4711,"wants":"attach"}\n')
-      const [line] = await once(socket, 'data')
-      return JSON.parse(String(line)) as { readonly state: string }
-    }
-    expect(await greet()).toMatchObject({ state: 'refused', ringspun: expect.any(String) })
-    await members[0]?.do('close')
-    const pid = holderOf(dir)
-    let state = 'refused'
-    while (state === 'refused') ({ state } = await greet())
-    expect(state).toBe('closing')
-    await until('the holder has ended', () => !isRunning(pid))
-  },
-)
+test('a holder refuses another version while it is used, and then makes way for it', async () => {
+  const { dir, members } = await openMembers(1, { shared: { lingerMs: 60_000 } })
+  const greet = async () => {
+    const socket = connect(join(dir, 'processes', 'socket'))
+    socket.write('{"ringspun":"99.0.0","format":99,"process":4711,"wants":"attach"}\n')
+    const [line] = await once(socket, 'data')
+    return JSON.parse(String(line)) as { readonly state: string }
+  }
+  expect(await greet()).toMatchObject({ state: 'refused', ringspun: expect.any(String) })
+  await members[0]?.do('close')
+  const pid = holderOf(dir)
+  let state = 'refused'
+  while (state === 'refused') ({ state } = await greet())
+  expect(state).toBe('closing')
+  await until('the holder has ended', () => !isRunning(pid))
+})
 
 test.skipIf(process.getuid?.() !== 0)('only processes of one user share a directory', async () => {
   const { dir } = await openMembers(1)

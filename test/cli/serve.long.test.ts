@@ -6,7 +6,7 @@ import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { isWhole, some } from '../runs.js'
+import { some } from '../runs.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const
@@ -99,35 +99,32 @@ describe('serving', () => {
     },
   )
 
-  test.runIf(isWhole)(
-    'SIGKILL under load: everything acknowledged is there, also through a Unix socket',
-    async () => {
-      const dir = temporary()
-      const socket = `${temporary()}/door`
-      const door = process.platform === 'win32' ? [] : ['--socket', socket]
-      const first = await serve('--dir', dir, ...door, ...few)
-      const connection = await Connection.open(door.length > 0 ? socket : first.port)
-      const acknowledged: number[] = []
-      const told = Promise.allSettled(
-        Array.from({ length: 5_000 }, async (_, number) => {
-          await connection.say('SET', `k${number}`, `v${number}`)
-          acknowledged.push(number)
-        }),
-      )
-      await expect.poll(() => acknowledged.length, { interval: 2 }).toBeGreaterThan(500)
-      if (door.length > 0) expect(first.stdout()).toContain(` pid=${first.pid} socket=${socket}\n`)
-      await first.end('SIGKILL')
-      await told
+  test('SIGKILL under load: everything acknowledged is there, also through a Unix socket', async () => {
+    const dir = temporary()
+    const socket = `${temporary()}/door`
+    const door = process.platform === 'win32' ? [] : ['--socket', socket]
+    const first = await serve('--dir', dir, ...door, ...few)
+    const connection = await Connection.open(door.length > 0 ? socket : first.port)
+    const acknowledged: number[] = []
+    const told = Promise.allSettled(
+      Array.from({ length: 5_000 }, async (_, number) => {
+        await connection.say('SET', `k${number}`, `v${number}`)
+        acknowledged.push(number)
+      }),
+    )
+    await expect.poll(() => acknowledged.length, { interval: 2 }).toBeGreaterThan(500)
+    if (door.length > 0) expect(first.stdout()).toContain(` pid=${first.pid} socket=${socket}\n`)
+    await first.end('SIGKILL')
+    await told
 
-      const second = await serve('--dir', dir, ...door)
-      expect(await missing(acknowledged, second.port)).toEqual([])
-      if (door.length > 0) {
-        expect(await missing(acknowledged, socket)).toEqual([])
-        expectRefused(ringspun('serve', '--dir', temporary(), '--port', '0', ...door), 69, socket)
-      }
-      await second.end('SIGTERM')
-    },
-  )
+    const second = await serve('--dir', dir, ...door)
+    expect(await missing(acknowledged, second.port)).toEqual([])
+    if (door.length > 0) {
+      expect(await missing(acknowledged, socket)).toEqual([])
+      expectRefused(ringspun('serve', '--dir', temporary(), '--port', '0', ...door), 69, socket)
+    }
+    await second.end('SIGTERM')
+  })
 
   test('as a cache, nothing but its identity is written', async () => {
     const dir = temporary()
