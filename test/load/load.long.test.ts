@@ -8,18 +8,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { Cluster } from '../../dist/index.js'
 import { runByTurns, runLoad } from '../../dist/load/index.js'
 import { ReplyReader } from '../../dist/load/targets/redis/pipe.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from '../cli/helpers.js'
+import { openCluster } from '../threads/cluster-helpers.js'
 
 const short = { seconds: 1, warmUpSeconds: 0.2, keys: 500 }
-
-async function openCluster() {
-  const cluster = await Cluster.open({ nodes: 4, partitions: 16, memory: 32 * 1024 * 1024, log: () => {} })
-  onTestFinished(() => cluster.close())
-  return cluster
-}
 
 async function keysLeft(cluster) {
   const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))
@@ -28,7 +22,7 @@ async function keysLeft(cluster) {
 
 describe('a cluster', () => {
   test('is measured by two threads while a node dies, and keeps every write', async () => {
-    const cluster = await openCluster()
+    const cluster = await openCluster({ nodes: 4 })
     const rows = []
     const report = await runLoad({
       ...short,
@@ -55,7 +49,7 @@ describe('a cluster', () => {
   })
 
   test('gets as many requests as are due, and siblings of concurrent writers', async () => {
-    const cluster = await openCluster()
+    const cluster = await openCluster({ nodes: 4 })
     const drawn = []
     const workload = {
       bucket: { conflicts: 'siblings' },
@@ -80,7 +74,7 @@ describe('a cluster', () => {
   })
 
   test('refuses more threads for a workload that cannot be sent to them, and unknown nodes', async () => {
-    const cluster = await openCluster()
+    const cluster = await openCluster({ nodes: 4 })
     const workload = { draw: () => ({ type: 'get', key: 'x' }) }
     const refused = (message) =>
       expect.objectContaining({ code: 'option-invalid', message: expect.stringMatching(message) })

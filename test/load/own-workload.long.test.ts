@@ -4,17 +4,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { Cluster } from '../../dist/index.js'
 import { runLoad } from '../../dist/load/index.js'
+import { openCluster } from '../threads/cluster-helpers.js'
 
 const short = { seconds: 0.3, warmUpSeconds: 0, keys: 100, inFlight: 8 }
 const json = (data) => Buffer.from(JSON.stringify(data))
-
-async function openCluster() {
-  const cluster = await Cluster.open({ nodes: 3, partitions: 16, memory: 32 * 1024 * 1024, log: () => {} })
-  onTestFinished(() => cluster.close())
-  return cluster
-}
 
 async function keysLeft(cluster) {
   const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))
