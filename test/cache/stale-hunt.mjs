@@ -193,14 +193,14 @@ function openWriter(cluster, tell, random) {
 }
 
 /**
- * The keys that are found while this thread reaches no node. `deletes`: a deletion is then known by shared memory alone, which takes five
+ * The keys that are found while this thread reaches no node. A deletion is then known by shared memory alone, which takes five
  * seconds. The other thread still reaches the nodes, which have the old value.
  */
-async function findCutOff(cluster, writer, deletes) {
+async function findCutOff(cluster, writer) {
   for (let read = 0; read < 3; read++) writer.find()
   for (const { node } of cluster.status().nodes) cluster.faults.isolate(node)
   const found = writer.find()
-  if (deletes) await writer.forget(0)
+  await writer.forget(0)
   await pause(5)
   cluster.faults.heal()
   return found
@@ -234,7 +234,7 @@ async function huntInThreads(random) {
     await pause(5)
   }
   await change(writer, [joinNode, () => cluster.faults.kill(1), () => cluster.faults.wipe(2)], isOver)
-  const cutOff = isOver() ? [] : await findCutOff(cluster, writer, steps >= 1_000)
+  const cutOff = isOver() ? [] : await findCutOff(cluster, writer)
   if (!isOver()) await writer.setAll()
   tell(stopAt, 1)
   const [{ looks, hits, faults }] = await looked
