@@ -169,7 +169,7 @@ export interface Turn {
   readonly mortalWrites: number
   /** Mean pause between two syncs of anti-entropy; 0: it does not run by itself. */
   readonly antiEntropyEveryMs: Millis
-  /** No client has sent a request for a minute: what repeats without need should repeat seldom, so that an idle process uses no processor. */
+  /** No client has written for a minute, and none asks now: what repeats without need should repeat seldom, so that an idle process uses no processor. */
   readonly isResting: boolean
   /** Of this life of the node. With the partition it names a vnode in the versions that it makes. */
   readonly incarnation: Incarnation

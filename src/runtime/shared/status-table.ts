@@ -123,7 +123,7 @@ export class StatusTable {
     return Atomics.load(this.words, changesWord)
   }
 
-  /** True after a minute without requests: nodes beat, gossip and compare replicas seldom (threads/pulse.ts). */
+  /** True after a minute without writes, but not while nodes are asked: nodes beat, gossip and compare replicas seldom (threads/pulse.ts). */
   get isResting(): boolean {
     return Atomics.load(this.words, restWord) === 1
   }

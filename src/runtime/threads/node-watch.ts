@@ -12,8 +12,10 @@ import { Pulse, silenceMax } from './pulse.js'
 const silentWarnMs = 1_000
 /** At the end of a rest each node is woken. One that has not beaten after this time hangs. */
 const wakeMsMax = 200
-/** Without a request for so long, the cluster rests. */
-const restAfterMs: Millis = 60_000
+/** The cluster rests when it has had no write for so long. */
+const restAfterWriteMs: Millis = 60_000
+/** And no request for so long: enough to notice a node that hangs since that request. */
+const restAfterRequestMs: Millis = 500
 
 /** Between two reports of lost hints of one node. */
 const hintsReportEveryMs: Millis = 10_000
@@ -39,6 +41,9 @@ export class NodeWatch {
   /** Since then the nodes beat at their usual pace. */
   private awakeSince = now()
   private wasResting = false
+  /** The writes of all nodes, and when that number changed last. */
+  private writes = 0
+  private writtenAt = now()
 
   constructor(
     status: StatusTable,
@@ -78,8 +83,14 @@ export class NodeWatch {
     const { status, wasResting } = this
     this.wasResting = status.isResting
     if (wasResting && !this.wasResting) this.awakeSince = at
-    if (this.wasResting || this.slow.size > 0) return
-    if (at > Math.max(this.awakeSince, status.greatest('requestedAt')) + restAfterMs) status.isResting = true
+    let writes = 0
+    for (const node of this.lives.keys())
+      writes += status.counter(node, 'puts') + status.counter(node, 'replications')
+    if (writes !== this.writes) this.writtenAt = at
+    this.writes = writes
+    if (this.wasResting || this.slow.size > 0 || at <= this.writtenAt + restAfterWriteMs) return
+    const requestedAt = Math.max(this.awakeSince, status.greatest('requestedAt'))
+    if (at > requestedAt + restAfterRequestMs) status.isResting = true
   }
 
   /** Lost hints leave a write one copy short until replicas are compared. */

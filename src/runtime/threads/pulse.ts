@@ -1,6 +1,6 @@
 // The pulse of a thread: nodes beat by it, and the opener looks at their beats. It runs 20 times a second, and once a second while the
-// cluster rests. The opener declares the rest after a minute without requests. The first request ends it: its client wakes all threads that
-// have a pulse, so that a node which hangs is noticed as soon as it is needed.
+// cluster rests. The opener declares the rest after a minute without writes (node-watch.ts). Any request ends it, a read for half a second:
+// its client wakes all threads that have a pulse, so that a node which hangs is noticed as soon as it is needed.
 
 import type { Millis } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'

@@ -1,4 +1,4 @@
-// What the log says of a node that stands still: once that it does, and once that it goes on.
+// What the log says of a node that stands still: once that it does, and once that it goes on. And when the cluster rests.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { loggedEvents } from '../../../src/client/operator/logged-events.js'
@@ -23,12 +23,12 @@ function watchNode() {
   const lines: string[] = []
   const told: string[] = []
   const heart = { stoodAt: Number.POSITIVE_INFINITY }
+  const asked = { writes: 0, at: Number.POSITIVE_INFINITY }
   const status = {
     lastBeat: () => Math.min(heart.stoodAt, Date.now()),
-    // Requests come all the time.
     isResting: false,
-    greatest: () => Date.now(),
-    counter: () => 0,
+    greatest: () => Math.min(asked.at, Date.now()),
+    counter: (_node: number, name: string) => (name === 'replications' ? asked.writes : 0),
     state: () => 'up',
   }
   const events = {
@@ -44,7 +44,7 @@ function watchNode() {
     events as unknown as MachineEvents,
     damages,
   )
-  return { lines, told, heart, watch }
+  return { lines, told, heart, watch, asked, status }
 }
 
 test('a node that stands still is logged once, and its return once', () => {
@@ -79,5 +79,23 @@ test('a short pause is not logged, and neither is the return of a node that was 
   heart.stoodAt = Number.POSITIVE_INFINITY
   vi.advanceTimersByTime(1_000)
   expect(lines).toHaveLength(1)
+  watch.stop()
+})
+
+test('the cluster rests a minute after a write, and half a second after a read', () => {
+  const { watch, asked, status } = watchNode()
+  const isRestingAfter = (ms: number) => vi.advanceTimersByTime(ms) && status.isResting
+  const ask = (writes: number) => {
+    Object.assign(asked, { at: Date.now(), writes: asked.writes + writes })
+    status.isResting = false
+    watch.pulse.adjust()
+  }
+  expect(isRestingAfter(100_000)).toBe(false)
+  ask(1)
+  expect([isRestingAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
+  ask(0)
+  expect([isRestingAfter(400), isRestingAfter(300)]).toEqual([false, true])
+  ask(1)
+  expect([isRestingAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
   watch.stop()
 })
