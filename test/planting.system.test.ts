@@ -9,7 +9,6 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { copyBuild, plant } from '../scripts/copy-build.mjs'
-import { bugs } from './sim/planted/bugs.mjs'
 
 const folder = mkdtempSync(join(tmpdir(), 'ringspun-planting-'))
 let dist: string
@@ -22,7 +21,7 @@ const urlOf = (path: string) => new URL(path, import.meta.url).href
 
 describe('planted functions', () => {
   it('finds the function of each bug', async () => {
-    for (const { name } of bugs) await plant(dist, urlOf('./sim/planted/bugs.mjs'), name)
+    await plant(dist, urlOf('./sim/planted/bugs.mjs'))
   })
 
   it('finds the functions of all stages', async () => {

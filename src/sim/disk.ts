@@ -133,7 +133,7 @@ export class FaultyDisk implements Store {
     const { random } = this.ports
     if (!row.startsWith(objectRows) || value.length === 0 || random() >= rotChance) return value
     if (random() < 0.3) return new RingspunError('storage-failed', 'injected: EIO', { reason: 'EIO' })
-    const seen = Uint8Array.from(value)
+    const seen = new Uint8Array(value)
     const at = randomBelow(random, seen.length)
     seen[at] = (seen[at] as number) ^ (1 << randomBelow(random, 8))
     return seen

@@ -85,7 +85,7 @@ export class InvariantChecker {
     const view = life?.storage?.memory.peek(key, hash) ?? row
     if (view === undefined) return undefined
     try {
-      return decodeObject(Uint8Array.from(view), hash)
+      return decodeObject(new Uint8Array(view), hash)
     } catch {
       return undefined
     }

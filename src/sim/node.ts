@@ -281,7 +281,7 @@ export class SimNode {
     this.disk.walk(redoBounds.after, redoBounds.before, Number.MAX_SAFE_INTEGER, (_error, rows) => {
       const chosen = rows[Math.floor(at * rows.length)]
       if (chosen === undefined) return
-      const value = Uint8Array.from(chosen.value)
+      const value = new Uint8Array(chosen.value)
       const byte = Math.floor(at * value.length)
       value[byte] = (value[byte] as number) ^ 0x10
       this.disk.commit([{ row: chosen.row, value }], 'disk', () => {})

@@ -7,7 +7,7 @@ import { sign } from '../merkle/tree.js'
 import { keyEntry, objectEntry } from '../order/terms.js'
 import { isHintKey } from '../protocol/hint.js'
 import { hashOf, partitionOf, type Ring } from '../ring/ring.js'
-import { Account } from '../runtime/accounts/account.js'
+import { Account, BucketAccounts } from '../runtime/accounts/account.js'
 import { keyOfRow, partitionBounds } from '../storage/row-keys.js'
 import { endOf } from '../versions/lifetime.js'
 import type { StoredObject } from '../versions/object.js'
@@ -16,6 +16,8 @@ import type { CheckName } from './check-name.js'
 import { keyOf } from './client.js'
 import type { SimNode } from './node.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
+
+const accountFields = Object.keys(new Account()) as (keyof Account)[]
 
 /** All objects of a node: those in memory, and the rows of the others. */
 export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Uint8Array> {
@@ -27,7 +29,7 @@ export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Ui
     if (host?.journal?.isDeleted(key) !== true) objects.set(key, value)
   }
   const visit = (key: Key, _hash: number, value: Uint8Array) => {
-    if (!isHintKey(key)) objects.set(key, Uint8Array.from(value))
+    if (!isHintKey(key)) objects.set(key, new Uint8Array(value))
   }
   for (let cursor = storage?.memory.walk(0, 4096, visit) ?? 0; cursor !== 0; )
     cursor = storage?.memory.walk(cursor, 4096, visit) ?? 0
@@ -39,30 +41,27 @@ export function wrongAccount(node: SimNode, ring: Ring): string | undefined {
   const accounts = node.host?.accounts
   if (accounts === undefined) return undefined
   accounts.advance(accounts.asOf)
-  const counted = new Map<string, Account[]>()
+  const counted = new Map<string, BucketAccounts>()
   const signature = { high: 0, low: 0 }
   for (const [key, object] of objectsOf(node)) {
     const hash = hashOf(ring, key)
     const prefix = key.slice(0, key.indexOf('\0') + 1)
     const partition = partitionOf(ring, hash)
-    let bucket = counted.get(prefix)
-    if (bucket === undefined) {
-      bucket = Array.from({ length: ring.partitions }, () => new Account())
-      counted.set(prefix, bucket)
-    }
+    const bucket = counted.get(prefix) ?? new BucketAccounts(prefix, ring.partitions)
+    counted.set(prefix, bucket)
     sign(object, hash, signature)
     const ends = endOf(object, 0, object.length, Number.NEGATIVE_INFINITY)
-    bucket[partition]?.change(1, ends, accounts.asOf, key.length + object.length, signature)
+    bucket.at(partition).change(1, ends, accounts.asOf, key.length + object.length, signature)
   }
   for (const prefix of new Set([...counted.keys(), ...(accounts.prefixes() ?? [])])) {
     for (let partition = 0; partition < ring.partitions; partition++) {
       const kept = accounts.of(prefix, partition)
       if (kept === undefined) continue
-      const right = counted.get(prefix)?.[partition] ?? new Account()
+      const right = counted.get(prefix)?.at(partition) ?? new Account()
       right.knownUntil = kept.knownUntil
       // Sums of doubles depend on their order.
       if (Math.abs(right.expirySum - kept.expirySum) < 1) right.expirySum = kept.expirySum
-      if (JSON.stringify(kept) === JSON.stringify(right)) continue
+      if (accountFields.every((field) => kept[field] === right[field])) continue
       const place = `node ${node.node}, ${prefix.slice(0, -1)}, partition ${partition}`
       return `${place}: ${JSON.stringify(kept)}, counted ${JSON.stringify(right)}`
     }

@@ -26,7 +26,7 @@ export function copiesOf(world: World, key: string): (StoredObject | undefined |
     const view = node?.storage?.memory.peek(internal, hash) ?? stored
     if (view === undefined) return undefined
     try {
-      return decodeObject(Uint8Array.from(view), hash)
+      return decodeObject(new Uint8Array(view), hash)
     } catch {
       return damaged
     }

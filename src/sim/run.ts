@@ -49,10 +49,12 @@ export interface RunOptions {
   readonly trace?: boolean
   /** The data for operations of style `application`. */
   readonly application?: Application | undefined
+  /** The run ends early when such a violation is found while the faults go on. */
+  readonly endsAt?: (violation: Violation) => boolean
 }
 
 export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
-  const { trace = false } = options
+  const { trace = false, endsAt = () => false } = options
   const applying = options.application && new ApplicationWorkload(options.application)
   const rare = new Map<RareBranch, { taken: number; seen: number }>()
   let nemesis: Nemesis | undefined
@@ -89,11 +91,12 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
     for (const operation of plan.operations) {
       world.schedule(operation.at, () => perform(sessions, operation, plan.seed, applying, counting, ranging))
     }
-    for (let second = 0; second < plan.seconds; second++) {
+    const isOver = () => checks.violations.some(endsAt)
+    for (let second = 0; second < plan.seconds && !isOver(); second++) {
       world.pass(limitsEveryMs)
       checks.checkLimits()
     }
-    new Ending(world, sessions, checks, nemesis, applying, counting).run()
+    if (!isOver()) new Ending(world, sessions, checks, nemesis, applying, counting).run()
   } catch (error) {
     checks.fail(
       'an invariant is broken',

@@ -175,7 +175,7 @@ class PlannedStore implements FaultyStore {
       if (value.length === 0) continue
       this.note(fault)
       // The inner store keeps the right value: the bit flipped on the way out.
-      seen = Uint8Array.from(seen)
+      seen = new Uint8Array(seen)
       const at = randomBelow(this.ports.random, seen.length)
       seen[at] = (seen[at] as number) ^ (1 << randomBelow(this.ports.random, 8))
     }

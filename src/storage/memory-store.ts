@@ -64,7 +64,7 @@ class SortedStore implements MemoryStore {
   commit(writes: readonly Write[], level: CommitLevel, done: Done): void {
     if (!this.closed) {
       const copies: Write[] = []
-      for (const { row, value } of writes) copies.push({ row, value: value && Uint8Array.from(value) })
+      for (const { row, value } of writes) copies.push({ row, value: value && new Uint8Array(value) })
       this.applyUnsynced(copies)
       if (level === 'disk' || this.unsyncedBytes > unsyncedBytesMax) this.sync()
     }

@@ -2,9 +2,12 @@
 // should find it. Without a bug the same seeds pass: simulate.test.ts and .ci/run run them. The output says how many seeds
 // each bug took.
 
-import { availableParallelism } from 'node:os'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it } from 'vitest'
 import { bugs } from './planted/bugs.mjs'
 
 const seeds = 200
@@ -18,18 +21,23 @@ interface Hunted {
   readonly seen?: Readonly<Record<string, string>>
 }
 
-function hunt(name: string): Promise<Hunted> {
-  return new Promise((resolve, reject) => {
-    const worker = new Worker(new URL('./hunt.mjs', import.meta.url), { workerData: { name, seeds } })
-    worker.once('message', resolve)
-    worker.once('error', reject)
-  })
+const folder = mkdtempSync(join(tmpdir(), 'ringspun-planted-'))
+const hunter = new Worker(new URL('./hunt.mjs', import.meta.url), { workerData: { folder, seeds } })
+
+afterAll(async () => {
+  await hunter.terminate()
+  rmSync(folder, { recursive: true, force: true })
+})
+
+async function hunt(name?: string): Promise<Hunted> {
+  hunter.postMessage(name)
+  return (await once(hunter, 'message'))[0]
 }
 
 const took: number[] = []
 
 // The same seeds give the same result: a second try would change nothing.
-describe('planted bugs', { concurrent: availableParallelism() > 1, retry: 0 }, () => {
+describe('planted bugs', { retry: 0 }, () => {
   for (const { name } of bugs) {
     it(name, { timeout: 900_000 }, async () => {
       const found = await hunt(name)
@@ -41,6 +49,10 @@ describe('planted bugs', { concurrent: availableParallelism() > 1, retry: 0 }, (
         process.stdout.write(`found by seed ${found.seed}, after ${found.seeds} seeds: ${name}\n`)
     })
   }
+
+  it('leave nothing behind when they are switched off', async () => {
+    expect(await hunt()).toEqual({ seen: [] })
+  })
 })
 
 describe('the table', () => {

@@ -55,7 +55,7 @@ export class StoredHome {
     const stored: Stored = {
       subject,
       revision,
-      bytes: Uint8Array.from(bytes),
+      bytes: new Uint8Array(bytes),
       at,
       previous,
       goneAt: undefined,

@@ -31,8 +31,33 @@ export const bugs = [
   ...mergingBugs,
 ]
 
-/** For scripts/copy-build.mjs: the bug of this name. */
-export function plants(name) {
-  const { file, of, plant } = bugs.find((bug) => bug.name === name)
-  return { [file]: { [of]: plant } }
+/** The function or class that stands at each place now, by file and name. */
+const places = new Map()
+
+/** For scripts/copy-build.mjs: a switch in the place of each bug. So one copy serves all bugs, and V8 compiles it once. */
+export function plants() {
+  const all = {}
+  for (const { file, of } of bugs)
+    all[file] = { ...all[file], [of]: (right) => switchOf(`${file} ${of}`, right) }
+  return all
+}
+
+function switchOf(name, right) {
+  const place = { right, now: right }
+  places.set(name, place)
+  return function (...given) {
+    return new.target === undefined ? place.now.apply(this, given) : new place.now(...given)
+  }
+}
+
+/** From now on the copy has this bug, and no other. */
+export function switchOn({ file, of, plant }) {
+  switchOff()
+  const place = places.get(`${file} ${of}`)
+  place.now = plant(place.right)
+}
+
+/** From now on the copy has no bug. */
+export function switchOff() {
+  for (const place of places.values()) place.now = place.right
 }
