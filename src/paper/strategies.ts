@@ -23,8 +23,8 @@ export interface Partitioning {
   rangeOf(hash: number): number
   /** Size of a range as a share of the ring; all sum to 1. */
   share(range: number): number
-  /** All nodes in order of preference, each once. A new array each time. */
-  preferenceList(range: number): readonly NodeId[]
+  /** All nodes in order of preference, each once, or the first `most` of them. A new array each time. */
+  preferenceList(range: number, most?: number): readonly NodeId[]
   /** Bytes of membership metadata on each node: 4 for a token, 2 for a node. */
   readonly metadataBytes: number
 }
@@ -65,7 +65,7 @@ export function byOwners(nodes: readonly NodeId[], owners: Uint16Array): Partiti
     ...equalRanges(owners.length),
     name: 3,
     nodes,
-    preferenceList: (range) => walk(owners, range, nodes),
+    preferenceList: (range, most) => walk(owners, range, nodes, most),
     metadataBytes: owners.length * nodeBytes,
   }
 }
@@ -84,7 +84,7 @@ function byTokens(nodes: readonly NodeId[], tokens: Tokens): Partitioning {
         range === 0 ? (positions[ranges - 1] as number) - hashes : (positions[range - 1] as number)
       return ((positions[range] as number) - before) / hashes
     },
-    preferenceList: (range) => walk(owners, range, nodes),
+    preferenceList: (range, most) => walk(owners, range, nodes, most),
     metadataBytes: ranges * (tokenBytes + nodeBytes),
   }
 }
@@ -95,9 +95,9 @@ function placedByTokens(nodes: readonly NodeId[], partitions: number, tokens: To
     ...equalRanges(partitions),
     name: 2,
     nodes,
-    preferenceList: (range) => {
+    preferenceList: (range, most) => {
       const end = Math.ceil(((range + 1) * hashes) / partitions)
-      return walk(tokens.owners, firstToken(tokens, end), nodes)
+      return walk(tokens.owners, firstToken(tokens, end), nodes, most)
     },
     metadataBytes: tokens.owners.length * (tokenBytes + nodeBytes),
   }
@@ -149,13 +149,18 @@ function firstToken({ positions }: Tokens, position: number): number {
 }
 
 /** Clockwise from an index, each node once; nodes without partitions come last. */
-function walk(owners: Uint16Array, from: number, nodes: readonly NodeId[]): readonly NodeId[] {
+function walk(
+  owners: Uint16Array,
+  from: number,
+  nodes: readonly NodeId[],
+  most = nodes.length,
+): readonly NodeId[] {
   const seen = new Set<NodeId>()
-  for (let step = 0; step < owners.length && seen.size < nodes.length; step++) {
+  for (let step = 0; step < owners.length && seen.size < Math.min(most, nodes.length); step++) {
     const at = from + step
     seen.add(owners[at < owners.length ? at : at - owners.length] as NodeId)
   }
-  for (const node of nodes) seen.add(node)
+  for (const node of nodes) if (seen.size < most) seen.add(node)
   return [...seen]
 }
 
@@ -173,7 +178,7 @@ export function ownership(partitioning: Partitioning, copies: number): Loads {
   const loads = noLoad(partitioning.nodes)
   for (let range = 0; range < partitioning.ranges; range++) {
     const share = partitioning.share(range)
-    for (const node of partitioning.preferenceList(range).slice(0, copies)) add(loads, node, share)
+    for (const node of partitioning.preferenceList(range, copies)) add(loads, node, share)
   }
   return loads
 }
@@ -191,7 +196,7 @@ export function requestLoads(
     const range = partitioning.rangeOf(nextHash())
     let nodes = replicas.get(range)
     if (nodes === undefined) {
-      nodes = partitioning.preferenceList(range).slice(0, copies)
+      nodes = partitioning.preferenceList(range, copies)
       replicas.set(range, nodes)
     }
     for (const node of nodes) add(loads, node, 1)

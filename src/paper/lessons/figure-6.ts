@@ -53,7 +53,7 @@ function remembered(placed: Partitioning): Partitioning {
   return {
     ...placed,
     preferenceList: (range) => {
-      lists[range] ??= placed.preferenceList(range).slice(0, copies)
+      lists[range] ??= placed.preferenceList(range, copies)
       return lists[range]
     },
   }

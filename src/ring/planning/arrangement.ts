@@ -121,21 +121,24 @@ export class Arrangement {
 
   /** The price of the clashes of `member` as owner of `at`, with all neighbours but `except`. */
   clashAt(at: Partition, member: number, except: Partition = -1): number {
-    const { count, span } = this.crew
-    const { owners } = this
-    const { length } = owners
+    const { span } = this.crew
+    const { length } = this.owners
     let sum = 0
     for (let distance = 1; distance < span; distance++) {
       const left = at - distance < 0 ? at - distance + length : at - distance
       const right = at + distance >= length ? at + distance - length : at + distance
-      for (const near of [left, right]) {
-        const owner = owners[near] as number
-        if (near !== except && owner < count) {
-          sum += (this.#clash[member * count + owner] as number) * (span - distance)
-        }
-      }
+      const price =
+        (left === except ? 0 : this.#clashWith(member, left)) +
+        (right === except ? 0 : this.#clashWith(member, right))
+      sum += price * (span - distance)
     }
     return sum
+  }
+
+  #clashWith(member: number, near: Partition): number {
+    const { count } = this.crew
+    const owner = this.owners[near] as number
+    return owner < count ? (this.#clash[member * count + owner] as number) : 0
   }
 
   hasMoved(at: Partition): boolean {

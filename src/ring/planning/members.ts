@@ -81,10 +81,10 @@ export function violatingRows(crew: Crew, owners: Uint16Array): number[] {
   })
 }
 
-/** How many rows of `span` labels name one twice. Labels are integers below 2^16; a negative one is none. */
+/** How many rows of `span` labels name one twice. Labels are small integers; a negative one is none. */
 function rowsNamingTwice(labels: Int32Array, span: number): number {
   const { length } = labels
-  const lastSeen = new Int32Array(0x1_0000).fill(-1)
+  const lastSeen = new Int32Array(1 + labels.reduce((most, label) => Math.max(most, label), 0)).fill(-1)
   // The latest position whose label comes again within the row.
   let repeated = -1
   let count = 0
