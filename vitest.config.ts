@@ -26,7 +26,7 @@ export default defineConfig({
     pool: 'forks',
     reporters: ['default', './test/retried.ts'],
     globalSetup: ['./test/build.ts'],
-    setupFiles: ['./test/seeded.ts'],
+    setupFiles: ['./test/setup.ts'],
     // Tests on real threads wait for much of their time, so there are more files at once than cores.
     maxWorkers: 4,
     projects: [

@@ -1,7 +1,14 @@
 // Runs once before all tests, which load dist/ (vitest.config.ts). The build does nothing when no source has changed.
 
 import { execFileSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { TestProject } from 'vitest/node'
 
-export default function build(): void {
+export default function build(project: TestProject): () => void {
   execFileSync(process.execPath, ['scripts/build.mjs'], { stdio: 'inherit' })
+  const folder = mkdtempSync(join(tmpdir(), 'ringspun-code-'))
+  project.provide('codeFolder', folder)
+  return () => rmSync(folder, { recursive: true, force: true })
 }

@@ -12,6 +12,10 @@ import { runs } from '../runs.js'
 import { temporary, until } from '../threads/cluster-helpers.js'
 
 const program = fileURLToPath(new URL('./job-process.mjs', import.meta.url))
+/** One round of each kind. RINGSPUN_RUNS=25 makes 100 rounds of each test, and 100,000 jobs in all. */
+const rounds = runs(4)
+const jobsOfRound = Math.max(10, runs(20))
+const timeout = 600_000 + rounds * 30_000
 
 class JobProcesses {
   readonly dir: string
@@ -52,7 +56,7 @@ class JobProcesses {
   }
 
   untilJobsAreDone(): Promise<void> {
-    return this.untilNoted('jobs are completed', 10, ([what]) => what === 'completed')
+    return this.untilNoted('jobs are completed', jobsOfRound, ([what]) => what === 'completed')
   }
 
   async start(role: 'add' | 'work' | 'both' | 'finish'): Promise<ChildProcess> {
@@ -121,9 +125,6 @@ class JobProcesses {
   }
 }
 
-/** One round of each kind. RINGSPUN_RUNS=50 makes 200 rounds of each test. */
-const rounds = runs(4)
-const timeout = 600_000 + rounds * 30_000
 const pause = () => new Promise((resolve) => setTimeout(resolve, 300 + Math.random() * 700))
 
 test(

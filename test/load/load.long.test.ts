@@ -11,14 +11,9 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { runByTurns, runLoad } from '../../dist/load/index.js'
 import { ReplyReader } from '../../dist/load/targets/redis/pipe.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from '../cli/helpers.js'
-import { openCluster } from '../threads/cluster-helpers.js'
+import { keysLeft, openCluster } from '../threads/cluster-helpers.js'
 
 const short = { seconds: 1, warmUpSeconds: 0.2, keys: 500 }
-
-async function keysLeft(cluster) {
-  const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))
-  return counts.reduce((sum, count) => sum + count, 0)
-}
 
 describe('a cluster', () => {
   test('is measured by two threads while a node dies, and keeps every write', async () => {

@@ -5,15 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { runLoad } from '../../dist/load/index.js'
-import { openCluster } from '../threads/cluster-helpers.js'
+import { keysLeft, openCluster } from '../threads/cluster-helpers.js'
 
 const short = { seconds: 0.3, warmUpSeconds: 0, keys: 100, inFlight: 8 }
 const json = (data) => Buffer.from(JSON.stringify(data))
-
-async function keysLeft(cluster) {
-  const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))
-  return counts.reduce((sum, count) => sum + count, 0)
-}
 
 test('values of JSON are stored as they are', async () => {
   const target = await openCluster()

@@ -57,6 +57,12 @@ export async function until(what: string, holds: () => boolean, msMax = 30_000):
   }
 }
 
+/** The keys of all buckets. */
+export async function keysLeft(cluster: Cluster): Promise<number> {
+  const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))
+  return counts.reduce((sum, count) => sum + count, 0)
+}
+
 export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = []
   for await (const item of items) found.push(item)

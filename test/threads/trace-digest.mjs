@@ -4,6 +4,7 @@
 // Leaves out the ports and the store of the host, functions, and caches.
 
 import { createHash } from 'node:crypto'
+import { crc32 } from 'node:zlib'
 
 /**
  * `ports`, `clocks`, `storage`, `store`: given. `admission` counts what the thread says, and is without effect here. The rest holds views
@@ -45,7 +46,7 @@ export function digestOf({ host, memory, trees }) {
 /** What is in the object buffer: keys, versions and values as they are encoded, and which of it is unflushed. */
 function objectsOf(memory) {
   const objects = new Map()
-  const take = (key, hash, value) => objects.set(key, `${hash} ${textOf(value)}`)
+  const take = (key, hash, value) => objects.set(key, `${hash} ${value.length} ${crc32(value)}`)
   for (let at = memory.walk(0, places, take); at !== 0; ) at = memory.walk(at, places, take)
   const unflushed = []
   memory.eachUnflushed((key) => unflushed.push(key))
@@ -66,40 +67,40 @@ function short(text) {
 }
 
 function hashOf(value) {
-  const hash = createHash('sha256')
-  visit(value, hash, new Map())
-  return hash.digest('base64').slice(0, 16)
+  const words = []
+  visit(value, words, new Map())
+  return short(words.join(''))
 }
 
 /** Adds a value and everything reachable from it; a repeated object is added by its number. */
-function visit(value, hash, seen) {
+function visit(value, words, seen) {
   if (typeof value === 'function') return
   if (typeof value !== 'object' || value === null) {
-    hash.update(`${typeof value}:${Object.is(value, -0) ? '-0' : String(value)};`)
+    words.push(`${typeof value}:${Object.is(value, -0) ? '-0' : String(value)};`)
     return
   }
   const known = seen.get(value)
   if (known !== undefined) {
-    hash.update(`#${known};`)
+    words.push(`#${known};`)
     return
   }
   seen.set(value, seen.size)
   if (ArrayBuffer.isView(value)) {
     if (value.buffer instanceof SharedArrayBuffer) return
-    hash.update(Buffer.from(value.buffer, value.byteOffset, value.byteLength))
+    words.push(`${value.byteLength} ${crc32(value)};`)
   } else if (value instanceof Map || value instanceof Set || Array.isArray(value)) {
-    hash.update(`${value instanceof Map ? 'map' : 'list'} ${value.size ?? value.length};`)
-    for (const item of value) visit(item, hash, seen)
+    words.push(`${value instanceof Map ? 'map' : 'list'} ${value.size ?? value.length};`)
+    for (const item of value) visit(item, words, seen)
   } else if (value.constructor?.name === 'Writer') {
     // The bytes after its end were never written.
-    hash.update(value.bytes.subarray(0, value.length))
+    visit(value.bytes.subarray(0, value.length), words, seen)
   } else if (!(value instanceof SharedArrayBuffer)) {
-    hash.update('{')
+    words.push('{')
     for (const name of Object.keys(value).sort()) {
       if (left.has(name) || value[name] === undefined || typeof value[name] === 'function') continue
-      hash.update(`${name}=`)
-      visit(value[name], hash, seen)
+      words.push(`${name}=`)
+      visit(value[name], words, seen)
     }
-    hash.update('}')
+    words.push('}')
   }
 }
