@@ -6,10 +6,9 @@
 
 import { Buffer } from 'node:buffer'
 import type { StreamConfig } from '@nats-io/jetstream'
-import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import { describe } from '../client/keys.js'
-import { checkInteger, checkNames } from '../client/options.js'
+import type { Shape } from '../client/option-checks.js'
+import { callable, checkOptions, integer, onUse, such } from '../client/option-checks.js'
 import type { HomeSettings } from '../home/carrier.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../home/home.js'
 import { now, setTimeout } from '../runtime/threads/clock.js'
@@ -35,8 +34,20 @@ export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
   readonly replicas?: number | undefined
 }
 
-const names = ['name', 'host', 'connect', 'replicas', 'join', 'forgetAfterMs', 'hostAwayMs']
-const replicasMax = 5
+/** Name and host become parts of subjects. */
+const token = such(
+  '1 to 32 characters of A-Z a-z 0-9 _ -',
+  (value) => typeof value === 'string' && /^[A-Za-z0-9_-]{1,32}$/.test(value),
+)
+const shape: Shape<JetstreamOptions> = {
+  name: token,
+  host: token,
+  connect: callable('a function that opens a connection to NATS'),
+  replicas: integer(1, 5),
+  join: onUse,
+  forgetAfterMs: onUse,
+  hostAwayMs: onUse,
+}
 
 /**
  * The home of buckets in NATS JetStream, for `Cluster.open`.
@@ -45,23 +56,10 @@ const replicasMax = 5
  * const cluster = await Cluster.open({ dir: './data', home })
  */
 export function jetstream(options: JetstreamOptions): HomeSettings {
-  checkNames(options, names, 'jetstream')
+  checkOptions(options, shape, 'jetstream')
+  for (const needed of ['name', 'host', 'connect'] as const) shape[needed](needed, options[needed])
   const { connect, replicas, ...settings } = options
-  const name = checkToken('name', options.name)
-  const host = checkToken('host', options.host)
-  if (typeof connect !== 'function') {
-    const reason = `connect must be a function that opens a connection to NATS, got ${describe(connect)}`
-    throw new RingspunError('option-invalid', reason, { option: 'connect' })
-  }
-  if (replicas !== undefined) checkInteger('replicas', replicas, 1, replicasMax)
-  return { ...settings, home: new JetstreamHome(name, host, connect, replicas) }
-}
-
-/** It becomes a part of subjects. */
-function checkToken(option: string, value: unknown): string {
-  if (typeof value === 'string' && /^[A-Za-z0-9_-]{1,32}$/.test(value)) return value
-  const reason = `${option} must be 1 to 32 characters of A-Z a-z 0-9 _ -, got ${describe(value)}`
-  throw new RingspunError('option-invalid', reason, { option })
+  return { ...settings, home: new JetstreamHome(options.name, options.host, connect, replicas) }
 }
 
 const answerMsMax: Millis = 5_000

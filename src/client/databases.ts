@@ -5,6 +5,7 @@ import type { Bucket, BucketOptions, BucketProperties, Cluster } from './api.js'
 import type { KeyCount } from './bucket/count.js'
 import type { ValueReads } from './bucket/read-object.js'
 import { checkBucketName, databaseBucket, isDatabaseBucket } from './keys.js'
+import { defaultsOf } from './options.js'
 
 /** Methods of a cluster for the Redis server. They are not public. */
 export interface WithDatabases {
@@ -35,10 +36,8 @@ export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
 
 /** What a bucket gets at its first use, unless it is given other properties. */
 export function firstPropertiesOf(defaults: Cluster['options'], name: string): BucketProperties {
-  const { n, r, w, dw, durability, clockEntries, ttl, ...options } = defaults
   const isDatabase = name === nameOfDatabase(0) || isDatabaseBucket(name)
-  const conflicts = isDatabase ? 'last-write-wins' : options.conflicts
-  return { conflicts, n, r, w, dw, durability, clockEntries, ttl }
+  return { ...defaultsOf(defaults), conflicts: isDatabase ? 'last-write-wins' : defaults.conflicts }
 }
 
 export function propertiesOfDatabase(cluster: Cluster, index: number): BucketProperties {

@@ -23,7 +23,7 @@ import type { CacheGetOptions, Hit, Loader } from './cache/api.js'
 import { copyKey } from './call-arguments.js'
 import type { ClusterCore } from './core.js'
 import { cacheBucket } from './keys.js'
-import { checkFlag } from './options.js'
+import { checkFlag } from './option-checks.js'
 import type { Requests } from './requests/requests.js'
 
 /** A node that does not answer in this time is explained without what it has noted. */

@@ -1,99 +1,39 @@
-// Checks the options that users pass, and fills in defaults. Unknown names are refused, so that a typing error is noticed.
-//
-// Invariant: an operation whose options are refused had no effect.
+// The options of clusters and buckets: their shapes (option-checks.ts), the rules between them, and their defaults.
 
 import { resolve } from 'node:path'
-import { closest } from '../base/closest.js'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import type { Millis, NodeId } from '../base/units.js'
+import type { Millis } from '../base/units.js'
 import type { Ring } from '../ring/ring.js'
-import type {
-  BucketOptions,
-  BucketProperties,
-  Cluster,
-  ClusterOptions,
-  Durability,
-  ReadOptions,
-  RequestOptions,
-} from './api.js'
+import type { BucketOptions, BucketProperties, Cluster, ClusterOptions, ReadOptions } from './api.js'
 import { checkMemory } from './bucket-memory.js'
-import { isSignal } from './call-arguments.js'
 import { checkDisk, type Diskless, withoutDirectory } from './diskless.js'
 import { checkIndexed, checkIndexes } from './indexes.js'
 import { describe } from './keys.js'
 import { memoryDefault, nodesDefault } from './machine-defaults.js'
+import type { Shape } from './option-checks.js'
+import {
+  callable,
+  checkFlag,
+  checkInteger,
+  checkOneOf,
+  checkOptions,
+  integer,
+  noOptions,
+  oneOf,
+  onUse,
+  orNull,
+  requestShape,
+  someText,
+  timeoutOf,
+} from './option-checks.js'
 import { areDecisionsLogged, writeError } from './standard-error.js'
-
-const durabilities: readonly Durability[] = ['memory', 'os', 'disk']
-
-/** Stands for a call without options. Checks compare by identity and skip it. */
-export const noOptions: Readonly<Record<never, never>> = {}
-
-export const requestNames: readonly string[] = ['timeout', 'signal']
-
-/** The object that passed the last check, and the names it was checked for: callers in a loop pass the same object again. */
-let checkedOptions: object | undefined
-let checkedNames: readonly string[] = []
-
-function checkObject(options: unknown, where: string): void {
-  if (typeof options === 'object' && options !== null) return
-  throw new RingspunError('option-invalid', `${where}: options must be an object, got ${describe(options)}`)
-}
-
-/** `where`: the method, for the message. */
-export function checkNames(options: object, known: readonly string[], where: string): void {
-  if (options === checkedOptions && known === checkedNames) return
-  checkObject(options, where)
-  for (const name of Object.keys(options)) {
-    if (known.includes(name)) continue
-    const shown = name.slice(0, 40)
-    const near = closest(shown, known)
-    let remedy = near === undefined ? `its options are ${known.join(', ')}` : `did you mean ${near}?`
-    if (shown === 'home') remedy = 'only buckets with a home have it, and their gets and writes'
-    const reason = `${where} has no option ${JSON.stringify(shown)}: ${remedy}`
-    throw new RingspunError('option-unknown', reason, { option: shown })
-  }
-  checkedOptions = options
-  checkedNames = known
-}
-
-export function checkInteger(name: string, value: unknown, min: number, max: number): number {
-  if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max) {
-    const reason = `${name} must be an integer from ${min} to ${max}, got ${describe(value)}`
-    throw new RingspunError('option-invalid', reason, { option: name, min, max })
-  }
-  return value
-}
-
-export function checkNode(name: string, value: unknown, nodes: readonly NodeId[]): NodeId {
-  if (typeof value === 'number' && nodes.includes(value)) return value
-  const reason = `${name} must be the number of a node (${nodes.join(' ')}), got ${describe(value)}`
-  throw new RingspunError('option-invalid', reason, { option: name })
-}
-
-export function checkOneOf<T extends string>(name: string, value: unknown, choices: readonly T[]): T {
-  if (!choices.includes(value as T)) {
-    const reason = `${name} must be one of ${choices.join(', ')}, got ${describe(value)}`
-    throw new RingspunError('option-invalid', reason, { option: name })
-  }
-  return value as T
-}
-
-export function checkFlag(name: string, value: unknown): boolean {
-  if (value === undefined || typeof value === 'boolean') return value ?? false
-  throw new RingspunError('option-invalid', `${name} must be true or false, got ${describe(value)}`, {
-    option: name,
-  })
-}
 
 /** `min <= value <= max`, where `max` is the value of `bound`. */
 function checkQuorum(name: string, value: unknown, min: number, max: number, bound: string): number {
-  if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max) {
-    const reason = `${name} must be an integer from ${min} to ${bound} (${max}), got ${describe(value)}`
-    throw new RingspunError('quorum-invalid', reason, { option: name, min, max })
-  }
-  return value
+  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
+  const reason = `${name} must be an integer from ${min} to ${bound} (${max}), got ${describe(value)}`
+  throw new RingspunError('quorum-invalid', reason, { option: name, min, max })
 }
 
 function checkR(value: unknown, n: number): number {
@@ -162,7 +102,7 @@ export function checkProperties(
   diskless: Diskless | undefined,
 ): BucketProperties {
   const n = checkQuorum('n', given.n ?? base.n, 1, Math.min(nodes, limits.copiesMax), 'nodes')
-  const durability = checkOneOf('durability', given.durability ?? base.durability, durabilities)
+  const durability = checkOneOf('durability', given.durability ?? base.durability, ['memory', 'os', 'disk'])
   if (durability !== 'memory') checkDisk(`durability '${durability}'`, diskless)
   const conflicts = checkOneOf('conflicts', given.conflicts ?? base.conflicts, [
     'siblings',
@@ -189,88 +129,73 @@ export function checkProperties(
   return isHomed(given.home) ? checkHomed(effective) : effective
 }
 
-const timeoutMsDefault: Millis = 5_000
-
-/** The timeout of a request. Checks its signal as well. */
-export function timeoutOf(options: RequestOptions): Millis {
-  if (options.signal !== undefined && !isSignal(options.signal)) {
-    const reason = `signal must be an AbortSignal, got ${describe(options.signal)}`
-    throw new RingspunError('option-invalid', reason, { option: 'signal' })
-  }
-  if (options.timeout === undefined) return timeoutMsDefault
-  return checkInteger('timeout', options.timeout, 1, limits.timeoutMsMax)
-}
-
-/** A copy of the options that later requests of the same call need: the caller may change the original. */
-export function copyWaitOptions(options: RequestOptions, where: string): RequestOptions {
-  checkObject(options, where)
-  const { timeout, signal } = options
-  return { timeout, signal }
-}
-
-const readNames = [...requestNames, 'r', 'pr']
+const readShape = { ...requestShape, r: onUse, pr: onUse }
 
 /** Checks the options of a read and returns its r. */
 export function readQuorum(options: ReadOptions, { n, r: defaultR }: BucketProperties): number {
   if (options === noOptions) return defaultR
-  checkNames(options, readNames, 'get')
+  checkOptions(options, readShape, 'get')
   timeoutOf(options)
   const r = options.r === undefined ? defaultR : checkR(options.r, n)
   if (options.pr !== undefined) checkPr(options.pr, r)
   return r
 }
 
-const bucketNames = [
-  'conflicts',
-  'n',
-  'r',
-  'w',
-  'dw',
-  'durability',
-  'clockEntries',
-  'ttl',
-  'memory',
-  'exact',
-  'home',
-  'indexes',
-  'merge',
-  'codec',
-]
+/** The properties that buckets take from their cluster. `checkProperties` checks them. */
+const defaultsShape = {
+  conflicts: onUse,
+  n: onUse,
+  r: onUse,
+  w: onUse,
+  dw: onUse,
+  durability: onUse,
+  clockEntries: onUse,
+  ttl: onUse,
+}
+
+export const defaultNames = Object.keys(defaultsShape) as readonly (keyof typeof defaultsShape)[]
+
+export function defaultsOf(
+  from: BucketProperties | Cluster['options'],
+): Pick<BucketProperties, keyof typeof defaultsShape> {
+  return Object.fromEntries(defaultNames.map((name) => [name, from[name]])) as unknown as BucketProperties
+}
+
+const bucketShape: Shape<BucketOptions<never>> = {
+  ...defaultsShape,
+  memory: onUse,
+  exact: onUse,
+  home: onUse,
+  indexes: onUse,
+  merge: callable(),
+  codec: oneOf('auto', 'bytes'),
+}
 
 export function checkBucketOptions<T>(options: BucketOptions<T>): Partial<BucketProperties> {
-  checkNames(options, bucketNames, 'bucket')
-  if (options.merge !== undefined && typeof options.merge !== 'function') {
-    throw new RingspunError('option-invalid', `merge must be a function, got ${describe(options.merge)}`)
-  }
-  if (options.codec !== undefined) checkOneOf('codec', options.codec, ['auto', 'bytes'])
+  checkOptions(options, bucketShape, 'bucket')
   const { merge: _merge, codec: _codec, ...properties } = options
   const { indexes } = properties
   return indexes === undefined ? properties : { ...properties, indexes: checkIndexes(indexes) }
 }
 
-const clusterNames = [
-  'conflicts',
-  'dir',
-  'shared',
-  'nodes',
-  'partitions',
-  'hash',
-  'memory',
-  'valueBytesMax',
-  'decodedBytesMax',
-  'routing',
-  'log',
-  'reapAfterMs',
-  'gossipEveryMs',
-  'home',
-  'n',
-  'r',
-  'w',
-  'dw',
-  'durability',
-  'clockEntries',
-  'ttl',
-]
+const MiB = 1024 * 1024
+
+const clusterShape: Shape<ClusterOptions & { readonly shared: unknown }> = {
+  dir: someText('the path of a directory'),
+  shared: onUse,
+  nodes: orNull(integer(1, limits.nodesMax)),
+  partitions: integer(1, limits.partitionsMax),
+  hash: oneOf('halfsip', 'md5'),
+  memory: onUse,
+  valueBytesMax: onUse,
+  decodedBytesMax: integer(0, limits.decodedBytesCeiling),
+  routing: orNull(oneOf('client', 'server')),
+  log: callable(),
+  reapAfterMs: orNull(integer(0, limits.reapAfterMsMax)),
+  gossipEveryMs: orNull(integer(10, 3_600_000)),
+  home: onUse,
+  ...defaultsShape,
+}
 
 export interface ClusterSettings {
   readonly dir: string | undefined
@@ -291,18 +216,10 @@ export interface ClusterSettings {
   readonly defaults: BucketProperties
 }
 
-const MiB = 1024 * 1024
-
 export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
-  checkNames(options, clusterNames, 'Cluster.open')
-  const { dir } = options
-  if (dir !== undefined && (typeof dir !== 'string' || dir === '')) {
-    throw new RingspunError('option-invalid', `dir must be the path of a directory, got ${describe(dir)}`)
-  }
-  const nodes = checkInteger('nodes', options.nodes ?? nodesDefault(options.n), 1, limits.nodesMax)
-  if (options.log !== undefined && typeof options.log !== 'function') {
-    throw new RingspunError('option-invalid', `log must be a function, got ${describe(options.log)}`)
-  }
+  checkOptions(options, clusterShape, 'Cluster.open')
+  const { dir, partitions, hash } = options
+  const nodes = options.nodes ?? nodesDefault(options.n)
   // Defaults follow the options that were given: n <= nodes, r <= n, w <= n, dw <= w.
   const n = options.n ?? Math.min(3, nodes)
   const majority = typeof n === 'number' ? Math.min(2, n) : 2
@@ -339,31 +256,18 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     dir,
     diskless,
     nodes,
-    partitions:
-      options.partitions === undefined
-        ? undefined
-        : checkInteger('partitions', options.partitions, 1, limits.partitionsMax),
-    hash:
-      options.hash === undefined ? undefined : checkOneOf('hash', options.hash, ['halfsip', 'md5'] as const),
+    partitions,
+    hash,
     memory,
     valueBytesMax,
-    decodedBytesMax: decodedBytesOf(options),
-    reapAfterMs: checkInteger(
-      'reapAfterMs',
-      options.reapAfterMs ?? limits.reapAfterMsDefault,
-      0,
-      limits.reapAfterMsMax,
-    ),
-    gossipEveryMs: checkInteger('gossipEveryMs', options.gossipEveryMs ?? 1_000, 10, 3_600_000),
-    routing: checkOneOf('routing', options.routing ?? 'client', ['client', 'server']),
+    decodedBytesMax: options.decodedBytesMax ?? limits.decodedBytesDefault,
+    reapAfterMs: options.reapAfterMs ?? limits.reapAfterMsDefault,
+    gossipEveryMs: options.gossipEveryMs ?? 1_000,
+    routing: options.routing ?? 'client',
     home: homeOf(options),
     log: options.log ?? logToStandardError,
     defaults: checkProperties({}, base, nodes, diskless),
   }
-}
-
-function decodedBytesOf({ decodedBytesMax = limits.decodedBytesDefault }: ClusterOptions): number {
-  return checkInteger('decodedBytesMax', decodedBytesMax, 0, limits.decodedBytesCeiling)
 }
 
 /** The next process with the nodes may have another working directory. */
@@ -389,7 +293,6 @@ export function logToStandardError(level: 'info' | 'warn' | 'error', text: strin
 
 /** `cluster.options`: the options in force. */
 export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['options'] {
-  const { conflicts, n, r, w, dw, durability, clockEntries, ttl } = settings.defaults
   const { dir, nodes, memory, valueBytesMax, decodedBytesMax } = settings
   const { reapAfterMs, gossipEveryMs, routing, home } = settings
   const { partitions, hash } = ring
@@ -404,14 +307,7 @@ export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['o
     reapAfterMs,
     gossipEveryMs,
     routing,
-    conflicts,
-    n,
-    r,
-    w,
-    dw,
-    durability,
-    clockEntries,
-    ttl,
+    ...defaultsOf(settings.defaults),
     ...(home?.module !== undefined && { home: home.module }),
   }
 }

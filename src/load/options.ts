@@ -5,8 +5,17 @@ import { RingspunError } from '../base/errors.js'
 import { type Random, seededRandom } from '../base/random.js'
 import type { Millis } from '../base/units.js'
 import type { BucketProperties } from '../client/api.js'
-import { describe } from '../client/keys.js'
-import { checkInteger, checkNames, checkOneOf } from '../client/options.js'
+import type { Shape } from '../client/option-checks.js'
+import {
+  checkOptions,
+  integer,
+  invalidOption,
+  numberIn,
+  oneOf,
+  onUse,
+  orNull,
+  such,
+} from '../client/option-checks.js'
 import { type Arrivals, checkArrivals, Schedule } from './arrivals.js'
 import { type LoadEvent, parseEvent } from './events.js'
 import { parseServiceLevel, type Row, type ServiceLevel } from './scale.js'
@@ -75,25 +84,28 @@ export interface LoadOptions {
 
 export type Phase = 'write' | 'measure' | 'read-back'
 
-export const loadOptionNames: readonly string[] = [
-  'target',
-  'workload',
-  'parameters',
-  'seconds',
-  'warmUpSeconds',
-  'seed',
-  'threads',
-  'inFlight',
-  'arrivals',
-  'latenciesFrom',
-  'keys',
-  'events',
-  'sla',
-  'bucket',
-  'onPhase',
-  'onRow',
-  'signal',
-]
+export const loadShape: Shape<LoadOptions> = {
+  target: such(
+    'a cluster, its options, or a URL',
+    (target) => typeof target === 'string' || (typeof target === 'object' && target !== null),
+  ),
+  workload: onUse,
+  parameters: onUse,
+  seconds: numberIn(0.01, 86_400),
+  warmUpSeconds: numberIn(0, 3600),
+  seed: integer(0, 2 ** 32 - 1),
+  threads: integer(1, 64),
+  inFlight: orNull(integer(1, 65_536)),
+  arrivals: onUse,
+  latenciesFrom: orNull(oneOf('due', 'release')),
+  keys: integer(1, 100_000_000),
+  events: onUse,
+  sla: onUse,
+  bucket: onUse,
+  onPhase: onUse,
+  onRow: onUse,
+  signal: onUse,
+}
 
 /** What `ringspun load` and other load generators call some options. */
 const otherNames: Readonly<Record<string, string>> = { rate: 'arrivals', duration: 'seconds' }
@@ -104,7 +116,7 @@ function checkOptionNames(options: object | undefined): void {
     const reason = `runLoad has no option "${other}": use ${name}`
     throw new RingspunError('option-unknown', reason, { option: other })
   }
-  checkNames(options as object, loadOptionNames, 'runLoad')
+  checkOptions(options as object, loadShape, 'runLoad')
 }
 
 function checkWorkload(
@@ -118,14 +130,11 @@ function checkWorkload(
   const { draw, make } = (workload ?? {}) as Partial<Workload & WorkloadKind>
   if (typeof draw === 'function' || typeof make === 'function')
     return { workload: workload as Workload, parameters }
-  const reason = `workload must be a name, the path of a module, or an object with the function draw or make, got ${describe(workload)}`
-  throw new RingspunError('option-invalid', reason, { option: 'workload' })
-}
-
-function checkNumber(name: string, value: unknown, above: number, max: number): number {
-  if (typeof value === 'number' && value >= above && value <= max) return value
-  const reason = `${name} must be a number from ${above} to ${max}, got ${describe(value)}`
-  throw new RingspunError('option-invalid', reason, { option: name })
+  throw invalidOption(
+    'workload',
+    'a name, the path of a module, or an object with the function draw or make',
+    workload,
+  )
 }
 
 export interface RunSettings {
@@ -140,20 +149,17 @@ export interface RunSettings {
 export function checkLoadOptions(options: LoadOptions): RunSettings {
   checkOptionNames(options)
   const { seconds = 10, warmUpSeconds = 1, seed = 1, threads = 1, keys = 10_000, arrivals } = options
-  if (typeof options.target !== 'string' && (typeof options.target !== 'object' || options.target === null)) {
-    const reason = `target must be a cluster, its options, or a URL, got ${describe(options.target)}`
-    throw new RingspunError('option-invalid', reason, { option: 'target' })
-  }
+  loadShape.target('target', options.target)
   const { workload, parameters } = checkWorkload(options.workload ?? workloadDefault, options.parameters)
   const client: ClientSettings = {
-    durationMs: checkNumber('seconds', seconds, 0.01, 86_400) * 1000,
-    warmUpMs: checkNumber('warmUpSeconds', warmUpSeconds, 0, 3600) * 1000,
-    seed: checkInteger('seed', seed, 0, 2 ** 32 - 1),
-    clients: checkInteger('threads', threads, 1, 64),
-    inFlight: checkInteger('inFlight', options.inFlight ?? (arrivals === undefined ? 64 : 4096), 1, 65_536),
+    durationMs: seconds * 1000,
+    warmUpMs: warmUpSeconds * 1000,
+    seed,
+    clients: threads,
+    inFlight: options.inFlight ?? (arrivals === undefined ? 64 : 4096),
     arrivals: arrivals === undefined ? undefined : checkArrivals(arrivals),
-    latenciesFrom: checkOneOf('latenciesFrom', options.latenciesFrom ?? 'due', ['due', 'release']),
-    keys: checkInteger('keys', keys, 1, 100_000_000),
+    latenciesFrom: options.latenciesFrom ?? 'due',
+    keys,
     parameters,
     bucket: options.bucket ?? {},
   }

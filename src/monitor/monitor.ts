@@ -3,7 +3,8 @@
 import { RingspunError } from '../base/errors.js'
 import type { AttachedCluster, Cluster } from '../client/api.js'
 import { describe } from '../client/keys.js'
-import { checkInteger, checkNames } from '../client/options.js'
+import type { Shape } from '../client/option-checks.js'
+import { checkFlag, checkOptions, integer, onUse, such } from '../client/option-checks.js'
 import { writeError } from '../client/standard-error.js'
 import { Passwords } from '../server/passwords.js'
 import { TlsIdentity } from '../server/tls-identity.js'
@@ -36,7 +37,18 @@ export interface PageTls {
   readonly ca?: string
 }
 
-const optionNames = ['port', 'host', 'names', 'title', 'password', 'keys', 'tls']
+const shape: Shape<PageOptions> = {
+  port: integer(0, 65_535),
+  host: checkHost,
+  names: such(
+    'an array of strings',
+    (names) => Array.isArray(names) && names.every((name) => typeof name === 'string'),
+  ),
+  title: onUse,
+  password: checkPassword,
+  keys: checkFlag,
+  tls: onUse,
+}
 
 /**
  * Serves a live page at `/` and metrics for Prometheus at `/metrics`. It does not keep the process alive.
@@ -48,7 +60,7 @@ export async function monitorCluster(
   cluster: Cluster | AttachedCluster,
   options: PageOptions = {},
 ): Promise<Monitor> {
-  checkNames(options, optionNames, 'monitorCluster')
+  checkOptions(options, shape, 'monitorCluster')
   checkCluster(cluster)
   const {
     port = 9464,
@@ -59,16 +71,12 @@ export async function monitorCluster(
     keys = false,
     tls,
   } = options
-  if (typeof keys !== 'boolean')
-    throw new RingspunError('option-invalid', `keys must be true or false, got ${describe(keys)}`, {
-      option: 'keys',
-    })
   return startMonitor({
     source: new ClusterSource(String(title), cluster, undefined, keys),
-    host: checkHost(host),
-    port: checkInteger('port', port, 0, 65_535),
-    names: checkHostNames(names),
-    passwords: password === undefined ? undefined : new Passwords([checkPassword(password)]),
+    host,
+    port,
+    names,
+    passwords: password === undefined ? undefined : new Passwords([password]),
     tls: tls === undefined ? undefined : identityOf(tls),
     log: (level, text) => {
       if (level !== 'info') writeError(`ringspun ${level}: ${text}`)
@@ -90,27 +98,20 @@ export function metricsOf(cluster: Cluster | AttachedCluster): string {
 }
 
 /** Node.js takes an empty host for all addresses. Mostly it is a setting that is missing. */
-function checkHost(host: unknown): string {
-  if (typeof host === 'string' && host !== '') return host
+function checkHost(option: string, host: unknown): void {
+  if (typeof host === 'string' && host !== '') return
   const reason = `host must be an address or a name, got ${host === '' ? 'an empty text' : describe(host)}`
-  throw new RingspunError('option-invalid', reason, { option: 'host' })
+  throw new RingspunError('option-invalid', reason, { option })
 }
 
-function checkHostNames(names: unknown): readonly string[] {
-  if (Array.isArray(names) && names.every((name) => typeof name === 'string')) return names
-  const reason = `names must be an array of strings, got ${describe(names)}`
-  throw new RingspunError('option-invalid', reason, { option: 'names' })
-}
-
-function checkPassword(password: unknown): string {
-  if (typeof password === 'string' && password !== '') return password
-  throw new RingspunError('option-invalid', 'password must be a text that is not empty', {
-    option: 'password',
-  })
+/** The message does not show the value. */
+function checkPassword(option: string, password: unknown): void {
+  if (typeof password === 'string' && password !== '') return
+  throw new RingspunError('option-invalid', 'password must be a text that is not empty', { option })
 }
 
 function identityOf(tls: PageTls): TlsIdentity {
-  checkNames(tls, ['cert', 'key', 'ca'], 'tls')
+  checkOptions(tls, { cert: onUse, key: onUse, ca: onUse }, 'tls')
   const pem = (name: keyof PageTls) => ({ name: `tls.${name}`, text: String(tls[name]) })
   return new TlsIdentity({
     cert: pem('cert'),

@@ -6,7 +6,9 @@ import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { ClusterOptions } from '../client/api.js'
 import { describe } from '../client/keys.js'
-import { absoluteModule, checkInteger, checkNames, checkOneOf } from '../client/options.js'
+import type { Shape } from '../client/option-checks.js'
+import { checkOptions, integer, invalidOption, oneOf } from '../client/option-checks.js'
+import { absoluteModule, defaultNames } from '../client/options.js'
 import type { SharedClusterOptions } from './api.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { SharedCluster } from './shared-cluster.js'
@@ -20,14 +22,7 @@ const commonNames = [
   'valueBytesMax',
   'reapAfterMs',
   'gossipEveryMs',
-  'conflicts',
-  'n',
-  'r',
-  'w',
-  'dw',
-  'durability',
-  'clockEntries',
-  'ttl',
+  ...defaultNames,
   'home',
 ] as const
 
@@ -70,20 +65,19 @@ interface Sharing {
   readonly http: number | undefined
 }
 
+const sharingShape: Shape<Sharing> = {
+  lingerMs: integer(0, limits.lingerMsMax),
+  memory: oneOf('socket'),
+  http: integer(0, 65_535),
+}
+
 function sharingOf(shared: SharedClusterOptions['shared']): Sharing {
-  if (shared === true) return { lingerMs: lingerMsDefault, memory: undefined, http: undefined }
-  if (typeof shared !== 'object' || shared === null) {
-    const reason = `shared must be true, false or { lingerMs, memory, http }, got ${describe(shared)}`
-    throw new RingspunError('option-invalid', reason, { option: 'shared' })
-  }
-  checkNames(shared, ['lingerMs', 'memory', 'http'], 'shared')
-  const { lingerMs = lingerMsDefault, memory, http } = shared
-  if (memory !== undefined) checkOneOf('memory', memory, ['socket'])
-  return {
-    lingerMs: checkInteger('lingerMs', lingerMs, 0, limits.lingerMsMax),
-    memory,
-    http: http === undefined ? undefined : checkInteger('http', http, 0, 65_535),
-  }
+  const given = shared === true ? {} : shared
+  if (typeof given !== 'object' || given === null)
+    throw invalidOption('shared', 'true, false or { lingerMs, memory, http }', given)
+  checkOptions(given, sharingShape, 'shared')
+  const { lingerMs = lingerMsDefault, memory, http } = given
+  return { lingerMs, memory, http }
 }
 
 function differences(given: ClusterOptions, inForce: SharedCluster['options']): string[] {

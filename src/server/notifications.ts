@@ -4,7 +4,7 @@
 import { RingspunError } from '../base/errors.js'
 import type { Cluster } from '../client/api.js'
 import { databaseBucket, databasesMax } from '../client/keys.js'
-import { timeoutOf } from '../client/options.js'
+import { timeoutOf } from '../client/option-checks.js'
 import type { BucketWatch, KeyEvent } from '../client/watch/bucket-watches.js'
 import { eventsOf } from '../client/watch/messaging.js'
 import { within } from '../runtime/threads/within.js'

@@ -6,7 +6,7 @@ import { checkArrivals } from '../../src/load/arrivals.js'
 import { EventTimers } from '../../src/load/event-timers.js'
 import { checkEvents, parseEvent } from '../../src/load/events.js'
 import { newHistogram, newMeasured, recordMillis } from '../../src/load/measured.js'
-import { checkLoadOptions, loadOptionNames } from '../../src/load/options.js'
+import { checkLoadOptions, loadShape } from '../../src/load/options.js'
 import { judgeServiceLevel, parseServiceLevel } from '../../src/load/scale.js'
 import { parseClusterUrl } from '../../src/load/targets/in-process.js'
 import { nameOf, parseRedisUrl } from '../../src/load/targets/redis/address.js'
@@ -212,7 +212,7 @@ describe('options', () => {
     const page = readFileSync(new URL('../../docs/load.md', import.meta.url), 'utf8')
     const [, table] = /\| option of `runLoad` \|.*\n((?:\|.*\n)+)/.exec(page)
     const documented = [...table.matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell]) => cell.match(/\w+/g))
-    expect(documented).toEqual(loadOptionNames)
+    expect(documented).toEqual(Object.keys(loadShape))
   })
 
   it('of a workload stand behind its name', () => {

@@ -6,9 +6,9 @@ import type { Millis } from '../../base/units.js'
 import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { describe } from '../keys.js'
-import { checkNames, timeoutOf } from '../options.js'
+import { checkOptions, timeoutOf } from '../option-checks.js'
 import { countReachable } from './count.js'
-import { prefixNames } from './scan.js'
+import { prefixShape } from './scan.js'
 import { type Cleared, clearBucket } from './walk.js'
 
 /** Requests of one batch that are open at the same time. More would only wait in mailboxes. */
@@ -68,7 +68,7 @@ const countMsMax: Millis = 5_000
  * deleted one by one.
  */
 export async function clear(bucket: Cleared, core: ClusterCore, options: PrefixOptions): Promise<number> {
-  checkNames(options, prefixNames, 'clear')
+  checkOptions(options, prefixShape, 'clear')
   const { prefix, signal } = options
   if (prefix !== undefined && prefix.length > 0) return clearBucket(bucket, core, options)
   const timeout = Math.min(timeoutOf(options), countMsMax)

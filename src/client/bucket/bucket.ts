@@ -45,7 +45,8 @@ import { observe } from '../diagnostics.js'
 import { askedOr, HomedSource, isForHome, valueBytesMaxOf, withHome } from '../home/homed-requests.js'
 import { checkIndexes, type Indexes } from '../indexes.js'
 import { describe, keyText } from '../keys.js'
-import { checkNames, checkPr, copyWaitOptions, noOptions, readQuorum, timeoutOf } from '../options.js'
+import { checkOptions, copyWaitOptions, noOptions, timeoutOf } from '../option-checks.js'
+import { checkPr, readQuorum } from '../options.js'
 import { type GroupedGet, groupMax } from '../requests/read-group.js'
 import type { Answer } from '../requests/requests.js'
 import type { Counter, DataMap, DataSet } from '../types/api.js'
@@ -55,7 +56,7 @@ import { decodeBytes, type EncodedValue, encodeValue, isRaw } from '../values/co
 import { watchBucket } from '../watch/watch-bucket.js'
 import { checkBatch, clear, windowMax, writeAll } from './batch.js'
 import { BucketKeys } from './bucket-keys.js'
-import { type Change, deleteManyNames, deletion, entryOptions, touch, valueChange } from './change.js'
+import { type Change, deleteManyShape, deletion, entryOptions, touch, valueChange } from './change.js'
 import { makePut, sendPut } from './make-put.js'
 import { countOf, rangeOf } from './range.js'
 import { readContext } from './read-object.js'
@@ -412,7 +413,7 @@ export class ClusterBucket<T> implements Bucket<T> {
       return withHome(this, false, keys, options, (own, plain) => deleteMany.call(this, own, plain))
     const own = copyKeys(keys)
     for (const key of own) keyText(key)
-    checkNames(options, deleteManyNames, 'deleteMany')
+    checkOptions(options, deleteManyShape, 'deleteMany')
     const all = { ...options }
     return writeAll(own, (key) => this.delete(key, all))
   }

@@ -6,21 +6,21 @@ import type { Put } from '../../protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { DeleteOptions, PutOptions, WriteOptions } from '../api.js'
 import { describe } from '../keys.js'
-import { checkFlag, checkNames, checkOneOf, noOptions, requestNames } from '../options.js'
+import { checkFlag, checkOptions, integer, noOptions, oneOf, onUse, requestShape } from '../option-checks.js'
 
 /** In 1973. An earlier instant is a mistake: a duration, or seconds in place of milliseconds. */
 export const expiresMin: Millis = 100_000_000_000
 /** The end of the year 9999. */
 export const expiresMax: Millis = 253_402_300_799_999
 
-const writeNames = [...requestNames, 'context', 'w', 'dw', 'pw']
-const expireNames = [...writeNames, 'returnPrevious']
-const deleteNames = [...expireNames, 'condition']
-export const deleteManyNames = expireNames.filter((name) => name !== 'context')
-const expiryNames = ['ttl', 'expiresAt', 'keepExpiry']
-const putNames = [...deleteNames, ...expiryNames]
-/** Options of a put that says itself what it replaces. */
-export const valueNames = [...requestNames, 'w', 'dw', 'pw', ...expiryNames]
+export const quorumShape = { ...requestShape, w: onUse, dw: onUse, pw: onUse }
+export const deleteManyShape = { ...quorumShape, returnPrevious: checkFlag }
+const expireShape = { ...deleteManyShape, context: onUse }
+const deleteShape = { ...expireShape, condition: oneOf('unchanged') }
+const expiryShape = { ttl: onUse, expiresAt: onUse, keepExpiry: checkFlag }
+const putShape = { ...expireShape, condition: oneOf('absent', 'present', 'unchanged'), ...expiryShape }
+/** An update says itself what it replaces. */
+export const updateShape = { ...quorumShape, ...expiryShape, tries: integer(1, Number.MAX_SAFE_INTEGER) }
 
 export interface Change {
   readonly change: Put['change']
@@ -40,51 +40,35 @@ const plainChange: Change = {
   returnPrevious: false,
 }
 
-const conditions = ['absent', 'present', 'unchanged'] as const
-
 /** `ttl`: that of the bucket, 0 for none. */
 export function valueChange(value: unknown, options: PutOptions, ttl: Millis): Change {
   if (options === noOptions) return { ...plainChange, value, expires: ttl === 0 ? 0 : wall() + ttl }
-  checkNames(options, putNames, 'put')
-  const { condition } = options
-  return {
-    change: 'value',
-    value,
-    expires: expiryOf(options, ttl),
-    keepExpiry: checkFlag('keepExpiry', options.keepExpiry),
-    condition: condition === undefined ? 'none' : checkOneOf('condition', condition, conditions),
-    returnPrevious: checkFlag('returnPrevious', options.returnPrevious),
-  }
+  checkOptions(options, putShape, 'put')
+  const { keepExpiry = false, condition = 'none', returnPrevious = false } = options
+  return { change: 'value', value, expires: expiryOf(options, ttl), keepExpiry, condition, returnPrevious }
 }
 
 /** The options of one entry of `putMany`: its own expiry, if it has one, in place of the batch's. */
 export function entryOptions(own: PutOptions | undefined, options: PutOptions): PutOptions {
   if (own === undefined) return options
-  checkNames(own, expiryNames, 'an entry of putMany')
+  checkOptions(own, expiryShape, 'an entry of putMany')
   const { ttl, expiresAt, keepExpiry } = own
   return { ...options, ttl, expiresAt, keepExpiry }
 }
 
 export function deletion(options: DeleteOptions): Change {
-  checkNames(options, deleteNames, 'delete')
-  const returnPrevious = checkFlag('returnPrevious', options.returnPrevious)
-  const { condition } = options
-  if (condition === undefined) return { ...plainChange, change: 'delete', returnPrevious }
-  return {
-    ...plainChange,
-    change: 'delete',
-    returnPrevious,
-    condition: checkOneOf('condition', condition, ['unchanged']),
-  }
+  checkOptions(options, deleteShape, 'delete')
+  const { condition = 'none', returnPrevious = false } = options
+  return { ...plainChange, change: 'delete', returnPrevious, condition }
 }
 
 export function touch(
   expiresAt: Millis,
   options: WriteOptions & { readonly returnPrevious?: boolean | undefined },
 ): Change {
-  checkNames(options, expireNames, 'expire')
+  checkOptions(options, expireShape, 'expire')
   const expires = expiresAt === 0 ? 0 : checkInstant(expiresAt)
-  const returnPrevious = checkFlag('returnPrevious', options.returnPrevious)
+  const { returnPrevious = false } = options
   return { ...plainChange, change: 'touch', expires, condition: 'present', returnPrevious }
 }
 

@@ -20,27 +20,33 @@ import type { ClusterCore } from '../core.js'
 import { explainPage } from '../explain.js'
 import type { Indexes } from '../indexes.js'
 import { describe, keyText } from '../keys.js'
-import { checkFlag, checkInteger, checkNames, checkOneOf, copyWaitOptions, timeoutOf } from '../options.js'
+import {
+  checkFlag,
+  checkInteger,
+  checkOptions,
+  copyWaitOptions,
+  integer,
+  onUse,
+  timeoutOf,
+} from '../option-checks.js'
 import { groupMax } from '../requests/read-group.js'
 import { BucketKeys } from './bucket-keys.js'
 import { countKeys } from './count.js'
 import { readObject, readShared } from './read-object.js'
 import { listedEntry } from './results.js'
-import { keyTypes, prefixNames, type Scanned } from './scan.js'
+import { pageShape, prefixShape, type Scanned } from './scan.js'
 import { isPassing } from './tally.js'
 
-const boundNames = [...prefixNames, 'index', 'equals', 'from', 'to']
-const rangeNames = [
-  ...boundNames,
-  'reverse',
-  'limit',
-  'cursor',
-  'values',
-  'keyType',
-  'offset',
-  'wait',
-  'explain',
-]
+const boundsShape = { ...prefixShape, index: onUse, equals: onUse, from: onUse, to: onUse }
+const rangeShape = {
+  ...boundsShape,
+  ...pageShape,
+  reverse: checkFlag,
+  values: checkFlag,
+  offset: integer(0, Number.MAX_SAFE_INTEGER),
+  wait: integer(0, limits.timeoutMsMax),
+  explain: checkFlag,
+}
 const limitDefault = 128
 const countMsDefault: Millis = 60_000
 /** How long the nodes may take to count their lists. */
@@ -103,19 +109,17 @@ export function rangeOf<T, K extends keyof KeyTypes>(
 // -- what is asked for ------------------------------------------------------------------------------------
 
 function pageQuery<T>(bucket: Ranged<T>, options: RangeOptions<keyof KeyTypes>): FirstQuery {
-  checkNames(options, rangeNames, 'range')
-  const { reverse, limit = limitDefault, cursor, values = true, keyType = 'bytes' } = options
-  const { offset = 0, wait = 0, explain } = options
-  const hasValues = checkFlag('values', values)
+  checkOptions(options, rangeShape, 'range')
+  const { limit = limitDefault, cursor, values: hasValues = true } = options
   const query = {
     ...queryOf(bucket, options),
-    isReverse: checkFlag('reverse', reverse),
+    isReverse: options.reverse ?? false,
     limit: checkInteger('limit', limit, 1, hasValues ? limits.walkRowsMax : limits.listedKeysMax),
     hasValues,
-    isText: checkOneOf('keyType', keyType, keyTypes) === 'text',
-    offset: checkInteger('offset', offset, 0, Number.MAX_SAFE_INTEGER),
-    waitMs: checkInteger('wait', wait, 0, limits.timeoutMsMax),
-    asked: checkFlag('explain', explain) ? { ...options } : undefined,
+    isText: options.keyType === 'text',
+    offset: options.offset ?? 0,
+    waitMs: options.wait ?? 0,
+    asked: options.explain ? { ...options } : undefined,
   }
   return cursor === undefined ? query : { ...query, ...behind(query, cursor) }
 }
@@ -313,7 +317,7 @@ export async function countOf<T>(
   core: ClusterCore,
   options: RangeBounds,
 ): Promise<number> {
-  checkNames(options, boundNames, 'count')
+  checkOptions(options, boundsShape, 'count')
   const { index, equals, from, to, ...others } = options
   const isRange = [index, equals, from, to].some((each) => each !== undefined)
   return isRange ? countRange(bucket, core, options) : countKeys(bucket, core, others)

@@ -23,19 +23,20 @@ import { keyText, userKey } from '../keys.js'
 import {
   checkFlag,
   checkInteger,
-  checkNames,
-  checkOneOf,
+  checkOptions,
   copyWaitOptions,
-  requestNames,
+  oneOf,
+  onUse,
+  requestShape,
   timeoutOf,
-} from '../options.js'
+} from '../option-checks.js'
 import type { Timing } from '../watch/event-queue.js'
 import { listedEntry } from './results.js'
 import { isPassing, partitionsFrom, tally } from './tally.js'
 
-export const prefixNames = [...requestNames, 'prefix']
-export const pageNames = [...prefixNames, 'cursor', 'limit', 'keyType']
-export const keyTypes: readonly (keyof KeyTypes)[] = ['bytes', 'text']
+export const prefixShape = { ...requestShape, prefix: onUse }
+export const pageShape = { ...prefixShape, cursor: onUse, limit: onUse, keyType: oneOf('bytes', 'text') }
+const scanShape = { ...pageShape, values: checkFlag }
 
 const limitDefault = 128
 /** Partitions that are read at the same time. */
@@ -57,15 +58,15 @@ export async function scanPage<T, K extends keyof KeyTypes>(
   options: PageOptions<K>,
   valuesOf: (object: StoredObject) => readonly T[],
 ): Promise<ScanPage<T, K>> {
-  checkNames(options, [...pageNames, 'values'], 'scan')
-  const { keyType = 'bytes', values = true } = options
-  if (checkFlag('values', values)) {
+  checkOptions(options, scanShape, 'scan')
+  const { keyType, values = true } = options
+  if (values) {
     const entryOf = entryMaker(options, valuesOf)
     return readPage(bucket, core, options, 'objects', ({ rows }) =>
       rows.flatMap(({ key, object }) => entryOf(key, object) ?? []),
     )
   }
-  const isText = checkOneOf('keyType', keyType, keyTypes) === 'text'
+  const isText = keyType === 'text'
   // Without values an entry needs no getter, which takes longer to make than the entry.
   const entryOf = (key: Buffer) => ({ key: isText ? key.toString() : key, values: [] })
   return readPage(
@@ -79,10 +80,10 @@ export async function scanPage<T, K extends keyof KeyTypes>(
 
 /** Makes the entry of an object; undefined for a deleted or expired one. */
 export function entryMaker<T, K extends keyof KeyTypes>(
-  { keyType = 'bytes' as K }: ScanOptions<K>,
+  { keyType }: ScanOptions<K>,
   valuesOf: (object: StoredObject) => readonly T[],
 ): (key: Key, object: StoredObject) => ListedEntry<T, K> | undefined {
-  const isText = checkOneOf('keyType', keyType, keyTypes) === 'text'
+  const isText = keyType === 'text'
   return (key, object) => {
     const values = valuesOf(object)
     if (values.length === 0) return undefined

@@ -6,7 +6,7 @@ import type { Millis, Partition } from '../../base/units.js'
 import type { TallyAnswered } from '../../protocol/key-list.js'
 import type { BucketProperties, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
-import { timeoutOf } from '../options.js'
+import { timeoutOf } from '../option-checks.js'
 
 /** The nodes answer at once. One that does not is stuck, and the others are read. */
 const tallyMsMax: Millis = 1_000

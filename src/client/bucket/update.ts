@@ -14,11 +14,9 @@ import type { ClusterCore } from '../core.js'
 import type { ExplainedBucket } from '../explain.js'
 import { askedOr } from '../home/homed-requests.js'
 import { describe } from '../keys.js'
-import { checkInteger, checkNames, timeoutOf } from '../options.js'
-import { valueNames } from './change.js'
+import { checkOptions, timeoutOf } from '../option-checks.js'
+import { updateShape } from './change.js'
 import { UpdateTurn } from './update-turn.js'
-
-const updateNames = [...valueNames, 'tries']
 
 /** `change` may return undefined, which leaves the value. */
 export async function update<T>(
@@ -31,14 +29,13 @@ export async function update<T>(
   if (typeof change !== 'function')
     throw new RingspunError('option-invalid', `update needs a function, got ${describe(change)}`)
   try {
-    checkNames(options, updateNames, 'update')
+    checkOptions(options, updateShape, 'update')
   } catch (error) {
     return askedOr(error, bucket, 'update', key, options, (own, plain) =>
       update(own, core, key, change, plain),
     )
   }
   const { tries: triesMax = limits.updateTriesDefault, timeout: _timeout, signal, ...how } = options
-  checkInteger('tries', triesMax, 1, Number.MAX_SAFE_INTEGER)
   const own = copyKey(key)
   const endsAt = now() + timeoutOf(options)
   const timeLeft = (tries: number): Millis => {

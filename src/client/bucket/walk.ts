@@ -12,14 +12,13 @@ import { now } from '../../runtime/threads/clock.js'
 import type { StoredObject } from '../../versions/object.js'
 import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, RequestOptions, ScanOptions } from '../api.js'
 import type { ClusterCore, PartitionCursor } from '../core.js'
-import { checkInteger, checkNames, checkOneOf, copyWaitOptions } from '../options.js'
+import { checkInteger, checkOptions, copyWaitOptions } from '../option-checks.js'
 import {
   entryMaker,
   internalPrefix,
-  keyTypes,
-  pageNames,
+  pageShape,
   parallelMax,
-  prefixNames,
+  prefixShape,
   readCursor,
   readPartition,
   type Scanned,
@@ -107,7 +106,7 @@ export function walkEntries<T, K extends keyof KeyTypes>(
 ): AsyncGenerator<ListedEntry<T, K>> {
   return entriesOf(
     settled(() => {
-      checkNames(options, pageNames, 'scan')
+      checkOptions(options, pageShape, 'scan')
       const walk: Walk = {
         bucket,
         core,
@@ -152,8 +151,8 @@ export function walkKeys<K extends keyof KeyTypes>(
 ): AsyncGenerator<KeyTypes[K]> {
   return keysOf(
     settled(() => {
-      checkNames(options, pageNames, 'scan')
-      const { limit, keyType = 'bytes' } = options
+      checkOptions(options, pageShape, 'scan')
+      const { limit, keyType } = options
       const walk: Walk = {
         bucket,
         core,
@@ -164,7 +163,7 @@ export function walkKeys<K extends keyof KeyTypes>(
         form: 'keys',
         waits: copyWaitOptions(options, 'scan'),
       }
-      return { walk, isText: checkOneOf('keyType', keyType, keyTypes) === 'text' }
+      return { walk, isText: keyType === 'text' }
     }),
   )
 }
@@ -186,7 +185,7 @@ export function walkOf(
   form: PageForm,
   where: string,
 ): Walk {
-  checkNames(options, prefixNames, where)
+  checkOptions(options, prefixShape, where)
   const { timeout = listingMsDefault, signal } = copyWaitOptions(options, where)
   return {
     bucket,

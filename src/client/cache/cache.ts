@@ -14,7 +14,7 @@ import type { ClusterCore } from '../core.js'
 import { invalidated, observe } from '../diagnostics.js'
 import { explainLoadOr } from '../explain.js'
 import { cacheBucket, describe, isBucketName } from '../keys.js'
-import { noOptions } from '../options.js'
+import { checkOneOf, checkOptions, noOptions } from '../option-checks.js'
 import { encodeValue } from '../values/codec.js'
 import type {
   Cache,
@@ -33,7 +33,7 @@ import type { KeptNumbers } from './kept-numbers.js'
 import { abortedCall, type FirstAnswer, KeyLoad, untilAborted } from './key-load.js'
 import { isPrefix, shownKey, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'
-import { checkGetOptions, checkHow, checkSetOptions, checkTags } from './options.js'
+import { checkTags, getShape, setShape } from './options.js'
 import type { LoadContext, LoadRequest } from './outcome.js'
 import { type TierChanges, tierWrite } from './tier-link.js'
 
@@ -246,7 +246,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     if (typeof load !== 'function') {
       throw new RingspunError('option-invalid', `the loader must be a function, got ${describe(load)}`)
     }
-    checkGetOptions(options)
+    checkOptions(options, getShape, 'getOrSet')
     // Also when the key has a value: otherwise the first miss would fail, long after the tests.
     if (this.context.settings.hasTier && options.mode !== 'bypass') this.context.tier()
   }
@@ -348,7 +348,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   }
 
   async set(key: KeyInput, value: T, options: CacheSetOptions = noOptions): Promise<void> {
-    checkSetOptions(options)
+    checkOptions(options, setShape, 'set')
     const { settings, slotsOf, keys } = this.context
     const own = keys.storedKey(key)
     const { prefixes } = keys
@@ -395,13 +395,13 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     const { keys, slotsOf } = this.context
     const names = own.map((tag) => tagName(keys.prefix, tag))
     const slots = slotsOf(names)
-    checkHow(how)
+    checkOneOf('how', how, ['stale', 'gone'])
     await this.change((context) => this.invalidateSlots(context, slots, how, names))
     invalidated(this.name, own, how)
   }
 
   async clear(how: How = 'gone'): Promise<void> {
-    checkHow(how)
+    checkOneOf('how', how, ['stale', 'gone'])
     await this.change((context) => this.invalidateSlots(context, context.wholes.slice(-1), how, undefined))
     invalidated(this.name, undefined, how)
   }

@@ -10,11 +10,12 @@ import { cacheWall, clearTimeout, now, setTimeout } from '../../runtime/threads/
 import type { Lease } from '../../runtime/threads/leases.js'
 import { within } from '../../runtime/threads/within.js'
 import { loadEnded } from '../diagnostics.js'
+import { checkOptions } from '../option-checks.js'
 import { encodeValue } from '../values/codec.js'
 import type { KeepOptions, Load } from './api.js'
 import { Entry, headBytes, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
-import { checkKeepOptions, checkTags } from './options.js'
+import { checkTags, keepShape } from './options.js'
 import { keepOutcome, type LoadContext, type LoadRequest, type Outcome, outcomeOf } from './outcome.js'
 import type { OpenLoad } from './tables.js'
 import { tierWrite } from './tier-link.js'
@@ -200,7 +201,7 @@ export class KeyLoad<T> implements OpenLoad {
     const { number, begunAt } = { number: tables.invalidations.last, begunAt: now() }
     let kept: KeepOptions = {}
     const keep = (options: KeepOptions) => {
-      checkKeepOptions(options)
+      checkOptions(options, keepShape, 'keep')
       kept = { ...kept, ...options }
     }
     let isInTier = false

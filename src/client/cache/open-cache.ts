@@ -8,6 +8,7 @@ import type { ClusterBucket } from '../bucket/bucket.js'
 import type { ClusterCore } from '../core.js'
 import { checkDisk } from '../diskless.js'
 import { cacheBucket, outcomesBucket } from '../keys.js'
+import { checkOptions } from '../option-checks.js'
 import type { Cache, CacheOptions, Tier, UntypedCache } from './api.js'
 import { type CacheHost, ClusterCache } from './cache.js'
 import { CacheCounts } from './counts.js'
@@ -15,7 +16,7 @@ import { DecodedValues } from './decoded-values.js'
 import { Entries } from './entries.js'
 import { KeptNumbers } from './kept-numbers.js'
 import { KeySpace } from './key-space.js'
-import { checkCacheOptions } from './options.js'
+import { cacheShape } from './options.js'
 import { CacheSettings } from './settings.js'
 import type { CacheTables } from './tables.js'
 import { TierLink } from './tier-link.js'
@@ -30,7 +31,7 @@ export function openCache<T>(host: CacheHost, name: string, options: CacheOption
   const own = { ...options }
   const bucket = cacheBucket(name)
   host.core.requests.check(undefined)
-  checkCacheOptions(own)
+  checkOptions(own, cacheShape, 'cache')
   return new ClusterCache<T>(host, name, (cache) =>
     openAt(host, name, bucket, own, cache),
   ) as Cache<T> as OpenedCache<T>

@@ -1,11 +1,21 @@
-// Checks the options of caches, and fills in defaults.
+// The shapes of the options of caches (../option-checks.ts).
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { checkMemory } from '../bucket-memory.js'
-import { isSignal } from '../call-arguments.js'
 import { describe } from '../keys.js'
-import { checkFlag, checkInteger, checkNames, checkOneOf, noOptions } from '../options.js'
+import type { Shape } from '../option-checks.js'
+import {
+  abortSignal,
+  callable,
+  checkFlag,
+  checkOptions,
+  integer,
+  numberIn,
+  oneOf,
+  someText,
+  such,
+} from '../option-checks.js'
 import type {
   CachedOptions,
   CacheGetOptions,
@@ -15,56 +25,40 @@ import type {
   Lifetime,
 } from './api.js'
 
-const lifetimeNames = ['ttl', 'stale', 'grace']
-const cacheNames = [
-  ...lifetimeNames,
-  'memory',
-  'jitter',
-  'patience',
-  'timeout',
-  'retryAfter',
-  'keep',
-  'codec',
-  'tier',
-  'values',
-]
-const setNames = [...lifetimeNames, 'tags']
-const getNames = [...setNames, 'signal', 'mode']
-const keepNames = [...setNames, 'store']
+const time = such(
+  'a number of milliseconds from 0, or Infinity',
+  (value) => typeof value === 'number' && value >= 0,
+)
+const lifetimeShape: Shape<Lifetime> = { ttl: time, stale: time, grace: time }
 
-export function checkCacheOptions<T>(options: CacheOptions<T>): void {
-  checkNames(options, cacheNames, 'cache')
-  const { jitter, patience, timeout, retryAfter, keep, codec, tier, memory } = options
-  checkLifetime(options)
-  if (jitter !== undefined) checkShare('jitter', jitter)
-  if (patience !== undefined) checkTime('patience', patience)
-  if (timeout !== undefined) checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
-  if (retryAfter !== undefined) checkTime('retryAfter', retryAfter)
-  if (keep !== undefined) checkOneOf('keep', keep, ['process', 'restart'])
-  if (codec !== undefined) checkOneOf('codec', codec, ['auto', 'bytes'])
-  if (options.values !== undefined) checkOneOf('values', options.values, ['own', 'shared'])
-  if (memory !== undefined) checkMemory(memory)
-  if (tier === undefined || typeof tier?.get === 'function') return
-  const reason = `tier must be an object with a function get, got ${describe(tier)}`
-  throw new RingspunError('option-invalid', reason, { option: 'tier' })
+export const cacheShape: Shape<CacheOptions<never>> = {
+  ...lifetimeShape,
+  memory: (_name, value) => checkMemory(value),
+  jitter: numberIn(0, 1),
+  patience: time,
+  timeout: integer(1, limits.timeoutMsMax),
+  retryAfter: time,
+  keep: oneOf('process', 'restart'),
+  codec: oneOf('auto', 'bytes'),
+  tier: such(
+    'an object with a function get',
+    (tier) => typeof (tier as CacheOptions<never>['tier'])?.get === 'function',
+  ),
+  values: oneOf('own', 'shared'),
 }
 
-function checkTime(name: string, value: unknown): void {
-  if (typeof value === 'number' && value >= 0) return
-  const reason = `${name} must be a number of milliseconds from 0, or Infinity, got ${describe(value)}`
-  throw new RingspunError('option-invalid', reason, { option: name })
+export const setShape: Shape<CacheSetOptions> = { ...lifetimeShape, tags: (_name, tags) => checkTags(tags) }
+export const keepShape: Shape<KeepOptions> = { ...setShape, store: checkFlag }
+export const getShape: Shape<Omit<CacheGetOptions, 'explain'>> = {
+  ...setShape,
+  signal: abortSignal,
+  mode: oneOf('normal', 'load', 'bypass'),
 }
 
-function checkShare(name: string, value: unknown): void {
-  if (typeof value === 'number' && value >= 0 && value <= 1) return
-  const reason = `${name} must be a number from 0 to 1, got ${describe(value)}`
-  throw new RingspunError('option-invalid', reason, { option: name })
-}
-
-function checkLifetime({ ttl, stale, grace }: Lifetime): void {
-  if (ttl !== undefined) checkTime('ttl', ttl)
-  if (stale !== undefined) checkTime('stale', stale)
-  if (grace !== undefined) checkTime('grace', grace)
+const cachedShape: Shape<Omit<CachedOptions<never>, 'explain'>> = {
+  ...getShape,
+  name: someText('a text that tells the functions of a cache apart'),
+  key: callable('a function that makes a text of the arguments'),
 }
 
 export function checkTags(tags: unknown): readonly string[] {
@@ -77,53 +71,11 @@ export function checkTags(tags: unknown): readonly string[] {
   throw new RingspunError('option-invalid', reason, { option: 'tags' })
 }
 
-export function checkGetOptions(options: CacheGetOptions): void {
-  if (options === noOptions) return
-  checkNames(options, getNames, 'getOrSet')
-  const { signal, mode, tags } = options
-  checkLifetime(options)
-  if (tags !== undefined) checkTags(tags)
-  if (mode !== undefined) checkOneOf('mode', mode, ['normal', 'load', 'bypass'])
-  if (signal !== undefined && !isSignal(signal)) {
-    const reason = `signal must be an AbortSignal, got ${describe(signal)}`
-    throw new RingspunError('option-invalid', reason, { option: 'signal' })
-  }
-}
-
-const cachedNames = [...getNames, 'name', 'key']
-
 export function checkCachedOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null) {
     const reason = `cached needs a name for the function, as in cached(run, { name: 'findUser' }); got ${describe(options)}`
     throw new RingspunError('option-invalid', reason, { option: 'name' })
   }
-  checkNames(options, cachedNames, 'cached')
-  const { name, key, ...others } = options as Partial<CachedOptions<never>>
-  if (typeof name !== 'string' || name === '') {
-    const reason = `name must be a text that tells the functions of a cache apart, got ${describe(name)}`
-    throw new RingspunError('option-invalid', reason, { option: 'name' })
-  }
-  if (key !== undefined && typeof key !== 'function') {
-    const reason = `key must be a function that makes a text of the arguments, got ${describe(key)}`
-    throw new RingspunError('option-invalid', reason, { option: 'key' })
-  }
-  checkGetOptions(others)
-}
-
-export function checkSetOptions(options: CacheSetOptions): void {
-  if (options === noOptions) return
-  checkNames(options, setNames, 'set')
-  checkLifetime(options)
-  checkTags(options.tags)
-}
-
-export function checkKeepOptions(options: KeepOptions): void {
-  checkNames(options, keepNames, 'keep')
-  checkLifetime(options)
-  checkTags(options.tags)
-  checkFlag('store', options.store)
-}
-
-export function checkHow(how: unknown): 'stale' | 'gone' {
-  return checkOneOf('how', how, ['stale', 'gone'])
+  checkOptions(options, cachedShape, 'cached')
+  cachedShape.name('name', (options as Partial<CachedOptions<never>>).name)
 }

@@ -18,7 +18,7 @@ import type { ClusterCore } from '../core.js'
 import { observe } from '../diagnostics.js'
 import { type ExplainedBucket, explainOr } from '../explain.js'
 import { keyText } from '../keys.js'
-import { checkFlag, timeoutOf } from '../options.js'
+import { checkFlag, timeoutOf } from '../option-checks.js'
 import type { HomeLink } from './home-link.js'
 import { waitForHome } from './settings.js'
 

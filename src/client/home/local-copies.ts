@@ -22,7 +22,7 @@ import { type FoundObject, readObject, readShared } from '../bucket/read-object.
 import { readPatiently } from '../bucket/scan.js'
 import type { ClusterCore } from '../core.js'
 import { isCacheBucket } from '../keys.js'
-import { noOptions } from '../options.js'
+import { noOptions } from '../option-checks.js'
 import type { BucketWatch, KeyEvent } from '../watch/bucket-watches.js'
 import type { ClientEvents } from '../watch/client-events.js'
 import { type Timing, threadTiming } from '../watch/event-queue.js'

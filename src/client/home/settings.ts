@@ -8,9 +8,9 @@ import type { HomeSettings } from '../../home/carrier.js'
 import type { Home } from '../../home/home.js'
 import { within } from '../../runtime/threads/within.js'
 import { describe } from '../keys.js'
-import { checkFlag, checkInteger, checkNames } from '../options.js'
+import type { Shape } from '../option-checks.js'
+import { checkFlag, checkOptions, integer, invalidOption, onUse, orNull } from '../option-checks.js'
 
-const names = ['home', 'host', 'name', 'join', 'forgetAfterMs', 'hostAwayMs']
 const hostName = /^[A-Za-z0-9_-]{1,32}$/
 const methods = [
   'join',
@@ -24,7 +24,15 @@ const methods = [
 
 const forgetAfterMsDefault: Millis = 604_800_000
 const hostAwayMsDefault: Millis = 2_592_000_000
-const timeMsMin: Millis = 1_000
+const time = orNull(integer(1_000, limits.reapAfterMsMax))
+const shape: Shape<HomeSettings> = {
+  home: onUse,
+  host: onUse,
+  name: onUse,
+  join: checkFlag,
+  forgetAfterMs: time,
+  hostAwayMs: time,
+}
 
 export type CheckedHomeSettings = {
   readonly [Name in keyof HomeSettings]-?: NonNullable<HomeSettings[Name]>
@@ -36,12 +44,17 @@ export async function readHomeSettings(given: HomeSettings | string): Promise<Ch
 }
 
 function checkHomeSettings(given: unknown): CheckedHomeSettings {
-  if (typeof given !== 'object' || given === null) {
-    const reason = `home must be what jetstream(...) returns, or the path of a module that exports it, got ${describe(given)}`
-    throw new RingspunError('option-invalid', reason, { option: 'home' })
-  }
-  checkNames(given, names, 'home')
-  const { home, host, name = 'home', join, forgetAfterMs, hostAwayMs } = given as Partial<HomeSettings>
+  if (typeof given !== 'object' || given === null)
+    throw invalidOption('home', 'what jetstream(...) returns, or the path of a module that exports it', given)
+  checkOptions(given, shape, 'home')
+  const {
+    home,
+    host,
+    name = 'home',
+    join = false,
+    forgetAfterMs,
+    hostAwayMs,
+  } = given as Partial<HomeSettings>
   const missing = methods.find((method) => typeof home?.[method] !== 'function')
   if (home === undefined || missing !== undefined) {
     const reason = `the settings of a home need a home with the method ${missing}, got ${describe(home)}`
@@ -55,15 +68,13 @@ function checkHomeSettings(given: unknown): CheckedHomeSettings {
     const reason = `the name of a home must be text, got ${describe(name)}`
     throw new RingspunError('option-invalid', reason, { option: 'name' })
   }
-  const time = (option: string, value: unknown) =>
-    checkInteger(option, value, timeMsMin, limits.reapAfterMsMax)
   return {
     home,
     host,
     name,
-    join: checkFlag('join', join),
-    forgetAfterMs: time('forgetAfterMs', forgetAfterMs ?? forgetAfterMsDefault),
-    hostAwayMs: time('hostAwayMs', hostAwayMs ?? hostAwayMsDefault),
+    join,
+    forgetAfterMs: forgetAfterMs ?? forgetAfterMsDefault,
+    hostAwayMs: hostAwayMs ?? hostAwayMsDefault,
   }
 }
 

@@ -24,7 +24,8 @@ import type { ClusterCore } from '../core.js'
 import { firstPropertiesOf } from '../databases.js'
 import { checkDisk } from '../diskless.js'
 import { isBucketName, isDatabaseBucket } from '../keys.js'
-import { noOptions } from '../options.js'
+import { noOptions } from '../option-checks.js'
+import { defaultNames } from '../options.js'
 import { threadTiming } from '../watch/event-queue.js'
 
 /** What a backup uses of a cluster, in the thread that has opened it or in another one. */
@@ -75,10 +76,7 @@ function knownBucket(name: string, cluster: BackedUp, stored: readonly string[])
   })
 }
 
-const keptNames = [
-  ...(['nodes', 'partitions', 'memory', 'valueBytesMax'] as const),
-  ...(['conflicts', 'n', 'r', 'w', 'dw', 'durability', 'clockEntries', 'ttl'] as const),
-] as const
+const keptNames = ['nodes', 'partitions', 'memory', 'valueBytesMax', ...defaultNames]
 
 /** Those that a restored cluster needs. Others belong to the machine: a backup must not choose a module to load. */
 export function keptOptions(options: Readonly<Record<string, unknown>>): ClusterOptions {

@@ -8,7 +8,7 @@ import type { RequestOptions } from '../api.js'
 import type { Comparison } from '../api-reports.js'
 import type { ClusterCore } from '../core.js'
 import { splitKey } from '../keys.js'
-import { checkFlag, checkNames, requestNames, timeoutOf } from '../options.js'
+import { checkFlag, checkOptions, onUse, requestShape, timeoutOf } from '../option-checks.js'
 
 /** Partitions that are compared at the same time. */
 const parallelMax = 4
@@ -41,7 +41,7 @@ async function compare(
   repairs: boolean,
   deep: boolean,
 ): Promise<Comparison> {
-  checkNames(options, [...requestNames, 'deep'], method)
+  checkOptions(options, { ...requestShape, deep: onUse }, method)
   checkFlag('deep', deep)
   const { signal } = options
   const begun = now()

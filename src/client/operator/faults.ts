@@ -6,7 +6,7 @@ import { supervisorThread } from '../../protocol/address.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import type { Links } from '../../runtime/threads/shared-state.js'
 import type { Faults } from '../api-operator.js'
-import { checkInteger, checkNode } from '../options.js'
+import { checkInteger, checkNode } from '../option-checks.js'
 
 export class LocalFaults implements Faults {
   private readonly machine: Machine

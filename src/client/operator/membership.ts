@@ -26,7 +26,7 @@ import type { Machine } from '../../runtime/threads/machine.js'
 import { type DataDirectory, damagedFile, ringFile } from '../../storage/data-directory.js'
 import type { JoinOptions, PlanOptions } from '../api-operator.js'
 import type { Plan } from '../api-reports.js'
-import { checkInteger, checkNames } from '../options.js'
+import { checkInteger, checkOptions, onUse } from '../option-checks.js'
 
 /** From the ring without a node to the node's end: by then all threads use that ring. */
 const leaveMs: Millis = 10_000
@@ -219,7 +219,7 @@ export class Membership {
   }
 
   private changesOf(options: PlanOptions): Change[] {
-    checkNames(options, ['join', 'leave', 'replace', 'weight'], 'plan')
+    checkOptions(options, { join: onUse, leave: onUse, replace: onUse, weight: onUse }, 'plan')
     const changes: Change[] = []
     const taken = new Set(this.ring.nodes)
     const fresh = (): NodeId => {
@@ -295,6 +295,6 @@ interface Staged {
 const begunMsMax: Millis = 60_000
 
 function memberOf(join: JoinOptions): { weight: number; host: string; zone: string } {
-  checkNames(join, ['weight', 'host', 'zone'], 'join')
+  checkOptions(join, { weight: onUse, host: onUse, zone: onUse }, 'join')
   return { weight: join.weight ?? 1, host: join.host ?? '', zone: join.zone ?? '' }
 }

@@ -11,7 +11,8 @@ import { version } from '../../version.js'
 import type { ClusterStatus, NodeStatus, StatusOptions } from '../api-reports.js'
 import type { ClientThread } from '../client-thread.js'
 import type { ClusterCore } from '../core.js'
-import { type ClusterSettings, checkFlag, checkNames, noOptions } from '../options.js'
+import { checkFlag, checkOptions, noOptions, onUse } from '../option-checks.js'
+import type { ClusterSettings } from '../options.js'
 
 /** Properties of clusters for the monitor. They are not public. */
 export interface WithCounters {
@@ -40,7 +41,7 @@ export function statusOf(
   { ring, settings, id, openedAt }: StatusSource,
   options: StatusOptions = noOptions,
 ): ClusterStatus {
-  if (options !== noOptions) checkNames(options, ['verbose'], 'status')
+  checkOptions(options, { verbose: onUse }, 'status')
   const { n, r, w, dw, durability } = settings.defaults
   const { home } = client.core
   return {

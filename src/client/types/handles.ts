@@ -12,17 +12,26 @@ import { codecOf } from '../../versions/mode.js'
 import type { StoredObject } from '../../versions/object.js'
 import { liveSiblings } from '../../versions/read.js'
 import type { KeyInput, ReadOptions } from '../api.js'
+import { quorumShape } from '../bucket/change.js'
 import { copyKey, isBytes, isPlainObject } from '../call-arguments.js'
 import { describe } from '../keys.js'
-import { checkInteger, checkNames, noOptions, requestNames } from '../options.js'
+import { checkInteger, checkOptions, integer, noOptions, onUse, such } from '../option-checks.js'
 import { decodeValue, encodeValue } from '../values/codec.js'
 import type { AddOptions, ChangeOptions, Counter, DataMap, DataSet } from './api.js'
 import type { Held, TypedKeys } from './typed-keys.js'
 
-const changeNames = [...requestNames, 'ttl', 'expiresAt', 'w', 'dw', 'pw']
-const addNames = [...changeNames, 'min', 'max', 'id']
 const idBytesMax = 64
 const { MAX_SAFE_INTEGER: safeMax } = Number
+const changeShape = { ...quorumShape, ttl: onUse, expiresAt: onUse }
+const addShape = {
+  ...changeShape,
+  min: integer(-safeMax, safeMax),
+  max: integer(-safeMax, safeMax),
+  id: such(
+    `text of at most ${idBytesMax} bytes`,
+    (id) => typeof id === 'string' && Buffer.byteLength(id) <= idBytesMax,
+  ),
+}
 
 /** The bytes of a field's name or a member. */
 function partOf(name: KeyInput): Uint8Array {
@@ -54,22 +63,12 @@ function addition(
   amount: number,
   options: AddOptions,
 ): Operation {
-  checkNames(options, addNames, 'add')
+  checkOptions(options, addShape, 'add')
   const { min = -safeMax, max = safeMax, id = '' } = options
-  const bounded = (name: string, value: number) => BigInt(checkInteger(name, value, -safeMax, safeMax))
-  if (typeof id !== 'string' || Buffer.byteLength(id) > idBytesMax) {
-    throw new RingspunError(
-      'option-invalid',
-      `id must be text of at most ${idBytesMax} bytes, got ${describe(id)}`,
-      {
-        option: 'id',
-      },
-    )
-  }
   return operation(action, parts, {
-    amount: bounded('amount', amount),
-    min: bounded('min', min),
-    max: bounded('max', max),
+    amount: BigInt(checkInteger('amount', amount, -safeMax, safeMax)),
+    min: BigInt(min),
+    max: BigInt(max),
     id: Buffer.from(id).toString('latin1'),
   })
 }
@@ -151,7 +150,7 @@ export class MapHandle<T> extends Handle implements DataMap<T> {
 
   put(fields: Readonly<Record<string, T>>, options: ChangeOptions = noOptions): Promise<number> {
     return this.change(() => {
-      checkNames(options, changeNames, 'put')
+      checkOptions(options, changeShape, 'put')
       return operation('put-fields', this.encodeFields(fields))
     }, options)
   }
@@ -239,7 +238,7 @@ function named(
   options: ChangeOptions,
   where: string,
 ): Operation {
-  checkNames(options, changeNames, where)
+  checkOptions(options, changeShape, where)
   return operation(action, parts)
 }
 

@@ -17,7 +17,7 @@ import type {
 import type { Generations } from '../../runtime/shared/generations.js'
 import { clearTimeout, queueMicrotask, setTimeout } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'
-import { timeoutOf } from '../options.js'
+import { timeoutOf } from '../option-checks.js'
 import type { Requests } from '../requests/requests.js'
 import { type BucketWatch, BucketWatches, sweepEveryMs } from './bucket-watches.js'
 import { type Timing, threadTiming } from './event-queue.js'

@@ -8,7 +8,7 @@ import type { ChannelMessage } from '../api-events.js'
 import { isBytes } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
 import { describe } from '../keys.js'
-import { checkNames, requestNames, timeoutOf } from '../options.js'
+import { abortSignal, checkOptions, requestShape } from '../option-checks.js'
 import type { ChannelListener, ClientEvents } from './client-events.js'
 import { EventQueue } from './event-queue.js'
 import { endWithSignal } from './watch-bucket.js'
@@ -26,7 +26,7 @@ export async function publish(
   message: string | Uint8Array,
   options: RequestOptions,
 ): Promise<number> {
-  checkNames(options, requestNames, 'publish')
+  checkOptions(options, requestShape, 'publish')
   const name = channelName(channel)
   if (typeof message !== 'string' && !isBytes(message)) {
     const reason = `a message must be a string or a Uint8Array, got ${describe(message)}`
@@ -48,8 +48,7 @@ export async function subscribe(
   channels: string | readonly string[],
   options: { readonly signal?: AbortSignal | undefined },
 ): Promise<AsyncIterableIterator<ChannelMessage>> {
-  checkNames(options, ['signal'], 'subscribe')
-  timeoutOf(options)
+  checkOptions(options, { signal: abortSignal }, 'subscribe')
   core.requests.check(options.signal)
   const names = (Array.isArray(channels) ? channels : [channels]).map(channelName)
   const queue = new EventQueue<ChannelMessage>((full) => {

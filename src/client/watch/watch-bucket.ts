@@ -3,21 +3,20 @@
 import type { BucketEvent, WatchedKeys, WatchOptions } from '../api-events.js'
 import type { ClusterCore } from '../core.js'
 import { keyText } from '../keys.js'
-import { checkNames, checkOneOf, timeoutOf } from '../options.js'
+import { abortSignal, checkOptions, oneOf, onUse } from '../option-checks.js'
 import type { BucketWatch } from './bucket-watches.js'
 import { EventQueue } from './event-queue.js'
 
-const names = ['prefix', 'keyType', 'signal']
+const shape = { prefix: onUse, keyType: oneOf('bytes', 'text'), signal: abortSignal }
 
 export function watchBucket<K extends keyof WatchedKeys>(
   core: ClusterCore,
   bucket: string,
   options: WatchOptions<K>,
 ): AsyncIterableIterator<BucketEvent<WatchedKeys[K]>> {
-  checkNames(options, names, 'watch')
-  const { prefix = '', keyType = 'bytes', signal } = options
-  const isText = checkOneOf('keyType', keyType, ['bytes', 'text']) === 'text'
-  timeoutOf({ signal })
+  checkOptions(options, shape, 'watch')
+  const { prefix = '', keyType, signal } = options
+  const isText = keyType === 'text'
   core.requests.check(undefined)
   const queue = new EventQueue<BucketEvent<WatchedKeys[K]>>((full) => {
     full.empty()
