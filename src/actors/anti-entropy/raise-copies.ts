@@ -7,7 +7,7 @@
 
 import { bucketOf } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Key, Millis } from '../../base/units.js'
 import { vnodeAddress } from '../../protocol/address.js'
 import type { Envelope } from '../../protocol/envelope.js'
 import type { RowsRead } from '../../protocol/pages.js'
@@ -16,13 +16,12 @@ import { hashOf, type Ring } from '../../ring/ring.js'
 import { modeOf } from '../../versions/encoded-object.js'
 import { hasValidChecksum } from '../../versions/object-codec.js'
 import { nextRequest, type Turn } from '../actor.js'
+import { askPage, awaitsPage, hasEnded, newWalk, pageMsMax, takePage } from '../page-walk.js'
 import type { AntiEntropyState, Raising } from './state.js'
 
 /** Pause between two pages, for the writes that a page causes. */
 const pageEveryMs: Millis = 20
 const roundEveryMs: Millis = 1_000
-/** A page that takes longer is lost. */
-const answerMsMax: Millis = 10_000
 /** How long a put with the old n may still arrive after the change. An object that could not be read is tried as long, too. */
 const oldPutMsMax: Millis = 10_000
 
@@ -30,9 +29,7 @@ export function newRaising(): Raising {
   return {
     defaultN: undefined,
     nByBucket: new Map(),
-    partitions: [],
-    page: undefined,
-    after: '',
+    walk: newWalk('objects'),
     hasFound: false,
     roundDue: 0,
     repeatUntil: 0,
@@ -56,8 +53,7 @@ export function copiesChanged(
 /** Begins with the first partition again. */
 export function restartRaising(state: AntiEntropyState, turn: Turn): void {
   const { raising } = state
-  raising.partitions = []
-  raising.page = undefined
+  raising.walk = newWalk('objects')
   raising.roundDue = turn.now
   armRaising(state, 0, turn)
 }
@@ -77,27 +73,27 @@ export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
   if (timerAt === undefined || turn.now < timerAt) return
   raising.timerAt = undefined
   // A page that has arrived sets another timer: this one is lost.
-  raising.page = undefined
+  raising.walk.request = 0
   // `ring-changed` restarts the search when the change is over.
   if (ring === undefined || ring.change !== undefined) return
   if (turn.overloaded) return armRaising(state, roundEveryMs, turn)
-  if (raising.partitions.length === 0) {
+  if (hasEnded(raising.walk)) {
     if (turn.now < roundDue) return armRaising(state, roundDue - turn.now, turn)
     if (!beginRound(raising, ring, turn)) return endRound(state, turn)
   }
-  readPage(state, turn)
+  askPage(raising.walk, state.self, nextRequest(state), turn, limits.repairRowsMax)
+  armRaising(state, pageMsMax, turn)
 }
 
 /** False when no partition can hold an object to raise. */
 function beginRound(raising: Raising, ring: Ring, turn: Turn): boolean {
   raising.hasFound = false
-  raising.after = ''
   let nMax = raising.defaultN ?? 1
   for (const n of raising.nByBucket.values()) nMax = Math.max(nMax, n)
   for (let partition = 0; partition < ring.partitions; partition++) {
-    if (nMax > 1 && turn.holds(partition, 1, nMax - 1)) raising.partitions.push(partition)
+    if (nMax > 1 && turn.holds(partition, 1, nMax - 1)) raising.walk.parts.push(partition)
   }
-  return raising.partitions.length > 0
+  return !hasEnded(raising.walk)
 }
 
 function endRound(state: AntiEntropyState, turn: Turn): void {
@@ -108,33 +104,11 @@ function endRound(state: AntiEntropyState, turn: Turn): void {
   armRaising(state, raising.roundDue - turn.now, turn)
 }
 
-function readPage(state: AntiEntropyState, turn: Turn): void {
-  const { raising, self } = state
-  const partition = raising.partitions[0] as Partition
-  const request = nextRequest(state)
-  raising.page = { request, partition }
-  turn.walk({
-    asker: self,
-    partition,
-    owner: 0,
-    request,
-    prefix: '',
-    after: raising.after,
-    limit: limits.repairRowsMax,
-    begunAt: turn.now,
-    since: 0,
-    priority: 'background',
-  })
-  armRaising(state, answerMsMax, turn)
-}
-
 export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: RowsRead, turn: Turn): void {
   const { raising, ring, self } = state
-  const { page } = raising
-  if (page === undefined || page.request !== envelope.request || ring === undefined) return
-  raising.page = undefined
+  if (!awaitsPage(raising.walk, envelope.request) || ring === undefined) return
+  const partition = takePage(raising.walk, message)
   raising.timerAt = undefined
-  const { partition } = page
   if (message.failed) raising.repeatUntil = turn.now + oldPutMsMax
   for (const { key, object } of message.rows) {
     const copies = copiesOf(raising, key)
@@ -145,13 +119,9 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
     raising.hasFound = true
     turn.send(vnodeAddress(self.node, partition), { type: 'raise-copies', key, hash, copies })
   }
-  if (message.next === undefined) {
-    raising.partitions.shift()
-    raising.after = ''
-  } else raising.after = message.next
   // Replicas differ now: they are compared without the longer pause.
   if (raising.hasFound) state.equalRounds = -1
-  if (raising.partitions.length === 0) endRound(state, turn)
+  if (hasEnded(raising.walk)) endRound(state, turn)
   else armRaising(state, pageEveryMs, turn)
 }
 

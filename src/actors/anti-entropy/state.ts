@@ -6,6 +6,7 @@ import type { Address } from '../../protocol/address.js'
 import type { NodeView } from '../../protocol/nodes.js'
 import type { SyncReport } from '../../protocol/sync.js'
 import type { Ring } from '../../ring/ring.js'
+import type { PageWalk } from '../page-walk.js'
 
 /** This node's replica of a partition is compared with the peer's. */
 export interface Pair {
@@ -44,11 +45,7 @@ export interface Raising {
   defaultN: number | undefined
   nByBucket: ReadonlyMap<string, number>
   /** The rest of this round. */
-  partitions: Partition[]
-  /** The page being read. */
-  page: { readonly request: RequestId; readonly partition: Partition } | undefined
-  /** The next page holds keys greater than this. */
-  after: string
+  walk: PageWalk
   /** This round has found such an object. */
   hasFound: boolean
   roundDue: Millis

@@ -16,7 +16,8 @@ import type { ReplicateFailed } from '../../protocol/write.js'
 import { preferenceList } from '../../ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../ring/ring.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
-import { countHints } from './count-hints.js'
+import type { PageWalk } from '../page-walk.js'
+import { askPage, awaitsPage, hasEnded, newWalk, pageMsMax, takePage } from '../page-walk.js'
 import {
   type Delivery,
   type DeliveryRound,
@@ -30,8 +31,6 @@ import {
 
 /** Time between two checks for owners that are healthy again. */
 const checkEveryMs: Millis = 200
-/** A page or a confirmation that takes longer counts as lost. */
-const answerMsMax: Millis = 10_000
 
 /** Sets the timer of `hints-due`, if there is an owner to deliver to. An earlier timer stays. */
 export function armDelivery(state: HintedHandoffState, turn: Turn, delay: Millis = checkEveryMs): void {
@@ -52,7 +51,7 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
     const { round } = hints
     const isCutShort =
       round !== undefined &&
-      (generationOf(state, owner) !== round.generation || turn.now > round.pageAskedAt + answerMsMax)
+      (generationOf(state, owner) !== round.generation || turn.now > round.walk.askedAt + pageMsMax)
     if (isCutShort) endRound(state, owner, hints)
     if (hints.round === undefined && isDeliverable(state, owner)) beginRound(state, owner, hints, turn)
   }
@@ -63,16 +62,13 @@ function beginRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints,
   hints.storedInRound = 0
   hints.round = {
     generation: generationOf(state, owner),
-    begunAt: turn.now,
-    pageRequest: 0,
-    pageAskedAt: turn.now,
-    next: '',
+    walk: newWalk('hints', [owner], turn.now),
     rewritten: new Set(),
     unanswered: 0,
     found: 0,
     failed: 0,
   }
-  readPage(state, owner, hints.round, '', turn)
+  readPage(state, hints.round, turn)
 }
 
 /** Forgets the hints under way, so later confirmations delete nothing. The next round sends these hints again. */
@@ -85,39 +81,27 @@ export function endRound(state: HintedHandoffState, owner: NodeId, hints: OwnerH
   }
 }
 
-function readPage(
-  state: HintedHandoffState,
-  owner: NodeId,
-  round: DeliveryRound,
-  after: string,
-  turn: Turn,
-): void {
-  round.pageRequest = nextRequest(state)
-  round.rewritten.clear()
-  round.pageAskedAt = turn.now
-  turn.walk({
-    asker: state.self,
-    partition: 0,
-    owner,
-    request: round.pageRequest,
-    prefix: '',
-    after,
-    limit: turn.rarely('hint-alone') ? 1 : limits.hintsInFlightMax,
-    begunAt: round.begunAt,
-    since: 0,
-    // The first page tells whether there are any hints, and reads of shared memory wait for that.
-    priority: after === '' ? 'shared-reads' : 'background',
-  })
+function readPage(state: HintedHandoffState, { walk, rewritten }: DeliveryRound, turn: Turn): void {
+  rewritten.clear()
+  const limit = turn.rarely('hint-alone') ? 1 : limits.hintsInFlightMax
+  // The first page tells whether there are any hints, and reads of shared memory wait for that.
+  askPage(
+    walk,
+    state.self,
+    nextRequest(state),
+    turn,
+    limit,
+    walk.after === '' ? 'shared-reads' : 'background',
+  )
 }
 
 export function rowsRead(state: HintedHandoffState, envelope: Envelope, message: RowsRead, turn: Turn): void {
   const { ring } = state
   for (const [owner, hints] of state.owners) {
     const { round } = hints
-    if (round === undefined || round.pageRequest !== envelope.request || ring === undefined) continue
+    if (round === undefined || !awaitsPage(round.walk, envelope.request) || ring === undefined) continue
     if (message.failed) return endRound(state, owner, hints)
-    round.pageRequest = 0
-    round.next = message.next
+    takePage(round.walk, message)
     round.found += message.rows.length
     for (const row of message.rows) {
       // No request reads a cleared key any more.
@@ -150,8 +134,8 @@ function deliver(
     vnodeAddress(targetOf(state, ring, owner, partition), partition),
     { type: 'replicate', key, hash, object, level: 'disk' },
     request,
-    // A copy must not arrive long after it was read (docs/decisions/reaping.md). It was read at `pageAskedAt` or later.
-    round.pageAskedAt + answerMsMax,
+    // A copy must not arrive long after it was read (docs/decisions/reaping.md). It was read at `askedAt` or later.
+    round.walk.askedAt + pageMsMax,
   )
 }
 
@@ -171,7 +155,7 @@ function pageDelivered(
   round: DeliveryRound,
   turn: Turn,
 ): void {
-  if (round.next !== undefined) return readPage(state, owner, round, round.next, turn)
+  if (!hasEnded(round.walk)) return readPage(state, round, turn)
   hints.round = undefined
   const isEmpty = round.found === 0 && hints.storedInRound === 0
   if (isEmpty) state.owners.delete(owner)
@@ -218,7 +202,7 @@ function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: bo
   if (hints === undefined || round === undefined) return
   if (!isDone) round.failed++
   round.unanswered--
-  if (round.unanswered === 0 && round.pageRequest === 0)
+  if (round.unanswered === 0 && round.walk.request === 0)
     pageDelivered(state, delivery.owner, hints, round, turn)
 }
 
@@ -231,7 +215,10 @@ export function ringChanged(state: HintedHandoffState, message: RingChanged, tur
     for (let node = 1; node <= limits.nodesMax; node++) {
       if (node !== state.self.node) hintsOf(state, node, turn.now)
     }
-    countHints(state, turn)
+    const owners = Array.from({ length: limits.nodesMax }, (_, index) => index + 1)
+    // One walk for all owners, so that unflushed hints are flushed only once.
+    state.counting = newWalk('hints', owners, turn.now)
+    countNext(state, state.counting, turn)
   }
   state.ring = message.ring
   armDelivery(state, turn)
@@ -243,4 +230,21 @@ export function nodesChanged(state: HintedHandoffState, message: NodesChanged, t
   state.nodes = nodes
   // At once: until an owner that is back has these writes, its answers to reads lack them.
   armDelivery(state, turn, 1)
+}
+
+// Counts the hints that earlier lives of the node have stored, so that the limit of their size holds over restarts. Hints stored or
+// delivered meanwhile make the count slightly wrong; a delivery round that finds no hint corrects it.
+
+function countNext(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
+  if (hasEnded(walk)) state.counting = undefined
+  else askPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'shared-reads')
+}
+
+export function countPage(state: HintedHandoffState, walk: PageWalk, message: RowsRead, turn: Turn): void {
+  const hints = state.owners.get(takePage(walk, message))
+  if (hints !== undefined) {
+    hints.count += message.rows.length
+    for (const { key, object } of message.rows) hints.bytes += key.length + object.length
+  }
+  countNext(state, walk, turn)
 }

@@ -7,8 +7,15 @@ import type { Address } from '../../protocol/address.js'
 import type { Envelope, HintedHandoffMessage } from '../../protocol/envelope.js'
 import { hintKey } from '../../protocol/hint.js'
 import { firstRequest, type ObjectActor, readsNothing, type Turn } from '../actor.js'
-import { countPage } from './count-hints.js'
-import { hintsDue, nodesChanged, replicated, replicateFailed, ringChanged, rowsRead } from './deliver.js'
+import {
+  countPage,
+  hintsDue,
+  nodesChanged,
+  replicated,
+  replicateFailed,
+  ringChanged,
+  rowsRead,
+} from './deliver.js'
 import { dropHints, dropPage, pauseHints } from './pause-and-drop.js'
 import type { HintedHandoffState } from './state.js'
 import { checkHints, fetchHint, storeHint } from './store.js'
@@ -53,7 +60,8 @@ export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMe
         return replicateFailed(state, envelope, message, turn)
       // Counting, drops and deliveries each know the request numbers of their own pages.
       case 'rows-read':
-        if (countPage(state, envelope.request, message, turn)) return
+        if (state.counting?.request === envelope.request)
+          return countPage(state, state.counting, message, turn)
         if (state.ring !== undefined && dropPage(state, state.ring, envelope.request, message, turn)) return
         return rowsRead(state, envelope, message, turn)
       case 'hints-due':

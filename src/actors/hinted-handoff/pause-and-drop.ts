@@ -7,6 +7,8 @@ import type { DropHints, PauseHints } from '../../protocol/hint.js'
 import type { RowsRead } from '../../protocol/pages.js'
 import type { Ring } from '../../ring/ring.js'
 import { nextRequest, type Turn } from '../actor.js'
+import type { PageWalk } from '../page-walk.js'
+import { askPage, awaitsPage, hasEnded, newWalk, takePage } from '../page-walk.js'
 import { armDelivery, endRound } from './deliver.js'
 import {
   type Drop,
@@ -33,44 +35,24 @@ export function dropHints(state: HintedHandoffState, message: DropHints, turn: T
   if (state.ring === undefined) return
   const hints = hintsOf(state, owner, turn.now)
   if (hints.round !== undefined) endRound(state, owner, hints)
-  const drop = { request: 0, begunAt: turn.now, found: 0, left: hints.count }
-  state.drops.set(owner, drop)
-  beginPass(state, owner, hints, drop, turn)
+  beginPass(state, owner, hints, hints.count, turn)
 }
 
 function beginPass(
   state: HintedHandoffState,
   owner: NodeId,
   hints: OwnerHints,
-  drop: Drop,
+  left: number,
   turn: Turn,
 ): void {
   hints.storedInRound = 0
-  drop.found = 0
-  drop.begunAt = turn.now
-  readPageToDrop(state, owner, drop, '', turn)
+  const walk = newWalk('hints', [owner], turn.now)
+  state.drops.set(owner, { walk, found: 0, left })
+  readPageToDrop(state, walk, turn)
 }
 
-function readPageToDrop(
-  state: HintedHandoffState,
-  owner: NodeId,
-  drop: Drop,
-  after: string,
-  turn: Turn,
-): void {
-  drop.request = nextRequest(state)
-  turn.walk({
-    asker: state.self,
-    partition: 0,
-    owner,
-    request: drop.request,
-    prefix: '',
-    after,
-    limit: limits.hintsInFlightMax,
-    begunAt: drop.begunAt,
-    since: 0,
-    priority: 'client',
-  })
+function readPageToDrop(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
+  askPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'client')
 }
 
 /** False when the rows were not read to be dropped. */
@@ -82,13 +64,14 @@ export function dropPage(
   turn: Turn,
 ): boolean {
   for (const [owner, drop] of state.drops) {
-    if (drop.request !== request) continue
+    if (!awaitsPage(drop.walk, request)) continue
     const hints = hintsOf(state, owner, turn.now)
     for (const row of message.rows) deleteHint(hints, ring, row, turn)
     state.dropped += message.rows.length
     drop.found += message.rows.length
     drop.left -= message.rows.length
-    if (message.next !== undefined) readPageToDrop(state, owner, drop, message.next, turn)
+    takePage(drop.walk, message)
+    if (!hasEnded(drop.walk)) readPageToDrop(state, drop.walk, turn)
     else passEnded(state, owner, hints, drop, message.failed, turn)
     return true
   }
@@ -109,7 +92,7 @@ function passEnded(
 ): void {
   const hasNew = hints.storedInRound > 0
   if (!hasFailed && drop.found > 0 && (drop.left > 0 || !hasNew)) {
-    return beginPass(state, owner, hints, drop, turn)
+    return beginPass(state, owner, hints, drop.left, turn)
   }
   state.drops.delete(owner)
   state.reportedAt.delete(owner)

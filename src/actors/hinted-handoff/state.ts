@@ -9,6 +9,7 @@ import type { WalkedRow } from '../../protocol/pages.js'
 import { hashOf, partitionOf, type Ring } from '../../ring/ring.js'
 import { isHealthy } from '../active-preference.js'
 import type { Turn } from '../actor.js'
+import type { PageWalk } from '../page-walk.js'
 
 /** The hints for one owner. `count` and `bytes` are estimates, until a delivery round finds no hint and removes the entry. */
 export interface OwnerHints {
@@ -28,12 +29,7 @@ export interface OwnerHints {
 export interface DeliveryRound {
   /** The owner's life when the round began; 0 if it has left the cluster. A later life needs a new round. */
   readonly generation: number
-  readonly begunAt: Millis
-  /** The page being read from the store; 0 while its hints are delivered. */
-  pageRequest: RequestId
-  pageAskedAt: Millis
-  /** `after` of the next page; undefined when the last page has been read. */
-  next: string | undefined
+  readonly walk: PageWalk
   /** Hints stored since the page was asked for: the page may show an earlier state of them. */
   readonly rewritten: Set<Key>
   unanswered: number
@@ -54,10 +50,7 @@ export interface Delivery {
 
 /** An operator's command to delete the hints for one owner: passes over them, until one finds none. */
 export interface Drop {
-  /** The page being read. */
-  request: RequestId
-  /** When the pass began. */
-  begunAt: Millis
+  readonly walk: PageWalk
   /** Hints that the pass has found. */
   found: number
   /** How many hints there were when the drop began, less those deleted since. */
@@ -78,8 +71,8 @@ export interface HintedHandoffState {
   readonly paused: Set<NodeId>
   /** Owners whose hints are being deleted for an operator. */
   readonly drops: Map<NodeId, Drop>
-  /** The page being read to count hints of earlier lives (count-hints.ts). */
-  counting: { readonly owner: NodeId; readonly request: RequestId; readonly begunAt: Millis } | undefined
+  /** Counts the hints of earlier lives. */
+  counting: PageWalk | undefined
   /** When `reportMissedWrites` last told anti-entropy of this owner. */
   readonly reportedAt: Map<NodeId, Millis>
   /** When the next `hints-due` comes; 0 for none. */

@@ -3,7 +3,7 @@
 
 import { onlyMalformed } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
-import type { Millis, Partition } from '../../base/units.js'
+import type { Millis } from '../../base/units.js'
 import { type Signature, sign } from '../../merkle/tree.js'
 import type { Envelope } from '../../protocol/envelope.js'
 import type { RowsRead } from '../../protocol/pages.js'
@@ -16,34 +16,20 @@ import { decodeObject } from '../../versions/object-codec.js'
 import { contextOf } from '../../versions/read.js'
 import { stampMillis } from '../../versions/stamp.js'
 import { nextRequest, type Turn } from '../actor.js'
+import { askPage, awaitsPage, hasEnded, pageMsMax, takePage } from '../page-walk.js'
 import { requestVotes } from './reap-agreed.js'
 import type { ReaperState } from './state.js'
 
-/** A page that takes longer is lost. */
-const answerMsMax: Millis = 10_000
 const roundEveryMsMax: Millis = 60_000
 
 /** Asks for the next page, unless one is being read, the candidates are too many, or the next round is not due yet. */
 export function readPage(state: ReaperState, turn: Turn): void {
-  const { ring, page } = state
-  if (ring === undefined || (page !== undefined && turn.now < page.askedAt + answerMsMax)) return
-  state.page = undefined
+  const { ring, walk } = state
+  if (ring === undefined || (walk.request !== 0 && turn.now < walk.askedAt + pageMsMax)) return
+  walk.request = 0
   if (state.candidates.size + limits.walkRowsMax > limits.reapsMax) return
-  if (state.partitions.length === 0 && !beginRound(state, ring, turn)) return
-  const partition = state.partitions[0] as Partition
-  state.page = { request: nextRequest(state), partition, askedAt: turn.now }
-  turn.walk({
-    asker: state.self,
-    partition,
-    owner: 0,
-    request: state.page.request,
-    prefix: '',
-    after: state.after,
-    limit: limits.walkRowsMax,
-    begunAt: turn.now,
-    since: 0,
-    priority: 'background',
-  })
+  if (hasEnded(walk) && !beginRound(state, ring, turn)) return
+  askPage(walk, state.self, nextRequest(state), turn, limits.walkRowsMax)
 }
 
 /** False when there is nothing to read. */
@@ -53,18 +39,19 @@ function beginRound(state: ReaperState, ring: Ring, turn: Turn): boolean {
   if (!state.hasFoundMortal && state.mortalsBefore === turn.mortalWrites) return false
   state.hasFoundMortal = false
   state.mortalsBefore = turn.mortalWrites
-  state.after = ''
   for (let partition = 0; partition < ring.partitions; partition++) {
-    if (preferenceList(ring, partition)[0] === state.self.node) state.partitions.push(partition)
+    if (preferenceList(ring, partition)[0] === state.self.node) state.walk.parts.push(partition)
   }
-  return state.partitions.length > 0
+  return !hasEnded(state.walk)
 }
 
 export function rowsRead(state: ReaperState, envelope: Envelope, message: RowsRead, turn: Turn): void {
-  const { page, ring } = state
-  if (page === undefined || page.request !== envelope.request) return
-  state.page = undefined
-  if (ring === undefined || message.failed || state.partitions[0] !== page.partition) return
+  const { walk, ring } = state
+  if (!awaitsPage(walk, envelope.request)) return
+  walk.request = 0
+  // A page that has failed is read again.
+  if (ring === undefined || message.failed) return
+  const partition = takePage(walk, message)
   for (const { key, object } of message.rows) {
     if (!isMortal(object) || turn.isCleared(key)) continue
     state.hasFoundMortal = true
@@ -77,12 +64,8 @@ export function rowsRead(state: ReaperState, envelope: Envelope, message: RowsRe
     const { stamp } = contextOf(dead)
     if (turn.isKept(key, stamp)) continue
     const copies = copiesOf(dead)
-    requestVotes(state, { partition: page.partition, key, hash, ...signature, stamp, copies }, turn)
+    requestVotes(state, { partition, key, hash, ...signature, stamp, copies }, turn)
   }
-  if (message.next === undefined) {
-    state.partitions.shift()
-    state.after = ''
-  } else state.after = message.next
 }
 
 /** Undefined unless every version has been dead for reapAfterMs. Volatile objects disappear from memory by themselves. */

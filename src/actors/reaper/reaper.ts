@@ -12,6 +12,7 @@ import type { Envelope, ReaperMessage } from '../../protocol/envelope.js'
 import type { NodesChanged, RingChanged } from '../../protocol/nodes.js'
 import { takesWrites } from '../active-preference.js'
 import { type Actor, firstRequest, type Turn } from '../actor.js'
+import { hasEnded, newWalk } from '../page-walk.js'
 import { readPage, rowsRead } from './find-dead.js'
 import { checkForHints, hintsChecked, reapAgreed, reapVoted } from './reap-agreed.js'
 import { dropAllCandidates, nodesToAsk, type ReaperState } from './state.js'
@@ -34,9 +35,7 @@ export const reaperActor: Actor<ReaperState, ReaperMessage> = {
       keys: new Set(),
       hintCheck: undefined,
       hintCheckDue: 0,
-      partitions: [],
-      page: undefined,
-      after: '',
+      walk: newWalk('objects'),
       hasFoundMortal: false,
       mortalsBefore: 0,
       roundDue: 0,
@@ -81,7 +80,7 @@ function nodesChanged(state: ReaperState, message: NodesChanged, turn: Turn): vo
 
 function ringChanged(state: ReaperState, message: RingChanged, turn: Turn): void {
   state.ring = message.ring
-  state.partitions = []
+  state.walk = newWalk('objects')
   // This node may now be the first replica of partitions that it has not searched, and a round may have been cut short.
   state.hasFoundMortal = turn.mortalWrites > 0
   beginAgain(state, turn)
@@ -104,7 +103,7 @@ function pauseMs(state: ReaperState, turn: Turn): Millis {
   const { candidates, hintCheckDue } = state
   const resumesAt = resumeTime(state, turn)
   if (turn.now < resumesAt) return Math.max(stepEveryMs, resumesAt - turn.now)
-  if (state.page !== undefined || state.partitions.length > 0) return stepEveryMs
+  if (!hasEnded(state.walk)) return stepEveryMs
   let due = state.roundDue
   for (const { stage, since } of candidates.values()) {
     const waitEnd = since + turn.travelMsMax

@@ -7,6 +7,7 @@ import type { NodeView } from '../../protocol/nodes.js'
 import type { Ring } from '../../ring/ring.js'
 import type { Stamp } from '../../versions/object.js'
 import { takesWrites } from '../active-preference.js'
+import type { PageWalk } from '../page-walk.js'
 
 /**
  * voting: all nodes are asked what they hold. agreed: all replicas hold just this object, all other nodes nothing. no-hints: after
@@ -56,11 +57,7 @@ export interface ReaperState {
   /** The earliest time of the next hint check. */
   hintCheckDue: Millis
   /** The rest of this round of the search. */
-  partitions: Partition[]
-  /** The page being read. */
-  page: { readonly request: RequestId; readonly partition: Partition; readonly askedAt: Millis } | undefined
-  /** The next page holds keys greater than this. */
-  after: string
+  walk: PageWalk
   /** This round has found an object that is dead or expires. */
   hasFoundMortal: boolean
   /** `turn.mortalWrites` when this round began. */

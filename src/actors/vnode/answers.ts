@@ -125,7 +125,7 @@ export function rowsRead(state: VnodeState, envelope: Envelope, message: RowsRea
     case 'leftover-page':
       return returnPage(state, pending.run, message, turn)
     case 'cleared-page':
-      return clearPage(state, message, turn)
+      return clearPage(state, pending.walk, message, turn)
   }
 }
 

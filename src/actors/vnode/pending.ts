@@ -13,6 +13,7 @@ import type { Level, PutAnswered, PutFailed } from '../../protocol/write.js'
 import type { WriteTally } from '../../quorum/tally.js'
 import type { Context, Stamp } from '../../versions/object.js'
 import { nextRequest } from '../actor.js'
+import type { PageWalk } from '../page-walk.js'
 import type { LeftoverRun, Transfer } from './handoff/state.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import type { SyncObject, SyncRun } from './sync/state.js'
@@ -91,7 +92,7 @@ export interface RelayedRequest {
 type PendingRows =
   | { readonly type: 'page'; readonly envelope: Envelope<FetchPage> }
   | { readonly type: 'leftover-page'; readonly run: LeftoverRun }
-  | { readonly type: 'cleared-page' }
+  | { readonly type: 'cleared-page'; readonly walk: PageWalk }
 
 /** A listing that the host reads: to answer `fetch-listing`, or for a sync of this vnode. */
 type PendingListing =

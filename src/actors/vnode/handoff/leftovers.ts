@@ -10,6 +10,7 @@ import { hashOf } from '../../../ring/ring.js'
 import { modeOf } from '../../../versions/encoded-object.js'
 import { isHealthy } from '../../active-preference.js'
 import type { Turn } from '../../actor.js'
+import { askPage, hasEnded, newWalk, takePage } from '../../page-walk.js'
 import { addPending, type PendingLeftover } from '../pending.js'
 import { isAmong, type VnodeState } from '../state.js'
 import { giveUpWord } from '../term.js'
@@ -22,40 +23,24 @@ export function returnLeftovers(state: VnodeState, turn: Turn): void {
   const { ring, receiving, clearing, leftovers } = state
   if (ring === undefined || ring.change !== undefined || receiving !== undefined || clearing !== 0) return
   if (leftovers !== undefined) {
-    if (turn.now < leftovers.begunAt + answerMs) return
+    if (turn.now < leftovers.endsAt) return
     dropRun(state, leftovers)
   }
   if (!isAmong(state.preference, ring.copies, state.self.node)) giveUpWord(state, turn)
-  state.leftovers = { page: 0, begunAt: turn.now, epoch: ring.epoch, inFlight: 0, next: undefined }
-  readPage(state, state.leftovers, turn)
+  const walk = newWalk('objects', [state.self.partition], turn.now)
+  state.leftovers = { walk, endsAt: turn.now + answerMs, epoch: ring.epoch, inFlight: 0 }
+  goOn(state, state.leftovers, turn)
 }
 
 function dropRun(state: VnodeState, run: LeftoverRun): void {
-  state.pending.delete(run.page)
+  state.pending.delete(run.walk.request)
   if (run.inFlight === 0) return
   for (const [request, { type }] of state.pending) if (type === 'leftover') state.pending.delete(request)
 }
 
-function readPage(state: VnodeState, run: LeftoverRun, turn: Turn): void {
-  run.page = addPending(state, { type: 'leftover-page', run })
-  turn.walk({
-    asker: state.self,
-    partition: state.self.partition,
-    owner: 0,
-    request: run.page,
-    prefix: '',
-    after: run.next ?? '',
-    limit: limits.hintsInFlightMax,
-    begunAt: run.begunAt,
-    since: 0,
-    priority: 'background',
-  })
-}
-
 export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRead, turn: Turn): void {
   const { ring, preference, self } = state
-  run.page = 0
-  run.next = message.next
+  takePage(run.walk, message)
   const place = preference.indexOf(self.node)
   const isStale = ring === undefined || ring.epoch !== run.epoch || message.failed
   const target = isStale ? undefined : preference.slice(0, ring.copies).find((node) => isHealthy(state, node))
@@ -71,7 +56,7 @@ export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRea
     sign(object, hash, signature)
     sendLeftover(state, run, target, { key, hash, object, ...signature }, turn)
   }
-  endPage(state, run, turn)
+  goOn(state, run, turn)
 }
 
 function sendLeftover(
@@ -85,13 +70,20 @@ function sendLeftover(
   const request = addPending(state, { type: 'leftover', run, key, hash, high, low })
   run.inFlight++
   const copy = { type: 'replicate', key, hash, object, level: 'disk' } as const
-  turn.send(vnodeAddress(target, state.self.partition), copy, request, run.begunAt + answerMs)
+  turn.send(vnodeAddress(target, state.self.partition), copy, request, run.endsAt)
 }
 
-function endPage(state: VnodeState, run: LeftoverRun, turn: Turn): void {
+function goOn(state: VnodeState, run: LeftoverRun, turn: Turn): void {
   if (run.inFlight > 0) return
-  if (run.next === undefined) state.leftovers = undefined
-  else readPage(state, run, turn)
+  if (hasEnded(run.walk)) state.leftovers = undefined
+  else
+    askPage(
+      run.walk,
+      state.self,
+      addPending(state, { type: 'leftover-page', run }),
+      turn,
+      limits.hintsInFlightMax,
+    )
 }
 
 /** A replica has stored the object, or refused it. */
@@ -106,5 +98,5 @@ export function leftoverAnswered(
   run.inFlight--
   // `reap` deletes it only if it is still the version that was sent.
   if (isStored) turn.send(state.self, { type: 'reap', key, hash, high, low })
-  endPage(state, run, turn)
+  goOn(state, run, turn)
 }

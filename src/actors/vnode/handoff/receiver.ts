@@ -17,6 +17,8 @@ import type { RowsRead } from '../../../protocol/pages.js'
 import { hashOf } from '../../../ring/ring.js'
 import { takesWrites } from '../../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../../actor.js'
+import type { PageWalk } from '../../page-walk.js'
+import { askPage, hasEnded, newWalk, takePage } from '../../page-walk.js'
 import { closeRequest, startWalk } from '../peer-walk.js'
 import type { WalkedPeer } from '../peer-walk-state.js'
 import { addPending } from '../pending.js'
@@ -200,24 +202,17 @@ export function giverChanged(state: VnodeState, turn: Turn): void {
 
 // Deletes the partition on a node that is no replica of it any more: page by page, so that each turn stays short.
 
-export function clearPartition(state: VnodeState, turn: Turn, after = ''): void {
+export function clearPartition(
+  state: VnodeState,
+  turn: Turn,
+  walk = newWalk('objects', [state.self.partition]),
+): void {
   state.pending.delete(state.clearing)
-  state.clearing = addPending(state, { type: 'cleared-page' })
-  turn.walk({
-    asker: state.self,
-    partition: state.self.partition,
-    owner: 0,
-    request: state.clearing,
-    prefix: '',
-    after,
-    limit: limits.walkRowsMax,
-    begunAt: turn.now,
-    since: 0,
-    priority: 'background',
-  })
+  state.clearing = addPending(state, { type: 'cleared-page', walk })
+  askPage(walk, state.self, state.clearing, turn, limits.walkRowsMax)
 }
 
-export function clearPage(state: VnodeState, message: RowsRead, turn: Turn): void {
+export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, turn: Turn): void {
   if (state.ring === undefined) return
   for (const { key, object } of message.rows) {
     // The host drops it, and its tree must change once.
@@ -225,5 +220,6 @@ export function clearPage(state: VnodeState, message: RowsRead, turn: Turn): voi
     turn.delete(state.self.partition, key, hashOf(state.ring, key), object)
   }
   state.clearing = 0
-  if (message.next !== undefined && !message.failed) clearPartition(state, turn, message.next)
+  takePage(walk, message)
+  if (!hasEnded(walk)) clearPartition(state, turn, walk)
 }

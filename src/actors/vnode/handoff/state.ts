@@ -2,6 +2,7 @@
 
 import type { Millis, NodeId, RequestId } from '../../../base/units.js'
 import type { Envelope } from '../../../protocol/envelope.js'
+import type { PageWalk } from '../../page-walk.js'
 import type { PeerWalk } from '../peer-walk-state.js'
 
 /** A transfer of which this node is the receiver (receiver.ts). */
@@ -47,13 +48,10 @@ export interface Transfer {
 
 /** Returns what this node holds of a partition of which it is no replica (leftovers.ts). */
 export interface LeftoverRun {
-  /** The read of the next page, 0 for none. */
-  page: RequestId
-  readonly begunAt: Millis
+  readonly walk: PageWalk
+  readonly endsAt: Millis
   /** Of the ring. With another one the run ends. */
   readonly epoch: number
   /** Objects that were sent to a replica and are not answered. */
   inFlight: number
-  /** `after` of the next page; undefined at the end of the partition. */
-  next: string | undefined
 }
