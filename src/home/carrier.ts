@@ -5,39 +5,22 @@
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
+import type { ContactParts } from './contact.js'
 import { beatEveryMs, Contact } from './contact.js'
 import { Position } from './entry.js'
 import { Exchange, Sending } from './exchange.js'
 import { Forgetting } from './forgetting.js'
 import { Hearing } from './hearing.js'
-import type { Home, HomedKey, LocalCopies } from './home.js'
+import type { Home, HomedKey } from './home.js'
 import { Hosts } from './hosts.js'
 import { joinFirst } from './joining.js'
 import { KnownEntries } from './known-entries.js'
-import { answered, type CarrierClock, OwedKeys, Pauses } from './owed-keys.js'
+import { answered, OwedKeys, Pauses } from './owed-keys.js'
+import type { CarrierOptions, CarrierParts } from './parts.js'
 import { Progress, WallWindow } from './progress.js'
-import { type HostRecord, randomName } from './record.js'
+import type { HostRecord } from './record.js'
+import { randomName } from './record.js'
 import { Comparing, dotsOf, Pacing, Walks } from './walks.js'
-
-export interface CarrierOptions {
-  readonly home: Home
-  readonly local: LocalCopies
-  /** The name of this host: 1 to 32 characters of A-Z a-z 0-9 _ -. */
-  readonly host: string
-  /** What `keep` was given last. Undefined: this data directory has never had a home. */
-  readonly record: HostRecord | undefined
-  /** Puts the record on disk, in place of the last one. Throws, or rejects, when the disk fails. At most once a second, but for rare changes. */
-  keep(record: HostRecord): void | Promise<void>
-  readonly clock: CarrierClock
-  /** From 0 to 1. The secret that signs contexts comes from it, so it must be hard to guess. */
-  random(): number
-  log(level: 'info' | 'warn' | 'error', text: string): void
-  /** The longest time between the making of a write and the moment when the carrier hears of it. */
-  readonly travelMsMax: Millis
-  readonly forgetAfterMs: Millis
-  readonly hostAwayMs: Millis
-  readonly join: boolean
-}
 
 export interface CarrierStatus {
   readonly connected: boolean
@@ -54,74 +37,25 @@ const closingLookMs: Millis = 10
 /** The nodes tell of a write some milliseconds after its answer, and later on a busy machine. */
 const toldMsMax: Millis = 50
 
+type AllParts = ContactParts & { readonly walls: WallWindow; readonly contact: Contact }
+
 export class Carrier {
-  private readonly options: CarrierOptions
-  private readonly pauses: Pauses
-  private readonly known = new KnownEntries()
-  private readonly owed: OwedKeys
-  private readonly exchange: Exchange
-  private readonly sending: Sending
-  private readonly walks: Walks
-  private readonly walls: WallWindow
-  private readonly forgetting: Forgetting
-  private readonly hosts: Hosts
-  private readonly hearing: Hearing
-  private readonly progress: Progress
-  private readonly contact: Contact
+  private readonly parts: AllParts
   private following: { close(): void } | undefined
   private keptFrom = 0
   private lastError: { readonly text: string; readonly at: Millis } | undefined
 
   constructor(options: CarrierOptions) {
-    const { home, local, clock, host, hostAwayMs, forgetAfterMs, travelMsMax } = options
-    const random = () => options.random()
-    const failed = (error: unknown) => this.failed(error)
-    const record = options.record ?? emptyRecord(random)
-    this.options = options
-    this.known.latest = Math.max(record.position, record.beat)
-    this.pauses = new Pauses(clock)
-    const { pauses, known } = this
-    const owed = new OwedKeys(
-      () => this.whenOwed(),
-      (stamp) => this.walks.want(stamp),
-    )
-    this.owed = owed
-    this.exchange = new Exchange({ home, local, clock, random, owed, known, nextDot: dotsOf(random) })
-    const { exchange } = this
-    const pacing = new Pacing(() => local.areRequestsLate())
-    this.sending = new Sending({ exchange, owed, known, pacing, clock, random, failed })
-    this.walks = new Walks({ local, owed, pauses, random, failed }, (key, stamp) =>
-      owed.owe(key, clock.now(), { stamp, due: clock.now(), mustAsk: known.get(key) === undefined }),
-    )
-    this.walls = new WallWindow(travelMsMax, beatEveryMs, clock.wall())
-    this.hosts = new Hosts(record.hosts)
-    const { sending, walks, walls, hosts } = this
-    this.forgetting = new Forgetting({ home, host, hosts, clock, forgetAfterMs, hostAwayMs, travelMsMax })
-    const { forgetting } = this
-    this.hearing = new Hearing({ exchange, forgetting, pauses, random, failed }, record.position)
-    const { hearing } = this
-    const keep = (next: HostRecord) => options.keep(next)
-    this.progress = new Progress(
-      { clock, walls, owed, walks, hearing, exchange, hosts, forgetAfterMs, hostAwayMs, keep, failed },
-      record,
-    )
-    this.contact = new Contact({
-      ...{ home, host, hostAwayMs, clock, random, failed, pauses, owed, known, exchange, sending, walks },
-      ...{ hearing, forgetting, hosts, progress: this.progress },
-      life: randomName(random),
-      log: (level, text) => options.log(level, `home: ${text}`),
-    })
+    this.parts = newParts(options, (error) => this.failed(error))
   }
 
   /** Needs the home only the first time. Rejects with `home-mismatch`, `home-invalid` or `unavailable`; then the carrier is closed. */
   async start(): Promise<HostRecord> {
-    const { options, pauses, owed, known, sending, walks, walls, progress } = this
-    const { clock, local, record } = options
+    const { clock, local, record, owed, known, sending, walks, walls, progress, contact } = this.parts
     try {
       local.keepFrom(0)
-      const parts = { ...options, random: () => options.random(), pauses }
-      const { identity, hasAnswered } = await joinFirst(parts, record)
-      this.contact.isOpening = hasAnswered
+      const { identity, hasAnswered } = await joinFirst(this.parts, record)
+      contact.isOpening = hasAnswered
       this.following = local.follow(
         (key, stamp) => {
           const now = clock.now()
@@ -141,14 +75,14 @@ export class Carrier {
       await this.close(0)
       throw error
     }
-    void this.contact.keepUp()
+    void contact.keepUp()
     void this.tick()
     return progress.saved
   }
 
   /** The data directory joins another home than before. */
   private forgetHome(): void {
-    const { known, hosts, hearing, progress } = this
+    const { known, hosts, hearing, progress } = this.parts
     known.clear()
     hosts.clear()
     hearing.position = new Position(0)
@@ -159,9 +93,9 @@ export class Carrier {
   }
 
   private resume(record: HostRecord | undefined): void {
-    const { hearing, exchange, walks, options } = this
+    const { hearing, exchange, walks, clock } = this.parts
     // After the clock was set back, stamps do not tell what is new.
-    if (record === undefined || record.through === 0 || options.clock.wall() < record.savedAt) {
+    if (record === undefined || record.through === 0 || clock.wall() < record.savedAt) {
       hearing.comparing = new Comparing(0)
       return
     }
@@ -172,55 +106,51 @@ export class Carrier {
   }
 
   private async tick(): Promise<void> {
-    const { clock } = this.options
+    const { clock, pauses, walls, contact, hearing, progress, forgetting } = this.parts
     for (;;) {
-      await this.pauses.for(beatEveryMs)
-      if (this.pauses.isOver) return
-      this.walls.note(clock.wall())
+      await pauses.for(beatEveryMs)
+      if (pauses.isOver) return
+      walls.note(clock.wall())
       // Before that, the home may have lost what this host knew of.
-      if (this.contact.isCaughtUp) this.hearing.position.settle(clock.now())
-      await this.progress.saveIfDue()
-      const { homeTime } = this.contact
-      if (homeTime !== undefined) this.forgetting.look(homeTime)
+      if (contact.isCaughtUp) hearing.position.settle(clock.now())
+      await progress.saveIfDue()
+      const { homeTime } = contact
+      if (homeTime !== undefined) forgetting.look(homeTime)
       this.keepTombstones()
     }
   }
 
   private keepTombstones(): void {
-    const { through, proofs } = this.progress
+    const { through, proofs } = this.parts.progress
     const next = Math.min(through, proofs.keepFrom)
-    if (next !== this.keptFrom) this.options.local.keepFrom(next)
+    if (next !== this.keptFrom) this.parts.local.keepFrom(next)
     this.keptFrom = next
-  }
-
-  private whenOwed(): void {
-    this.progress.isNews = true
-    this.sending.wake()
   }
 
   private failed(error: unknown): void {
     const text = error instanceof Error ? error.message : String(error)
-    const { options, lastError } = this
-    const now = options.clock.now()
-    if (lastError === undefined || now - lastError.at > errorMs) options.log('warn', `home: ${text}`)
+    const { lastError } = this
+    const { clock, log } = this.parts
+    const now = clock.now()
+    if (lastError === undefined || now - lastError.at > errorMs) log('warn', text)
     this.lastError = { text, at: now }
   }
 
   /** Resolves when the home has all that this host held at the call. Rejects only when the carrier is closed. */
   carried(key: HomedKey): Promise<void> {
-    const { owed, options, pauses } = this
+    const { owed, clock, pauses } = this.parts
     if (pauses.isOver) return Promise.reject(closedError())
     return new Promise((resolve, reject) => {
       // The nodes tell the stamp.
       const stamp = Number.POSITIVE_INFINITY
-      owed.owe(key, options.clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
+      owed.owe(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
     })
   }
 
   /** Resolves when this host has what the home had at the call. Rejects when the home does not answer. */
   async refresh(key: HomedKey): Promise<void> {
-    await this.contact.joined()
-    return this.exchange.refresh(key)
+    await this.parts.contact.joined()
+    return this.parts.exchange.refresh(key)
   }
 
   /**
@@ -228,7 +158,7 @@ export class Carrier {
    * nothing, and again when `walk` finds its keys.
    */
   bucketJoined(): void {
-    const { hearing, contact, exchange, progress } = this
+    const { hearing, contact, exchange, progress } = this.parts
     const { comparing } = hearing
     // What the bucket had before was never in the home, and was not deleted elsewhere.
     exchange.renewSince = undefined
@@ -243,8 +173,9 @@ export class Carrier {
   }
 
   status(): CarrierStatus {
-    const { owed, contact, sending, lastError, options } = this
-    const now = options.clock.now()
+    const { lastError } = this
+    const { owed, contact, sending, clock } = this.parts
+    const now = clock.now()
     const behindMs = now - contact.heardUntil
     const isRecent = lastError !== undefined && (!contact.isOpen || now - lastError.at < errorMs)
     const [large] = sending.tooLarge
@@ -264,8 +195,7 @@ export class Carrier {
 
   /** Carries what is owed, as far as time allows and the home answers. Closes the home. */
   async close(msMax: Millis): Promise<void> {
-    const { pauses, owed, sending, contact, progress, options } = this
-    const { clock, home } = options
+    const { pauses, owed, sending, contact, progress, clock, home } = this.parts
     if (pauses.isOver) return
     const until = clock.now() + msMax
     if (contact.isOpen) await pauses.for(Math.min(msMax, toldMsMax))
@@ -284,16 +214,46 @@ export class Carrier {
   }
 }
 
-function closedError(): RingspunError {
-  return new RingspunError('home-pending', 'the cluster was closed before the home had the write')
+function newParts(options: CarrierOptions, failed: CarrierParts['failed']): AllParts {
+  const { clock, local, random, travelMsMax } = options
+  const record = options.record ?? emptyRecord(random)
+  const whenOwed = () => {
+    parts.progress.isNews = true
+    parts.sending.wake()
+  }
+  const shared: CarrierParts = {
+    ...options,
+    log: (level, text) => options.log(level, `home: ${text}`),
+    nextDot: dotsOf(random),
+    life: randomName(random),
+    failed,
+    pauses: new Pauses(clock),
+    known: new KnownEntries(),
+    owed: new OwedKeys(whenOwed, (stamp) => parts.walks.want(stamp)),
+    hosts: new Hosts(record.hosts),
+  }
+  shared.known.latest = Math.max(record.position, record.beat)
+  const exchange = new Exchange(shared)
+  const forgetting = new Forgetting(shared)
+  const walks = new Walks(shared)
+  const walls = new WallWindow(travelMsMax, beatEveryMs, clock.wall())
+  const sending = new Sending({ ...shared, exchange, pacing: new Pacing(() => local.areRequestsLate()) })
+  const hearing = new Hearing({ ...shared, exchange, forgetting }, record.position)
+  const progress = new Progress({ ...shared, exchange, hearing, walks, walls }, record)
+  const parts = { ...shared, exchange, forgetting, walks, walls, sending, hearing, progress }
+  return { ...parts, contact: new Contact(parts) }
 }
-
-const shown = (key: HomedKey) => JSON.stringify(key.slice(0, 60).replace('\0', '/'))
 
 function emptyRecord(random: () => number): HostRecord {
   const nothing = { position: 0, through: 0, beat: 0, beatAt: 0, savedAt: 0, comparedAt: 0 }
   return { set: '', secret: [0, 0], ...nothing, directory: randomName(random), hosts: [], proofs: [] }
 }
+
+function closedError(): RingspunError {
+  return new RingspunError('home-pending', 'the cluster was closed before the home had the write')
+}
+
+const shown = (key: HomedKey) => JSON.stringify(key.slice(0, 60).replace('\0', '/'))
 
 // What `Cluster.open({ home })` takes: a home, and how this host uses it. `jetstream(...)` of ringspun/jetstream returns such an object.
 

@@ -13,12 +13,12 @@ import { homeKeyOf, Position } from './entry.js'
 import type { Exchange, Sending } from './exchange.js'
 import type { Forgetting } from './forgetting.js'
 import type { Hearing } from './hearing.js'
-import type { Home, HomeNews, Revision } from './home.js'
-import { type Beat, type Hosts, parseBeat } from './hosts.js'
+import type { HomeNews, Revision } from './home.js'
+import { type Beat, parseBeat } from './hosts.js'
 import { joinAgain } from './joining.js'
-import type { KnownEntries } from './known-entries.js'
 import { type Met, meet, openWatch } from './meeting.js'
-import { answered, answerMsMax, backOff, type CarrierClock, type OwedKeys, type Pauses } from './owed-keys.js'
+import { answered, answerMsMax, backOff } from './owed-keys.js'
+import type { CarrierParts } from './parts.js'
 import type { Progress } from './progress.js'
 import { Comparing, type Walks } from './walks.js'
 
@@ -43,24 +43,12 @@ const joinedLookMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
 const notJoined = new Error('the home has not said yet whether it is that of this host')
 
-interface ContactParts {
-  readonly home: Home
-  readonly host: string
-  readonly hostAwayMs: Millis
-  readonly life: string
-  readonly clock: CarrierClock
-  readonly random: () => number
-  readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
-  readonly failed: (error: unknown) => void
-  readonly pauses: Pauses
-  readonly owed: OwedKeys
-  readonly known: KnownEntries
+export interface ContactParts extends CarrierParts {
   readonly exchange: Exchange
   readonly sending: Sending
   readonly walks: Walks
   readonly hearing: Hearing
   readonly forgetting: Forgetting
-  readonly hosts: Hosts
   readonly progress: Progress
 }
 
@@ -143,13 +131,9 @@ export class Contact {
   }
 
   private async talk(): Promise<void> {
-    const { home, host, clock, pauses, progress, hearing, known, sending, exchange, forgetting } = this.parts
+    const { home, clock, pauses, progress, hearing, known, sending, exchange, forgetting } = this.parts
     await this.join()
-    const { directory, beat, beatAt, saved } = progress
-    const latest = known.latest
-    const text = (isAfterLoss: boolean) => this.beatText(isAfterLoss)
-    const own = { host, directory, beat, beatAt, latest, position: saved.position }
-    this.judge(await meet({ home, clock, ...own, text }))
+    this.judge(await meet(this.parts, (isAfterLoss) => this.beatText(isAfterLoss)))
     await progress.save()
     const { comparing, position } = hearing
     if (comparing?.stage === 'waiting') {

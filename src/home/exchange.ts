@@ -5,26 +5,16 @@
 
 import type { Millis } from '../base/units.js'
 import { conflictsOf } from '../versions/mode.js'
-import type { Dot, Stamp, StoredObject } from '../versions/object.js'
+import type { Stamp, StoredObject } from '../versions/object.js'
 import { covers } from '../versions/vector.js'
 import { encodeEntry, homeKeyOf, type KeyedObject, leastStamp, readEntry, versionsOf } from './entry.js'
 import { deathOf } from './forgetting.js'
-import type { Home, HomedKey, HomeKey, LocalCopies, Revision } from './home.js'
-import type { KnownEntries, KnownEntry } from './known-entries.js'
-import { answered, backOff, type CarrierClock, type Debt, type OwedKeys } from './owed-keys.js'
+import type { HomedKey, HomeKey, Revision } from './home.js'
+import type { KnownEntry } from './known-entries.js'
+import { answered, backOff, type Debt } from './owed-keys.js'
 import { OwnPuts } from './own-puts.js'
+import type { CarrierParts } from './parts.js'
 import { type Pacing, withoutForgotten } from './walks.js'
-
-interface ExchangeParts {
-  readonly home: Home
-  readonly local: LocalCopies
-  readonly clock: CarrierClock
-  readonly random: () => number
-  readonly owed: OwedKeys
-  readonly known: KnownEntries
-  /** New events of this host. */
-  readonly nextDot: () => Dot
-}
 
 /** again: the home has changed, and what it has now is known. ask: it is not known. full: other puts must end before this one. */
 type Outcome = 'carried' | 'again' | 'ask' | 'too-large' | 'full'
@@ -41,9 +31,9 @@ export class Exchange {
   /** Set while this host begins anew: see walks.ts. */
   renewSince: Stamp | undefined
   readonly ownPuts: OwnPuts
-  private readonly parts: ExchangeParts
+  private readonly parts: CarrierParts
 
-  constructor(parts: ExchangeParts) {
+  constructor(parts: CarrierParts) {
     this.parts = parts
     this.ownPuts = new OwnPuts(parts.home, parts.clock)
   }
@@ -184,14 +174,9 @@ const pauseMsMax: Millis = 10_000
 /** An object that is too large may shrink by a write, which makes it due at once. */
 const tooLargeMs: Millis = 60_000
 
-interface SendingParts {
+interface SendingParts extends CarrierParts {
   readonly exchange: Exchange
-  readonly owed: OwedKeys
-  readonly known: KnownEntries
   readonly pacing: Pacing
-  readonly clock: CarrierClock
-  readonly random: () => number
-  readonly failed: (error: unknown) => void
 }
 
 export class Sending {

@@ -7,9 +7,9 @@
 import type { Millis } from '../base/units.js'
 import type { StoredObject } from '../versions/object.js'
 import { stampMillis } from '../versions/stamp.js'
-import type { Home, HomeKey, Revision } from './home.js'
-import type { Hosts } from './hosts.js'
-import { answered, type CarrierClock } from './owed-keys.js'
+import type { HomeKey, Revision } from './home.js'
+import { answered } from './owed-keys.js'
+import type { CarrierParts } from './parts.js'
 
 const entriesMax = 131_072
 /** Entries that are looked at each second, and a hundredth of all. */
@@ -24,26 +24,15 @@ interface Dead {
   readonly heardAt: Millis
 }
 
-interface ForgettingParts {
-  readonly home: Home
-  readonly host: string
-  readonly hosts: Hosts
-  readonly clock: CarrierClock
-  readonly forgetAfterMs: Millis
-  readonly hostAwayMs: Millis
-  /** A copy from before the deletion may be under way for so long. */
-  readonly travelMsMax: Millis
-}
-
 export class Forgetting {
   /** More entries are dead than this host keeps in mind. */
   isOverfull = false
-  private readonly parts: ForgettingParts
+  private readonly parts: CarrierParts
   private readonly dead = new Map<HomeKey, Dead>()
   private rest: ReturnType<Map<HomeKey, Dead>['entries']> | undefined
   private underWay = 0
 
-  constructor(parts: ForgettingParts) {
+  constructor(parts: CarrierParts) {
     this.parts = parts
   }
 
@@ -71,6 +60,7 @@ export class Forgetting {
     const { hosts, host, clock, forgetAfterMs, hostAwayMs, travelMsMax } = this.parts
     const heardByAll = hosts.heardByAll(at, hostAwayMs)
     const diedBefore = Math.min(at, clock.wall()) - forgetAfterMs
+    // A copy from before the deletion may be under way for so long.
     const heardBefore = clock.now() - travelMsMax
     for (let looks = looksMin + this.dead.size / 100; looks > 0; looks--) {
       this.rest ??= this.dead.entries()

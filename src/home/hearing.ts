@@ -9,7 +9,8 @@ import { Position, readEntry } from './entry.js'
 import type { Exchange } from './exchange.js'
 import { deathOf, type Forgetting } from './forgetting.js'
 import { type HomedKey, type HomeEntry, type HomeKey, neverMerged, type Revision } from './home.js'
-import { backOff, type Pauses } from './owed-keys.js'
+import { backOff } from './owed-keys.js'
+import type { CarrierParts } from './parts.js'
 import type { Comparing } from './walks.js'
 
 const mergingMax = 256
@@ -17,12 +18,9 @@ const mergingBytesMax = 4_194_304
 const pauseMsMin = 50
 const pauseMsMax = 5_000
 
-interface HearingParts {
+interface HearingParts extends CarrierParts {
   readonly exchange: Exchange
   readonly forgetting: Forgetting
-  readonly pauses: Pauses
-  readonly random: () => number
-  readonly failed: (error: unknown) => void
 }
 
 export class Hearing {

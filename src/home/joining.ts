@@ -4,18 +4,9 @@ import { isErrorCode, RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Home, LocalCopies } from './home.js'
 import { openWatch } from './meeting.js'
-import { answered, backOff, type CarrierClock, type Pauses } from './owed-keys.js'
+import { answered, backOff, type CarrierClock } from './owed-keys.js'
+import type { CarrierParts } from './parts.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
-
-interface JoiningParts {
-  readonly home: Home
-  readonly local: LocalCopies
-  readonly clock: CarrierClock
-  readonly random: () => number
-  readonly pauses: Pauses
-  /** Data that have never met may become one. */
-  readonly join: boolean
-}
 
 /** The first time a host needs its home. It waits so long for it. */
 const firstMsMax: Millis = 10_000
@@ -32,7 +23,7 @@ const silentMsMax: Millis = 2_000
 const patienceMs: Millis = 3_000
 
 async function identityOf(
-  { home, clock }: Pick<JoiningParts, 'home' | 'clock'>,
+  { home, clock }: CarrierParts,
   proposed: Identity,
   ms: Millis,
   patience: Millis = 0,
@@ -49,10 +40,7 @@ function refusedByHome(error: unknown): never {
 }
 
 /** Throws `home-mismatch` for another home than this. */
-export async function joinAgain(
-  parts: Pick<JoiningParts, 'home' | 'clock'>,
-  { set, secret }: Identity,
-): Promise<void> {
+export async function joinAgain(parts: CarrierParts, { set, secret }: Identity): Promise<void> {
   const found = await identityOf(parts, { set, secret }, joinMsMax)
   if (found.set !== set) throw mismatch('the data directory belongs to another home')
 }
@@ -64,7 +52,7 @@ interface Joined {
 }
 
 /** Throws `home-mismatch`, `home-invalid`, and `unavailable` for a home that does not answer when it is needed. */
-export async function joinFirst(parts: JoiningParts, known: Identity | undefined): Promise<Joined> {
+export async function joinFirst(parts: CarrierParts, known: Identity | undefined): Promise<Joined> {
   if (known === undefined) return { identity: await meetFirst(parts), hasAnswered: true }
   let found: Identity
   try {
@@ -79,7 +67,7 @@ export async function joinFirst(parts: JoiningParts, known: Identity | undefined
   throw mismatch('the data directory belongs to another home')
 }
 
-async function meetFirst(parts: JoiningParts): Promise<Identity> {
+async function meetFirst(parts: CarrierParts): Promise<Identity> {
   const { clock, random, pauses, local, home, join } = parts
   const proposed = newIdentity(random)
   const until = clock.now() + firstMsMax

@@ -9,27 +9,13 @@ import type { Millis } from '../base/units.js'
 import type { Home, HomeNews, HomeWatch, Revision } from './home.js'
 import { parseBeat } from './hosts.js'
 import { answered, type CarrierClock } from './owed-keys.js'
+import type { CarrierParts } from './parts.js'
+import type { Progress } from './progress.js'
 
 type BeatNews = Extract<HomeNews, { type: 'beat' }>
 
 const triesMax = 5
 const silentMsMax: Millis = 2_000
-
-interface Place {
-  readonly home: Home
-  readonly clock: CarrierClock
-  readonly host: string
-  readonly directory: string
-  /** The last beat that this host knows. 0: none. */
-  readonly beat: Revision
-  /** The home's clock at that beat. */
-  readonly beatAt: Millis
-  /** The last revision that this host knows. */
-  readonly latest: Revision
-  /** That of its record. */
-  readonly position: Revision
-  readonly text: (isAfterLoss: boolean) => string
-}
 
 export interface Met {
   readonly revision: Revision
@@ -40,8 +26,15 @@ export interface Met {
   readonly isOldDirectory: boolean
 }
 
-export async function meet(place: Place): Promise<Met> {
-  const { home, clock, directory, beat, beatAt, latest, position, text } = place
+/** `text` makes the beats. */
+export async function meet(
+  parts: CarrierParts & { readonly progress: Progress },
+  text: (isAfterLoss: boolean) => string,
+): Promise<Met> {
+  const { home, clock, host } = parts
+  const { directory, beat, beatAt } = parts.progress
+  const { position } = parts.progress.saved
+  const { latest } = parts.known
   let expected = beat
   let isOldDirectory = false
   let isAfterLoss = false
@@ -49,13 +42,13 @@ export async function meet(place: Place): Promise<Met> {
     const isLost = isAfterLoss || expected < beat
     const answer = await answered(clock, 'a beat', () => home.beat(text(isLost), expected))
     if (answer !== 'changed') {
-      const told = await nextBeat(place, answer - 1)
+      const told = await nextBeat(parts, answer - 1)
       if (told === undefined) throw new Error('the watch of the home is silent')
       const { revision, at } = told
       return { revision, at, isSetBack: isLost || answer <= latest, isOldDirectory }
     }
     // The answer to a later beat was lost, or the home has an earlier one.
-    const last = (await nextBeat(place, Math.max(0, expected - 1))) ?? (await nextBeat(place, 0))
+    const last = (await nextBeat(parts, Math.max(0, expected - 1))) ?? (await nextBeat(parts, 0))
     expected = last?.revision ?? 0
     const told = last && parseBeat(last.text)
     if (last === undefined || told?.directory !== directory) continue
@@ -66,12 +59,12 @@ export async function meet(place: Place): Promise<Met> {
     // An earlier meeting has found out, and did not come to its end.
     if (told.isAfterLoss) isAfterLoss = true
   }
-  throw new RingspunError('home-mismatch', `several hosts are called ${place.host}: give each its own name`)
+  throw new RingspunError('home-mismatch', `several hosts are called ${host}: give each its own name`)
 }
 
 /** The first beat of this host that the home has after this revision. */
-async function nextBeat(place: Place, after: Revision): Promise<BeatNews | undefined> {
-  const { home, clock, host } = place
+async function nextBeat(parts: CarrierParts, after: Revision): Promise<BeatNews | undefined> {
+  const { home, clock, host } = parts
   let heardAt = clock.now()
   let found: BeatNews | undefined
   let isOver = false

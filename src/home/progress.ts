@@ -8,26 +8,19 @@ import { clockStamp } from '../versions/stamp.js'
 import type { Exchange } from './exchange.js'
 import type { Hearing } from './hearing.js'
 import type { Revision } from './home.js'
-import { type Hosts, Proofs } from './hosts.js'
-import type { CarrierClock, OwedKeys } from './owed-keys.js'
+import { Proofs } from './hosts.js'
+import type { CarrierParts } from './parts.js'
 import type { HostRecord, Identity } from './record.js'
 import type { Walks } from './walks.js'
 
 /** While nothing is written or heard. */
 const saveEveryMs: Millis = 30_000
 
-interface ProgressParts {
-  readonly clock: CarrierClock
-  readonly walls: WallWindow
-  readonly owed: OwedKeys
-  readonly walks: Walks
-  readonly hearing: Hearing
+interface ProgressParts extends CarrierParts {
   readonly exchange: Exchange
-  readonly hosts: Hosts
-  readonly forgetAfterMs: Millis
-  readonly hostAwayMs: Millis
-  readonly keep: (record: HostRecord) => void | Promise<void>
-  readonly failed: (error: unknown) => void
+  readonly hearing: Hearing
+  readonly walks: Walks
+  readonly walls: WallWindow
 }
 
 export class Progress {

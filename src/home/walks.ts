@@ -5,35 +5,25 @@ import { byDot, latestOf } from '../versions/merge.js'
 import type { Dot, Sibling, Stamp, StoredObject } from '../versions/object.js'
 import { stampSeconds } from '../versions/stamp.js'
 import { advance } from '../versions/vector.js'
-import type { HomedKey, HomeKey, LocalCopies, Revision } from './home.js'
+import type { HomedKey, HomeKey, Revision } from './home.js'
 import { NamedKeys } from './known-entries.js'
-import { backOff, type OwedKeys, owedKeysMax, type Pauses } from './owed-keys.js'
+import { backOff, owedKeysMax } from './owed-keys.js'
+import type { CarrierParts } from './parts.js'
 
 const never: Stamp = Number.POSITIVE_INFINITY
 const pauseMsMin: Millis = 100
 const pauseMsMax: Millis = 10_000
 const roomEveryMs: Millis = 50
 
-interface WalkParts {
-  readonly local: LocalCopies
-  readonly owed: OwedKeys
-  readonly pauses: Pauses
-  readonly random: () => number
-  readonly failed: (error: unknown) => void
-}
-
 export class Walks {
-  private readonly parts: WalkParts
-  private readonly owe: (key: HomedKey, since: Stamp) => void
+  private readonly parts: CarrierParts
   private wanted = never
   private running = never
   /** The least stamp of each walk that cannot begin yet. */
   private readonly later = new Set<{ readonly since: Stamp }>()
 
-  /** `owe` is called for each key. */
-  constructor(parts: WalkParts, owe: (key: HomedKey, since: Stamp) => void) {
+  constructor(parts: CarrierParts) {
     this.parts = parts
-    this.owe = owe
   }
 
   /** Keys with such a stamp or a later one may be owed although `OwedKeys` does not have them. Infinity: there are none. */
@@ -65,6 +55,11 @@ export class Walks {
       await this.visit(since, (key) => this.owe(key, since))
       this.running = never
     }
+  }
+
+  private owe(key: HomedKey, stamp: Stamp): void {
+    const { owed, known, clock } = this.parts
+    owed.owe(key, clock.now(), { stamp, due: clock.now(), mustAsk: known.get(key) === undefined })
   }
 
   /** Visits all keys with such a stamp or a later one, as there is room for debts. Begins again after an error. */

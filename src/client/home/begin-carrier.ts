@@ -1,7 +1,8 @@
 // Makes the carrier. Only clusters with a home load this module, and all that it needs.
 
-import { Carrier, type CarrierOptions } from '../../home/carrier.js'
+import { Carrier } from '../../home/carrier.js'
 import type { LocalCopies } from '../../home/home.js'
+import type { CarrierOptions } from '../../home/parts.js'
 
 export function makeCarrier(options: CarrierOptions): Carrier {
   return new Carrier({ ...options, local: toldCopies(options.local, options.log) })
