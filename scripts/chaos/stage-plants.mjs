@@ -55,7 +55,7 @@ const store = 'storage/redo-log/logged-store.js'
 const log = 'storage/redo-log/entry-log.js'
 const highWater = 'storage/high-water.js'
 const thread = 'runtime/threads/node-thread.js'
-const nodeStore = 'runtime/threads/node-store.js'
+const nodeStore = 'runtime/threads/node-data.js'
 
 export const stages = [
   at('messages are taken from the mailbox, none is decoded', mailboxReader, 'MailboxReader.release', done),
@@ -92,9 +92,9 @@ export const stages = [
 /** Stages in the start of the next life, which ends there. */
 export const births = [
   at('the store is open', nodeStore, 'readMeta', next, 1),
-  at('before memory is taken over', 'runtime/restart/rewrite-rows.js', 'adoptMemory', next, 1),
+  at('before memory is taken over', 'runtime/restart/recover.js', 'adoptMemory', next, 1),
   at('memory is half taken over', 'buffer/adopt.js', 'recount', next, 1),
-  at('before the log is read', 'runtime/restart/restore-redo.js', 'restoreRedo', next, 1),
+  at('before the log is read', 'runtime/restart/recover.js', 'restoreRedo', next, 1),
   at('after memory is taken over', 'runtime/restart/recover.js', 'lossesOf', next, 1),
   at('the new incarnation is on disk', 'runtime/restart/recover.js', 'treesOf', next, 1),
   at('before the first turn', thread, 'NodeThread.run', next, 1),

@@ -1,9 +1,9 @@
-// The results of `ringspun load`: a table that fits 100 columns, and a CSV file with a line for each second.
+// What `ringspun load` prints: its progress, a table that fits 100 columns, and a CSV file with a line for each second.
 
 import type { Latencies } from '../load/measured.js'
-import type { LoadReport } from '../load/scale.js'
-import { milliseconds, perSecond } from './load-progress.js'
-import { table } from './table.js'
+import type { Phase } from '../load/options.js'
+import type { LoadReport, Row } from '../load/scale.js'
+import { duration, table } from './table.js'
 
 const targetWidth = 26
 
@@ -126,4 +126,63 @@ export function csvOf(reports: readonly LoadReport[]): string {
     }),
   )
   return `${[`${titles},versions_none,versions_one,versions_two,versions_more`, ...lines].join('\n')}\n`
+}
+
+// The progress of `ringspun load`, on standard error: one line that is written again and again on a terminal, otherwise a line each
+// second.
+
+/** Three digits, for milliseconds. */
+function milliseconds(ms: number): string {
+  if (ms >= 100) return String(Math.round(ms))
+  return ms.toFixed(ms >= 10 ? 1 : ms >= 1 ? 2 : 3)
+}
+
+export function perSecond(rate: number): string {
+  return Math.round(rate).toLocaleString('en-US')
+}
+
+export class LoadProgress {
+  private readonly targets: readonly string[]
+  private readonly isQuiet: boolean
+  private readonly isTerminal = process.stderr.isTTY === true
+  private leftMs: number
+
+  constructor(targets: readonly string[], seconds: number, isQuiet: boolean) {
+    this.targets = targets
+    this.isQuiet = isQuiet
+    this.leftMs = seconds * 1000 * targets.length
+  }
+
+  show(target: number, { second, ms, perSecond: rate, latencies, failed }: Row): void {
+    if (second >= 0) this.leftMs = Math.max(0, this.leftMs - ms)
+    const { p50, p99, p999 } = latencies
+    const shown = [
+      ...(this.targets.length === 1 ? [] : [this.targets[target] ?? '']),
+      second < 0 ? 'warm-up' : `${duration(this.leftMs)} left`,
+      `${perSecond(rate)}/s`,
+      `p50 ${milliseconds(p50)}`,
+      `p99 ${milliseconds(p99)}`,
+      `p99.9 ${milliseconds(p999)} ms`,
+      ...(failed === 0 ? [] : [`${failed} failed`]),
+    ]
+    this.say(shown.join('  '))
+  }
+
+  /** The phases that have no rows. A workload may have fewer initial keys than it was given, or none. */
+  showPhase(target: number, phase: Phase, keys: number): void {
+    if (phase === 'measure') return
+    const shown = phase === 'write' ? `writes up to ${perSecond(keys)} keys` : 'reads back what was written'
+    this.say(this.targets.length === 1 ? shown : `${this.targets[target]}  ${shown}`)
+  }
+
+  say(text: string): void {
+    if (this.isQuiet) return
+    process.stderr.write(
+      this.isTerminal ? `\r\x1b[K${text.slice(0, (process.stderr.columns || 80) - 1)}` : `${text}\n`,
+    )
+  }
+
+  end(): void {
+    if (this.isTerminal && !this.isQuiet) process.stderr.write('\r\x1b[K')
+  }
 }

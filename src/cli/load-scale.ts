@@ -17,7 +17,7 @@ import {
 import { parseClusterUrl } from '../load/targets/in-process.js'
 import { Cluster } from '../processes/open.js'
 import { UsageError } from './arguments.js'
-import { LoadProgress, perSecond } from './load-progress.js'
+import { LoadProgress, perSecond } from './load-report.js'
 import { print, printJson, table } from './table.js'
 
 const sizes = [4, 16, 64]

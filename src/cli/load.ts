@@ -15,8 +15,7 @@ import {
 } from './arguments.js'
 import { type Http, httpOptions, readHttp } from './http.js'
 import { LoadPage } from './load-page.js'
-import { LoadProgress } from './load-progress.js'
-import { csvOf, render } from './load-report.js'
+import { csvOf, LoadProgress, render } from './load-report.js'
 import { print, printJson } from './table.js'
 
 const options: readonly Option[] = [

@@ -2,6 +2,9 @@
 // server is ready; the log goes to standard error. SIGTERM, SIGINT and SIGHUP close the cluster; a second signal ends the process
 // at once, which loses no more than a crash does.
 
+import { lstatSync, readFileSync, unlinkSync } from 'node:fs'
+import { connect } from 'node:net'
+import { RingspunError } from '../base/errors.js'
 import type { ClusterOptions } from '../client/api.js'
 import { writeError } from '../client/standard-error.js'
 import { ClusterSource } from '../monitor/cluster-source.js'
@@ -18,9 +21,7 @@ import {
   readArguments,
   UsageError,
 } from './arguments.js'
-import { freeSocket } from './free-socket.js'
 import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
-import { fewerConnections } from './open-files.js'
 
 const options: readonly Option[] = [
   { name: 'dir', value: 'DIR', help: 'data directory, made if it does not exist', default: './data' },
@@ -265,3 +266,50 @@ function whenSignalled(): Promise<string> {
 }
 
 export const serve = { run: serveUntilSignal, help }
+
+// Removes the Unix socket that a killed server has left behind: no server can listen there until the file is gone.
+//
+// Invariant: the socket of a running server, and a file that is no socket, are never removed.
+
+/** Resolves when `path` is free. Another process may take it before this one listens; listening then fails. */
+export async function freeSocket(path: string): Promise<void> {
+  const found = lstatSync(path, { throwIfNoEntry: false })
+  if (found === undefined) return
+  if (!found.isSocket()) {
+    throw new RingspunError('option-invalid', `${path} exists and is not a socket`, { socket: path })
+  }
+  if (await isAnswered(path)) {
+    throw new RingspunError('address-in-use', `another server listens on ${path}`, { socket: path })
+  }
+  unlinkSync(path)
+}
+
+function isAnswered(path: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(path)
+    socket.once('connect', () => {
+      socket.destroy()
+      resolve(true)
+    })
+    // ECONNREFUSED: no process listens. Other errors, such as no permission, come up again when this server listens.
+    socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'ECONNREFUSED'))
+  })
+}
+
+// The number of connections that the limit of open files allows. Each connection is an open file, and the nodes of the same
+// process need files too: without them they end.
+
+/** The limit of open files; undefined where it is unknown. */
+function openFilesMax(): number | undefined {
+  try {
+    const line = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))
+    return line === null ? undefined : Number(line[1])
+  } catch {
+    return undefined
+  }
+}
+
+/** Half of the limit; undefined when that is no less than `usual`. */
+function fewerConnections(usual: number, files = openFilesMax()): number | undefined {
+  return files === undefined || files / 2 >= usual ? undefined : Math.max(1, Math.floor(files / 2))
+}

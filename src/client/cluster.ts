@@ -1,7 +1,7 @@
 // An open cluster, in the thread that opened it: shared memory, node threads, members, buckets, and in this thread a host with
 // the supervisor, the claimant and the gateway of this thread's requests.
 
-import { gossipDefaults } from '../actors/gossip/state.js'
+import { gossipDefaults } from '../actors/gossip/gossip.js'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { NodeId } from '../base/units.js'

@@ -6,7 +6,6 @@ import type { Random } from '../base/random.js'
 import type { Millis } from '../base/units.js'
 import type { BucketProperties } from '../client/api.js'
 import { now, setTimeout } from '../runtime/threads/clock.js'
-import { allEnded } from './all-ended.js'
 import type { Schedule } from './arrivals.js'
 import { ClientLoop, type PartResult, type ReportSecond } from './client-loop.js'
 import { type Fault, findFaults, findUncontained } from './ledger/check.js'
@@ -217,4 +216,12 @@ async function naming<T>(work: () => Promise<T>): Promise<T> {
   } catch (error) {
     throw namedError(error)
   }
+}
+
+// Waits for work that goes on side by side. Where one part fails, the others are ended and waited for: none of them writes later.
+
+export async function allEnded<T>(parts: readonly Promise<T>[], end: () => void): Promise<T[]> {
+  for (const part of parts) part.catch(end)
+  await Promise.allSettled(parts)
+  return Promise.all(parts)
 }

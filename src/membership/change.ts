@@ -1,5 +1,5 @@
 // Changes of membership, and the entries that record them (Dynamo 4.8.1: "the node that serves the request writes the
-// membership change and its time of issue to persistent store"). This file checks the form of a plan; roster.ts checks whether
+// membership change and its time of issue to persistent store"). This file checks the form of a plan; history.ts checks whether
 // the present members allow it.
 
 import { limits } from '../base/limits.js'

@@ -9,8 +9,7 @@ import type { NodeId } from '../base/units.js'
 import { placeOwners } from '../ring/placement.js'
 import type { Member } from '../ring/planning/members.js'
 import { type Ring, type RingOptions, ringFromJson } from '../ring/ring.js'
-import { compareEntries, type History, membersOf } from './history.js'
-import { applyPlan, type Roster } from './roster.js'
+import { applyPlan, compareEntries, type History, membersOf, type Roster } from './history.js'
 
 /** What does not change with the members, equal on all nodes of a cluster. */
 export type RingBase = Pick<RingOptions, 'partitions' | 'copies' | 'hash' | 'seed'>

@@ -7,10 +7,10 @@ import {
   fieldsOf,
   type Group,
   latencyKinds,
+  latencyLimit,
   operationKinds,
   outcomes,
 } from '../runtime/shared/counters.js'
-import { latencyLimit } from '../runtime/shared/latency-buckets.js'
 import type { Family, HistogramSample, Sample } from './exposition.js'
 import { type Disk, type Reading, type ServerCounts, sliceReason } from './reading.js'
 

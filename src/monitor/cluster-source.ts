@@ -11,9 +11,9 @@ import {
   fieldsOf,
   type GroupKind,
   type LatencyKind,
+  latencyPercentile,
   operationKinds,
 } from '../runtime/shared/counters.js'
-import { latencyPercentile } from '../runtime/shared/latency-buckets.js'
 import { ClusterKeys } from './cluster-keys.js'
 import { conflictsOf, familiesOf, getsOf } from './cluster-metrics.js'
 import { bytes, count, duration, percent } from './exposition.js'

@@ -1,21 +1,20 @@
 // The HTTP server of the monitor: the live page at `/`, its events, and `/metrics` for Prometheus. It only answers, and changes
 // nothing.
 //
-// Invariants: only requests whose Host header names this server get an answer (own-host.ts), and with passwords only those that have
+// Invariants: only requests whose Host header names this server get an answer, and with passwords only those that have
 // one (Basic authentication). The page runs no script and loads no file but its own (Content-Security-Policy).
 
 import { readFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 import { chartStyle } from '../charts/style.js'
 import { listen } from '../server/listen.js'
 import type { Passwords, Verdict } from '../server/passwords.js'
 import type { TlsIdentity } from '../server/tls-identity.js'
-import { Broadcast } from './broadcast.js'
 import { exposition, expositionType } from './exposition.js'
-import { isOwnHost, namedHost } from './own-host.js'
-import type { KeyBrowser, MonitorSource } from './source.js'
+import type { KeyBrowser, MonitorSource, Sample } from './source.js'
 
 export interface MonitorOptions {
   readonly source: MonitorSource
@@ -234,4 +233,118 @@ function send(response: ServerResponse, status: number, body: Buffer | string, h
     ...headers,
   })
   response.end(body)
+}
+
+// Whether a request names this server. A web page elsewhere can have its own name lead to a loopback address (DNS rebinding), and
+// would then be allowed to read what it gets. But the browser sends that name as the host, and here it is refused.
+
+/** The host in a Host header, in lower case and without its port; undefined for a wrong header. */
+function namedHost(header: string | undefined): string | undefined {
+  const found = /^(?:\[([0-9a-f:.]+)\]|([^:[\]@/\s]+))(?::\d{1,5})?$/i.exec(header ?? '')
+  return (found?.[1] ?? found?.[2])?.toLowerCase()
+}
+
+/** `localAddress`: the address at which the connection arrived. `names`: further names that the user has given. */
+export function isOwnHost(
+  header: string | undefined,
+  localAddress: string | undefined,
+  names: readonly string[],
+): boolean {
+  const host = namedHost(header)
+  if (host === undefined) return false
+  if (host === 'localhost' || names.some((name) => name.toLowerCase() === host)) return true
+  return host === localAddress?.toLowerCase().replace(/^::ffff:(?=\d+\.)/, '')
+}
+
+// Takes a sample a second, keeps those of the last minutes, and sends them to all open pages by server-sent events. A page that opens
+// begins with the kept samples.
+//
+//     start (history), then each second sample; end
+//     full, if too many pages are open
+//
+// Invariant: a page that does not read its events is cut off, and costs no more memory than `unreadBytesMax`.
+
+const sampleEveryMs = 1000
+/** Samples that a new page gets: five minutes. */
+const historyMax = 300
+const eventsMax = 30
+const unreadBytesMax = 4 * 1024 * 1024
+
+type At<T> = readonly [at: number, value: T]
+
+export class Broadcast {
+  private readonly source: MonitorSource
+  private readonly streams = new Set<ServerResponse>()
+  private readonly history: At<Sample['values']>[] = []
+  private readonly events: At<string>[] = []
+  private last: Sample | undefined
+  private readonly timer: NodeJS.Timeout
+  private readonly log: (text: string) => void
+  private hasFailed = false
+
+  constructor(source: MonitorSource, log: (text: string) => void) {
+    this.source = source
+    this.log = log
+    this.timer = setInterval(() => this.sample(), sampleEveryMs)
+    this.timer.unref()
+    this.sample()
+  }
+
+  private sample(): void {
+    let sample: Sample
+    try {
+      sample = this.source.sample()
+    } catch (error) {
+      // The cluster may be closing. The server of the application must go on.
+      if (!this.hasFailed) this.log(`the live page has no figures: ${(error as Error).message}`)
+      this.hasFailed = true
+      return
+    }
+    this.hasFailed = false
+    const at = Date.now()
+    this.last = sample
+    keep(this.history, [at, sample.values], historyMax)
+    for (const text of sample.events) keep(this.events, [at, text], eventsMax)
+    if (this.streams.size > 0) this.send('sample', { at, ...sample })
+  }
+
+  /** Sends events to this response from now on. */
+  add(stream: ServerResponse): void {
+    if (this.streams.size >= limits.livePagesMax) {
+      // An event, since a page cannot see the status of its stream.
+      stream.end(eventText('full', limits.livePagesMax))
+      return
+    }
+    this.streams.add(stream)
+    stream.on('close', () => this.streams.delete(stream))
+    const { title, panels, keys } = this.source
+    const { history, events, last } = this
+    // The browser connects again after this time.
+    stream.write('retry: 1000\n\n')
+    stream.write(eventText('start', { title, panels, history, events, last, hasKeys: keys !== undefined }))
+  }
+
+  private send(name: string, data: unknown): void {
+    const text = eventText(name, data)
+    for (const stream of this.streams) {
+      if (stream.writableLength > unreadBytesMax) stream.destroy()
+      else stream.write(text)
+    }
+  }
+
+  /** Tells all pages that the server ends. */
+  close(): void {
+    clearInterval(this.timer)
+    for (const stream of this.streams) stream.end(eventText('end', null))
+  }
+}
+
+function keep<T>(all: T[], one: T, max: number): void {
+  all.push(one)
+  if (all.length > max) all.shift()
+}
+
+/** JSON has no line breaks, so the data is one line. */
+function eventText(name: string, data: unknown = null): string {
+  return `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`
 }

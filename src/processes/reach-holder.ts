@@ -3,22 +3,24 @@
 //
 // Invariant: a process begins a holder only when no process has the directory open. It never waits for one that stands still.
 
+import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import { type Attachment, type AttachmentOptions, attachOver } from '../client/attach/attachment.js'
-import { now, setTimeout } from '../runtime/threads/clock.js'
+import { clearInterval, now, setInterval, setTimeout } from '../runtime/threads/clock.js'
 import { isDataDirectoryFree, processesDirectory } from '../storage/data-directory.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { beginHolder, type HolderOptions, holderFailed } from './begin-holder.js'
-import { refusedBy } from './greeting.js'
-import { aloneFolderOf, checkOwner, withSocketPath } from './holder-folder.js'
+import { type Answer, type Greeting, lineOf, readLine, refusedBy } from './greeting.js'
+import { aloneFolderOf, checkOwner, directoryOf, withSocketPath } from './holder-folder.js'
 import { mappedMemories, obstacleTo } from './mapped-memories.js'
-import { ask, beginningMsMax, notBegun, type Wants, whileAnswering } from './silent-holder.js'
 import { SocketPort } from './socket-port.js'
 
 const pollMs: Millis = 15
+/** From the beginning of a process until it listens: more than a busy machine needs. */
+const beginningMsMax: Millis = 30_000
 /** While another process begins a holder. It listens long before its nodes are up, and should have the processors until then. */
 const beginningPollMs: Millis = 50
 const beginningTriesMax = beginningMsMax / beginningPollMs
@@ -214,4 +216,82 @@ function closed(socket: Socket): Promise<void> {
 
 function pause(ms: Millis): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
+}
+
+// Notices a process that stands still while others wait for it: a holder that listens and does not answer, or a process that does not get
+// as far as that. Mostly it was stopped (SIGSTOP, a debugger), or it waits for a disk.
+//
+// Invariant: time is counted in rounds of this thread's event loop. So a pause of this process is not taken for silence of the other.
+
+const roundMs: Millis = 1_000
+/** A holder answers at once, also while it opens or closes the cluster. */
+const silentRoundsMax = 10
+
+export type Wants = Pick<Greeting, 'wants' | 'lingerMs' | 'memory' | 'http'>
+
+/** Greets the holder. Undefined: it has ended. Fails when it says nothing. */
+async function ask(folder: string, socket: Socket, wants: Wants): Promise<Answer | undefined> {
+  socket.write(lineOf(wants))
+  let rounds = 0
+  const timer = setInterval(() => {
+    if (++rounds === silentRoundsMax) socket.destroy()
+  }, roundMs)
+  const answer = await readLine<Answer>(socket)
+  clearInterval(timer)
+  if (answer === undefined && rounds >= silentRoundsMax) throw silent(folder)
+  return answer
+}
+
+/** Waits for something that the holder does. Fails when it stands still. `connect`: undefined when no holder listens. */
+async function whileAnswering<T>(
+  folder: string,
+  connect: () => Promise<Socket | undefined>,
+  awaited: Promise<T>,
+): Promise<T> {
+  let isOver = false
+  const end = () => {
+    isOver = true
+  }
+  awaited.then(end, end)
+  const watch = async () => {
+    for (let rounds = 0; rounds < beginningMsMax / roundMs; rounds++) {
+      await new Promise((resolve) => setTimeout(resolve, roundMs).unref())
+      if (isOver) return awaited
+      const socket = await connect()
+      if (socket === undefined) continue
+      await ask(folder, socket, { wants: 'answer' })
+      socket.destroy()
+      rounds = 0
+    }
+    throw notBegun(folder)
+  }
+  return Promise.race([awaited, watch()])
+}
+
+/** None listens, although a process has begun to open the directory. */
+function notBegun(folder: string): RingspunError {
+  const dir = dirname(folder)
+  const reason = `a process has begun to open ${dir} for others, and stands still`
+  return new RingspunError('holder-silent', reason, { dir })
+}
+
+function silent(folder: string): RingspunError {
+  const dir = directoryOf(folder)
+  const holder = Number(readFileSync(join(folder, 'pid'), 'latin1'))
+  const who = holder > 0 ? `process ${holder}` : 'a process'
+  const reason = `${who} holds the nodes of ${dir}, and does not answer${causeOf(holder)}`
+  return new RingspunError('holder-silent', reason, { dir, holder })
+}
+
+/** By the letter that Linux has for the state of a process. */
+function causeOf(process: number): string {
+  let state: string | undefined
+  try {
+    const line = readFileSync(`/proc/${process}/stat`, 'latin1')
+    state = line[line.lastIndexOf(')') + 2]
+  } catch {
+    return ''
+  }
+  if (state === 'T' || state === 't') return ': it was stopped'
+  return state === 'D' ? ': it waits for a disk' : ': its event loop is blocked'
 }

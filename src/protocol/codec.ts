@@ -6,7 +6,7 @@
 //   u32 request, f64 deadline, then the body
 
 import { Packr } from 'msgpackr/index-no-eval'
-import { Malformed, Reader, type Writer } from '../base/bytes.js'
+import { Malformed, Reader, Writer } from '../base/bytes.js'
 import type { Key } from '../base/units.js'
 import { decodeHistory, encodeHistory } from '../membership/history.js'
 import { ringFromJson, ringToJson } from '../ring/ring.js'
@@ -15,9 +15,24 @@ import type { Context } from '../versions/object.js'
 import { entryBytesMin } from '../versions/object-layout.js'
 import { type Address, type Kind, singleAddress, vnodeAddress } from './address.js'
 import { type Envelope, type Message, PlainEnvelope } from './envelope.js'
-import { levelNumber, levels, readReplicated, writeReplicated } from './replicated-codec.js'
+import {
+  flagsOfReplicated,
+  levelNumber,
+  levels,
+  readReplicated,
+  replicatedOf,
+  writeReplicated,
+} from './replicated-codec.js'
 import { type MessageType, travellingTypes } from './roles.js'
-import { type Attempt, Copy, type Level, type PriorRead, type Put, type PutAnswered } from './write.js'
+import {
+  type Attempt,
+  Copy,
+  type Level,
+  type PriorRead,
+  type Put,
+  type PutAnswered,
+  type Replicated,
+} from './write.js'
 
 const kinds: readonly Kind[] = [
   'vnode',
@@ -43,7 +58,7 @@ const replicateCode = 3
 const replicatedCode = 4
 const fetchCode = 5
 const fetchedCode = 6
-// 7: acknowledgements.ts
+// 7: packed acknowledgements, below
 
 /** The decoder accepts them as MessagePack: all that travel, without those that have an encoding of their own. */
 const packedTypes = new Set<unknown>(travellingTypes)
@@ -358,5 +373,73 @@ function readPutAnswered(reader: Reader): PutAnswered {
     context,
     previous: (flags & 8) === 0 ? undefined : reader.raw(reader.rest),
     result,
+  }
+}
+
+// Packs the `replicated` answers that one thread has for another at the end of a turn into one message. They are a third of the
+// messages of a put, and a message of its own for each would cost more than its content. Seven bytes an answer:
+//
+//   u8 7, u8 to.node, u8 from.node, then for each u16 from.partition, u32 request, u8 level and addressee: the gateway, or the
+//   vnode of the same partition
+//
+// Invariants: the receiving thread sees the same envelopes as without packing, after the other messages of the turn. One
+// message is for one life of its addressee.
+
+/** Continues the codes of protocol/codec. */
+const code = 7
+/** A bit beside those of replicated-codec. */
+const toGateway = 0x80
+
+export class Acknowledgements {
+  private readonly writer = new Writer(1024)
+  count = 0
+  /** Of the life that they are for. */
+  generation = 0
+
+  /** False for an envelope that must travel by itself. */
+  static accepts({ message, to, from, deadline }: Envelope): boolean {
+    if (message.type !== 'replicated' || message.before !== undefined || deadline !== 0) return false
+    if (from.kind !== 'vnode') return false
+    return to.kind === 'gateway' || (to.kind === 'vnode' && to.partition === from.partition)
+  }
+
+  add({ message, to, from, request }: Envelope): void {
+    const { writer } = this
+    if (this.count++ === 0) {
+      writer.reset()
+      writer.u8(code)
+      writer.u8(to.node)
+      writer.u8(from.node)
+    }
+    writer.u16(from.partition)
+    writer.u32(request)
+    writer.u8(flagsOfReplicated(message as Replicated) | (to.kind === 'gateway' ? toGateway : 0))
+  }
+
+  /** The message, and begins the next one. The bytes are valid until the next `add`. */
+  drain(): Uint8Array {
+    this.count = 0
+    return this.writer.bytes.subarray(0, this.writer.length)
+  }
+}
+
+/** Reads one message: an envelope, or packed answers. */
+export function decodeMessage(
+  bytes: Buffer,
+  start: number,
+  end: number,
+  receive: (envelope: Envelope) => void,
+): void {
+  if (bytes[start] !== code) return receive(decodeEnvelope(bytes, start, end))
+  const reader = new Reader(bytes, start + 1, end)
+  const here = reader.u8()
+  const there = reader.u8()
+  while (reader.rest > 0) {
+    const partition = reader.u16()
+    const request = reader.u32()
+    const flags = reader.u8()
+    const message = replicatedOf(flags & ~toGateway)
+    const to = (flags & toGateway) !== 0 ? singleAddress('gateway', here) : vnodeAddress(here, partition)
+    receive(new PlainEnvelope<Message>(to, vnodeAddress(there, partition), request, 0, message))
   }
 }

@@ -7,7 +7,7 @@
 
 import { lostCopy } from '../actors/actor.js'
 import type { AntiEntropyState } from '../actors/anti-entropy/state.js'
-import type { TransferState } from '../actors/claimant/state.js'
+import type { TransferState } from '../actors/claimant/claimant.js'
 import type { GatewayState } from '../actors/gateway/state.js'
 import { hintedHandoffActor } from '../actors/hinted-handoff/hinted-handoff.js'
 import { isAmong } from '../actors/vnode/state.js'
@@ -42,13 +42,12 @@ import { Warming } from './background/warming.js'
 import { Journal } from './commit/journal.js'
 import { ListMaker } from './lists/list-maker.js'
 import { fetchEntries, Lists } from './lists/lists.js'
-import { type KeptHints, NodeActors } from './node-actors.js'
+import { type KeptHints, NodeActors, Vnodes } from './node-actors.js'
 import { PendingReads } from './pending-reads.js'
 import type { HostCounters, HostPorts } from './ports.js'
 import { TurnPrefetch } from './prefetch.js'
 import { Inbox, Timers } from './timers.js'
 import { HostTurn } from './turn.js'
-import { Vnodes } from './vnodes.js'
 import { WatchHost } from './watch/watch-host.js'
 
 const never = Number.POSITIVE_INFINITY

@@ -19,11 +19,10 @@ import { Connection } from './connection.js'
 import { type ConnectionLimits, connectionLimits, RequestRoom } from './connection-limits.js'
 import { CursorTable } from './cursors.js'
 import { listen, listenOnSocket } from './listen.js'
-import { KeyspaceNotifications } from './notifications.js'
 import type { Passwords } from './passwords.js'
 import { ReplyWriter } from './resp/writer.js'
 import type { TlsIdentity } from './tls-identity.js'
-import { Tracking } from './tracking.js'
+import { KeyspaceNotifications, Tracking } from './tracking.js'
 
 export interface RedisServerOptions {
   readonly cluster: Cluster

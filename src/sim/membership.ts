@@ -1,7 +1,7 @@
 // The claimant's thread of the simulated world; client/membership.ts is its counterpart on real threads. It learns of
 // membership changes by gossip, starts new nodes, and has the ring changed, one change at a time.
 
-import { gossipDefaults } from '../actors/gossip/state.js'
+import { gossipDefaults } from '../actors/gossip/gossip.js'
 import type { Millis, NodeId } from '../base/units.js'
 import { nextOwners } from '../membership/fold.js'
 import { appendChange, emptyHistory, type History, mergeHistories } from '../membership/history.js'

@@ -7,8 +7,7 @@
 import { onlyMalformed, Writer } from '../base/bytes.js'
 import { type Random, seededRandom } from '../base/random.js'
 import type { Millis, NodeId } from '../base/units.js'
-import { Acknowledgements, decodeMessage } from '../protocol/acknowledgements.js'
-import { encodeEnvelope } from '../protocol/codec.js'
+import { Acknowledgements, decodeMessage, encodeEnvelope } from '../protocol/codec.js'
 import type { Envelope } from '../protocol/envelope.js'
 
 export interface NetworkOptions {

@@ -3,7 +3,7 @@
 // nodes for the supervisor.
 
 import type { RareBranch } from '../actors/actor.js'
-import type { TransferState } from '../actors/claimant/state.js'
+import type { TransferState } from '../actors/claimant/claimant.js'
 import type { Deciders } from '../actors/deciders.js'
 import { seededRandom } from '../base/random.js'
 import type { Millis, NodeId } from '../base/units.js'
@@ -25,8 +25,7 @@ import { InterruptedDeciders, type Interruption } from './deciders.js'
 import { SimMembership } from './membership.js'
 import { type Delivery, Network, threadNetwork } from './network.js'
 import { clientLife, type NodeDraws, SimNode, type SimNodeWorld, seededDraws, stampedBy } from './node.js'
-import { livesOf, noticeMs, ThreadEnded, Threads } from './threads.js'
-import { Timeline } from './timeline.js'
+import { livesOf, noticeMs, ThreadEnded, Threads, Timeline } from './timeline.js'
 import { Transcript } from './transcript.js'
 import type { WorldOptions } from './world-options.js'
 

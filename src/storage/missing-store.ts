@@ -30,7 +30,7 @@ function hasStores(dir: string): boolean {
 // Who replaces a damaged store:
 //     a store that opens, but has damaged rows:  the node reports them (runtime/threads/full-disk.ts) and runs on. The machine
 //                                                replaces the store between two lives, when the other nodes can fill a new one.
-//     a store that does not open, or whose log   the new life itself (runtime/threads/node-store.ts). It does not ask whether the node
+//     a store that does not open, or whose log   the new life itself (runtime/threads/node-data.ts). It does not ask whether the node
 //     or hash trees cannot be restored:          has objects that are on no other node: no life could begin with this store.
 
 /** Folder of RocksDB in the directory of a node. */

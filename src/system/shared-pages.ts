@@ -25,7 +25,7 @@ export interface MemoryName {
   readonly file: number
   readonly from: number
   readonly bytes: number
-  /** Set for memory that the next holder may want (kept-memory.ts). */
+  /** Set for memory that the next holder may want (shared-memory.ts). */
   readonly keeping?: { readonly kind: string; readonly directory: string; readonly since: number }
 }
 

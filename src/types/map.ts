@@ -3,8 +3,7 @@
 
 import { add, latestValue, numberIn } from './counter.js'
 import { type Change, counted, type Draft, memberItem, textOfPart, valueItem } from './draft.js'
-import { addDecimals } from './long-double.js'
-import { codecs } from './numbers.js'
+import { addDecimals, codecs } from './numbers.js'
 import type { Operation } from './operation.js'
 import { type Item, kinds, type Seen } from './typed-value.js'
 

@@ -2,8 +2,12 @@
 // histories. All randomness comes from one seed, and every envelope between nodes is encoded and decoded.
 
 import type { Turn } from '../../src/actors/actor.js'
-import { gossipActor } from '../../src/actors/gossip/gossip.js'
-import { type GossipOptions, type GossipState, gossipDefaults } from '../../src/actors/gossip/state.js'
+import {
+  type GossipOptions,
+  type GossipState,
+  gossipActor,
+  gossipDefaults,
+} from '../../src/actors/gossip/gossip.js'
 import { Writer } from '../../src/base/bytes.js'
 import { Heap } from '../../src/base/heap.js'
 import { type Random, seededRandom } from '../../src/base/random.js'

@@ -3,8 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Turn } from '../../src/actors/actor.js'
-import { gossipActor } from '../../src/actors/gossip/gossip.js'
-import { type GossipOptions, gossipDefaults } from '../../src/actors/gossip/state.js'
+import { type GossipOptions, gossipActor, gossipDefaults } from '../../src/actors/gossip/gossip.js'
 import { seededRandom } from '../../src/base/random.js'
 import {
   appendChange,

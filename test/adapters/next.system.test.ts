@@ -1,8 +1,12 @@
 // The contract of the cache handlers of Next.js. scripts/check-next.mjs runs a real application.
 
 import { afterAll, expect, test, vi } from 'vitest'
-import { nextCacheHandler, nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
-import { nextTime, RevalidatedTags } from '../../dist/adapters/revalidated-tags.js'
+import {
+  nextCacheHandler,
+  nextIncrementalCacheHandler,
+  nextTime,
+  RevalidatedTags,
+} from '../../dist/adapters/next.js'
 import { Cluster } from '../../dist/index.js'
 import { small } from '../client/helpers.js'
 

@@ -1,7 +1,7 @@
 // Times and shares as people type them, and what is refused.
 
 import { describe, expect, it } from 'vitest'
-import { joinValues, staleOption, timeOption } from '../../src/cli/wishes.js'
+import { joinValues, staleOption, timeOption } from '../../src/cli/tune.js'
 
 describe('a time', () => {
   it.each([

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest'
 import { homeKeyOf } from '../../src/home/entry.js'
 import type { Home, HomeKey, Revision } from '../../src/home/home.js'
-import type { Stored } from '../../src/sim/home/stored-home.js'
+import type { Stored } from '../../src/sim/home/simulated-home.js'
 import { put, Scene } from './scene.js'
 
 const key = 'names\0ann'

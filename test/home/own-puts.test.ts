@@ -1,8 +1,8 @@
 // What the watch tells of this host's own puts.
 
 import { expect, it } from 'vitest'
+import { OwnPuts } from '../../src/home/exchange.js'
 import type { Home, Revision } from '../../src/home/home.js'
-import { OwnPuts } from '../../src/home/own-puts.js'
 import { VirtualTime } from './virtual-time.js'
 
 const put = { key: 'carts\0ann', bytes: Buffer.from('milk'), diesAt: 7 }

@@ -2,8 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.js'
-import { noHomeFaults } from '../../src/sim/home/home-faults.js'
-import { SimulatedHome } from '../../src/sim/home/simulated-home.js'
+import { noHomeFaults, SimulatedHome } from '../../src/sim/home/simulated-home.js'
 import { describeHome } from './contract.js'
 import { VirtualTime } from './virtual-time.js'
 

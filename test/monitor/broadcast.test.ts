@@ -1,7 +1,7 @@
 // Samples that fail: the log has one line for each period without figures.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Broadcast } from '../../src/monitor/broadcast.js'
+import { Broadcast } from '../../src/monitor/http-server.js'
 import { hostileSource } from './source.js'
 
 test('each period without figures is logged once', () => {

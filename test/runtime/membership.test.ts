@@ -2,8 +2,8 @@
 // nodes. A host without gossip has no such timers, and refuses changes.
 
 import { describe, expect, it } from 'vitest'
-import type { GossipOptions } from '../../src/actors/gossip/state.js'
-import { gossipDefaults } from '../../src/actors/gossip/state.js'
+import type { GossipOptions } from '../../src/actors/gossip/gossip.js'
+import { gossipDefaults } from '../../src/actors/gossip/gossip.js'
 import { appendChange, membersOf } from '../../src/membership/history.js'
 import { type Address, singleAddress } from '../../src/protocol/address.js'
 import type { Message } from '../../src/protocol/envelope.js'

@@ -1,7 +1,7 @@
 // A cluster in one Map, for tests of the Redis protocol: one copy of each key, last write wins or siblings with contexts, and a
 // hook that holds operations back or makes them fail. It keeps the shapes and errors of client/api.ts.
 
-import { refusalCodes } from '../../src/actors/vnode/operate.js'
+import { refusalCodes } from '../../src/actors/vnode/put.js'
 import { RingspunError } from '../../src/base/errors.js'
 import type {
   Bucket,

@@ -22,7 +22,7 @@ import { merge } from '../../src/versions/merge.js'
 import type { StoredObject } from '../../src/versions/object.js'
 import { decodeObject } from '../../src/versions/object-codec.js'
 
-export { takeDown } from '../../src/paper/availability.js'
+export { takeDown } from '../../src/paper/lessons/quorums.js'
 
 /** Starts a world with small memories, because scenarios make hundreds. */
 export function startWorld(options: WorldOptions): World {

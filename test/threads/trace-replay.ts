@@ -4,7 +4,7 @@
 // same digest of its state.
 
 import { isDeepStrictEqual } from 'node:util'
-import { gossipDefaults } from '../../dist/actors/gossip/state.js'
+import { gossipDefaults } from '../../dist/actors/gossip/gossip.js'
 import { Writer } from '../../dist/base/bytes.js'
 import { headerWord } from '../../dist/buffer/layout.js'
 import type { ObjectBuffer } from '../../dist/buffer/object-buffer.js'

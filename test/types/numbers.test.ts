@@ -3,8 +3,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { pack } from '../../src/client/values/pack.js'
-import { addDecimals } from '../../src/types/long-double.js'
-import { codecs, integerOf } from '../../src/types/numbers.js'
+import { addDecimals, codecs, integerOf } from '../../src/types/numbers.js'
 import {
   decodeOperation,
   decodeResult,

@@ -1,24 +1,89 @@
 // The claimant (Dynamo 4.9): moves partitions between nodes after a change of members, until the ring has the owners that the
-// members call for. A cluster has one. ring-change.ts makes the rings, transfers.ts runs the transfers.
+// members call for. A cluster has one. It makes the rings of a change, and runs its transfers.
 //
 // Invariant: a partition gets its next replicas only after each of them has reported that it holds all that its position needs,
 // and after the ring that says so is on disk.
 
 import { unreachable } from '../../base/assert.js'
-import type { Address } from '../../protocol/address.js'
+import type { Millis, NodeId, Partition } from '../../base/units.js'
+import { type Address, singleAddress, supervisorThread, vnodeAddress } from '../../protocol/address.js'
 import type { ClaimantMessage, Envelope } from '../../protocol/envelope.js'
-import type { NodesChanged, RingChanged } from '../../protocol/nodes.js'
-import type { Actor, Turn } from '../actor.js'
-import { changeOwners, persistArrived, resumeChange, ringPersisted } from './ring-change.js'
-import { arm, type ClaimantState } from './state.js'
-import {
-  dropGiven,
-  recheckTransfers,
-  startTransfers,
-  transferDone,
-  transferFailed,
-  transferProgress,
-} from './transfers.js'
+import type { ChangeOwners, TransferDone, TransferFailed, TransferProgress } from '../../protocol/handoff.js'
+import type { NodesChanged, NodeView, RingChanged } from '../../protocol/nodes.js'
+import { beginChange, type Ring, withMoved } from '../../ring/ring.js'
+import { type Transfer, transfersOf } from '../../ring/transfers.js'
+import { isAlive } from '../active-preference.js'
+import { type Actor, generationOf, type Turn } from '../actor.js'
+
+// State of the claimant: the transfers of the ring change under way.
+
+export interface TransferState {
+  readonly transfer: Transfer
+  stage: 'waiting' | 'running' | 'done'
+  /** Generations of both nodes when the transfer started: a later life knows nothing of it. */
+  receiverGeneration: number
+  giverGeneration: number
+  begunAt: Millis
+  endedAt: Millis
+  /** When the receiver last reported progress. */
+  progressAt: Millis
+  objects: number
+  bytes: number
+  /** How often it was started. */
+  tries: number
+  /** Why it waits, for the operator. */
+  reason: string
+}
+
+/** A giver that must delete its copy of a partition. */
+export interface PendingDrop {
+  readonly node: NodeId
+  readonly partition: Partition
+  readonly copies: number
+  /** The life that gave the partition. */
+  readonly generation: number
+  readonly due: Millis
+}
+
+export interface ClaimantState {
+  readonly self: Address<'claimant'>
+  ring: Ring | undefined
+  nodes: readonly (NodeView | undefined)[]
+  /** By `transferKey`; empty when the ring does not change. */
+  readonly transfers: Map<number, TransferState>
+  /** Partitions whose transfers are all done, but not in a ring yet. */
+  arrived: Partition[]
+  /** The ring that the machine is writing to disk. No node hears of it before. */
+  persisting: Ring | undefined
+  drops: PendingDrop[]
+  isArmed: boolean
+}
+
+const positionsMax = 64
+
+function transferKey(partition: Partition, place: number): number {
+  return partition * positionsMax + place
+}
+
+/** True when no transfer of the partition is left to do. */
+function isPartitionDone({ transfers }: ClaimantState, partition: Partition): boolean {
+  for (let place = 0; place < positionsMax; place++) {
+    const each = transfers.get(transferKey(partition, place))
+    if (each !== undefined && each.stage !== 'done') return false
+  }
+  return true
+}
+
+/** Time between two steps. Partitions that arrive between them share one new ring. */
+const stepEveryMs: Millis = 50
+
+/** Sets the timer of the next step, if there is anything left to do. */
+function arm(state: ClaimantState, turn: Turn): void {
+  const isBusy = state.transfers.size > 0 || state.drops.length > 0 || state.persisting !== undefined
+  if (state.isArmed || !isBusy) return
+  state.isArmed = true
+  turn.after(stepEveryMs, state.self, { type: 'claim-due' })
+}
 
 export const claimantActor: Actor<ClaimantState, ClaimantMessage> = {
   start(self: Address): ClaimantState {
@@ -78,4 +143,237 @@ function claimDue(state: ClaimantState, turn: Turn): void {
   startTransfers(state, turn)
   persistArrived(state, turn)
   arm(state, turn)
+}
+
+// The rings of a change: the machine writes each to disk, and only then every node hears of it. The first ring of a change names the
+// next owners; later ones say which partitions have arrived; the last ends the change.
+
+/** How long after a change a node may still send to a giver as a replica. */
+const oldRingMsMax: Millis = 10_000
+
+function changeOwners(state: ClaimantState, message: ChangeOwners, turn: Turn): void {
+  const { ring } = state
+  if (ring === undefined || ring.change !== undefined || state.persisting !== undefined) return
+  const next = beginChange(ring, Uint16Array.from(message.owners), message.copies)
+  turn.note(`the ring changes from epoch ${ring.epoch} on: its nodes, weights or copies are others`)
+  persistRing(state, next, turn)
+  arm(state, turn)
+}
+
+function persistRing(state: ClaimantState, ring: Ring, turn: Turn): void {
+  state.persisting = ring
+  turn.send(singleAddress('machine', supervisorThread), { type: 'persist-ring', ring })
+}
+
+function ringPersisted(state: ClaimantState, epoch: number, turn: Turn): void {
+  const ring = state.persisting
+  if (ring === undefined || ring.epoch !== epoch) return
+  state.persisting = undefined
+  // `changeOwners` persists nothing without a ring.
+  const before = state.ring as Ring
+  state.ring = ring
+  turn.send(singleAddress('host', supervisorThread), { type: 'ring-changed', ring })
+  // Nodes that have left the ring may still have objects to return.
+  const known = state.nodes.flatMap((view) => (view as NodeView).node)
+  for (const node of new Set([...before.nodes, ...ring.nodes, ...known])) {
+    if (canHear(state, node)) turn.send(singleAddress('host', node), { type: 'ring-changed', ring })
+  }
+  if (ring.change === undefined) endChange(state, before.change?.copies ?? ring.copies, turn)
+  else resumeChange(state, turn)
+}
+
+/** Also true for a suspected node: it may receive the ring, and is not sent it again when it answers. */
+function canHear(state: ClaimantState, node: NodeId): boolean {
+  return isAlive(state, node) || state.nodes[node]?.state === 'starting'
+}
+
+/** Lists the transfers that the change still needs. Partitions without any have arrived. */
+function resumeChange(state: ClaimantState, turn: Turn): void {
+  const { ring } = state
+  if (ring?.change === undefined || state.transfers.size > 0) return arm(state, turn)
+  for (let partition = 0; partition < ring.partitions; partition++) {
+    if (ring.change.moved[partition] === 1) continue
+    const transfers = transfersOf(ring, partition)
+    if (transfers.length === 0) state.arrived.push(partition)
+    for (const transfer of transfers) {
+      state.transfers.set(transferKey(partition, transfer.place), {
+        transfer,
+        stage: 'waiting',
+        receiverGeneration: 0,
+        giverGeneration: 0,
+        begunAt: 0,
+        endedAt: 0,
+        progressAt: 0,
+        objects: 0,
+        bytes: 0,
+        tries: 0,
+        reason: 'not started yet',
+      })
+    }
+  }
+  if (state.transfers.size === 0 && state.arrived.length > 0) persistArrived(state, turn)
+  arm(state, turn)
+}
+
+/** Makes a ring in which the partitions that have arrived have their next replicas. */
+function persistArrived(state: ClaimantState, turn: Turn): void {
+  const { ring, arrived } = state
+  if (ring === undefined || arrived.length === 0 || state.persisting !== undefined) return
+  state.arrived = []
+  persistRing(state, withMoved(ring, arrived), turn)
+}
+
+function endChange(state: ClaimantState, copies: number, turn: Turn): void {
+  if (state.transfers.size > 0)
+    turn.note(`the ring has changed: ${state.transfers.size} copies of partitions have moved`)
+  for (const { transfer, giverGeneration: generation } of state.transfers.values()) {
+    const { giver: node, partition } = transfer
+    state.drops.push({ node, partition, copies, generation, due: turn.now + oldRingMsMax })
+  }
+  state.transfers.clear()
+  state.arrived = []
+  arm(state, turn)
+}
+
+// The transfers of a change: starts as many as the nodes can take, watches them, and has givers delete what they gave. A transfer
+// that waits says why.
+
+/** Transfers in which one node takes part at the same time. */
+const transfersPerNodeMax = 2
+/** A transfer without progress for so long is started again. */
+const silentMsMax: Millis = 30_000
+
+/** Lets transfers wait again that are stuck, or whose nodes have begun a new life. */
+function recheckTransfers(state: ClaimantState, turn: Turn): void {
+  for (const each of state.transfers.values()) {
+    if (each.stage === 'done') recheckDone(state, each)
+    if (each.stage !== 'running') continue
+    const isSilent = turn.now > each.progressAt + silentMsMax
+    const isNewLife = state.nodes[each.transfer.receiver]?.generation !== each.receiverGeneration
+    if (isSilent || isNewLife) each.stage = 'waiting'
+  }
+}
+
+/**
+ * Until the ring says that the partition has arrived, a transfer that is done counts only for the two lives that took part. A new
+ * life of the giver does not relay to the receiver, which would miss the writes that the giver acknowledges.
+ */
+function recheckDone(state: ClaimantState, each: TransferState): void {
+  const { giver, receiver, partition } = each.transfer
+  const ring = state.persisting ?? state.ring
+  if (ring?.change === undefined || ring.change.moved[partition] === 1) return
+  const isSameLife = (node: NodeId, generation: number) => state.nodes[node]?.generation === generation
+  const isGiverSame = isLost(state, giver) || isSameLife(giver, each.giverGeneration)
+  if (isGiverSame && isSameLife(receiver, each.receiverGeneration)) return
+  each.stage = 'waiting'
+  state.arrived = state.arrived.filter((arrived) => arrived !== partition)
+}
+
+function startTransfers(state: ClaimantState, turn: Turn): void {
+  const running = new Map<NodeId, number>()
+  const count = ({ transfer }: TransferState) => {
+    for (const node of [transfer.receiver, transfer.giver]) running.set(node, (running.get(node) ?? 0) + 1)
+  }
+  for (const each of state.transfers.values()) if (each.stage === 'running') count(each)
+  for (const each of state.transfers.values()) {
+    if (each.stage !== 'waiting') continue
+    each.reason = reasonToWait(state, each, running)
+    if (each.reason !== '') continue
+    count(each)
+    startTransfer(state, each, turn)
+  }
+}
+
+/** '' when the transfer can start now. */
+function reasonToWait(
+  state: ClaimantState,
+  each: TransferState,
+  running: ReadonlyMap<NodeId, number>,
+): string {
+  const { partition, place, receiver, giver } = each.transfer
+  for (let earlier = 0; earlier < place; earlier++) {
+    const other = state.transfers.get(transferKey(partition, earlier))
+    if (other?.transfer.receiver === receiver && other.stage !== 'done')
+      return `node ${receiver} receives place ${earlier} of the partition first`
+  }
+  if (state.nodes[receiver]?.state !== 'up') return `node ${receiver}, the receiver, is not up`
+  if (!isLost(state, giver) && state.nodes[giver]?.state !== 'up')
+    return `node ${giver}, the giver, is not up`
+  // As a former giver it still relays requests to its own receiver, which may be the giver of this transfer.
+  const isFormerGiver = state.drops.some((drop) => drop.node === receiver && drop.partition === partition)
+  if (isFormerGiver) return `node ${receiver} has not dropped its former copy of the partition yet`
+  for (const node of [receiver, giver]) {
+    if ((running.get(node) ?? 0) >= transfersPerNodeMax)
+      return `node ${node} takes part in ${transfersPerNodeMax} other transfers`
+  }
+  return ''
+}
+
+/** The node will not come back by itself. */
+function isLost(state: ClaimantState, node: NodeId): boolean {
+  const now = state.nodes[node]?.state
+  return now === undefined || now === 'failed' || now === 'draining'
+}
+
+function startTransfer(state: ClaimantState, each: TransferState, turn: Turn): void {
+  const { partition, place, giver, receiver } = each.transfer
+  each.stage = 'running'
+  each.receiverGeneration = generationOf(state, receiver)
+  each.giverGeneration = generationOf(state, giver)
+  each.begunAt = turn.now
+  each.progressAt = turn.now
+  each.tries++
+  each.objects = 0
+  each.bytes = 0
+  const message = { type: 'start-transfer', place, giver: isLost(state, giver) ? 0 : giver } as const
+  turn.send(vnodeAddress(receiver, partition), message)
+}
+
+function transferDone(state: ClaimantState, message: TransferDone, turn: Turn): void {
+  const { partition, place, objects, bytes } = message
+  const each = state.transfers.get(transferKey(partition, place))
+  if (each === undefined || each.stage === 'done') return
+  each.stage = 'done'
+  each.endedAt = turn.now
+  each.objects = objects
+  each.bytes = bytes
+  turn.count('transfers')
+  turn.count('transferBytes', bytes)
+  if (isPartitionDone(state, partition)) state.arrived.push(partition)
+}
+
+function transferFailed(state: ClaimantState, envelope: Envelope, message: TransferFailed, turn: Turn): void {
+  const key = transferKey(message.partition, message.place)
+  const each = state.transfers.get(key)
+  if (each?.stage !== 'running' || envelope.from.node !== each.transfer.receiver) return
+  each.stage = 'waiting'
+  each.reason = `failed: ${message.code}`
+  // The receiver still deletes what it held before, and has not begun.
+  if (message.code === 'recovering' && each.objects === 0) each.tries--
+  // To the end of the map: transfers with other givers may do better.
+  state.transfers.delete(key)
+  state.transfers.set(key, each)
+  arm(state, turn)
+}
+
+function transferProgress(state: ClaimantState, message: TransferProgress, turn: Turn): void {
+  const each = state.transfers.get(transferKey(message.partition, message.place))
+  if (each?.stage !== 'running') return
+  each.progressAt = turn.now
+  each.objects = message.objects
+  each.bytes = message.bytes
+}
+
+/** Has givers delete partitions that they gave, when no node sends to them as replicas any more. */
+function dropGiven(state: ClaimantState, turn: Turn): void {
+  const due = state.drops.filter((drop) => drop.due <= turn.now)
+  if (due.length === 0) return
+  state.drops = state.drops.filter((drop) => drop.due > turn.now)
+  for (const { node, partition, copies, generation } of due) {
+    const view = state.nodes[node]
+    const isReachable = view?.state === 'up' || view?.state === 'slow' || view?.state === 'starting'
+    // A later life may hold writes that no receiver got: it returns them itself (vnode/handoff/leftovers.ts).
+    if (isReachable && view.generation === generation)
+      turn.send(vnodeAddress(node, partition), { type: 'drop-partition', copies })
+  }
 }

@@ -1,4 +1,4 @@
-// The actor that serves the requests of clients: its state, and a switch over its messages.
+// The actor that serves the requests of clients: a switch over its messages, the way that a put takes, and the sweep of open requests.
 
 import { unreachable } from '../../base/assert.js'
 import { NumberMap } from '../../base/number-map.js'
@@ -6,26 +6,35 @@ import type { Incarnation } from '../../base/units.js'
 import type { Address } from '../../protocol/address.js'
 import type { Envelope, GatewayMessage } from '../../protocol/envelope.js'
 import type { Tally } from '../../protocol/key-list.js'
+import type { NodesChanged, RingChanged } from '../../protocol/nodes.js'
 import type { Scan } from '../../protocol/pages.js'
 import type { Range } from '../../protocol/range.js'
 import type { Get } from '../../protocol/read.js'
 import type { Audit } from '../../protocol/sync.js'
-import type { Put } from '../../protocol/write.js'
+import { isDecided, type Put } from '../../protocol/write.js'
+import { preferenceList } from '../../ring/preference.js'
+import { partitionOf } from '../../ring/ring.js'
 import { type Actor, firstRequest, type Turn } from '../actor.js'
-import { audit, synced } from './audit.js'
-import { putAnswered, putFailed } from './coordinated-put.js'
-import { decisionAnswered, decisionFailed } from './decided.js'
-import { replicated, replicateFailed } from './direct-put.js'
-import { get } from './get.js'
+import { audit, auditKind, synced } from './audit.js'
+import {
+  askSecondCoordinators,
+  attemptKind,
+  putAnswered,
+  putByCoordinator,
+  putFailed,
+} from './coordinated-put.js'
+import { answersWanted, decide, decisionAnswered, decisionFailed, decisionKind } from './decided.js'
+import { directPutKind, hintKind, putDirect, replicated, replicateFailed } from './direct-put.js'
+import { get, readKind } from './get.js'
 import { hintFetched } from './hint-reads.js'
-import { nodesChanged, requestSweepDue, ringChanged } from './kinds.js'
 import { startLogRotation } from './log-writers.js'
-import { put } from './put.js'
-import { entriesFailed, entriesFetched, range } from './range.js'
-import { fetched, fetchFailed } from './read.js'
-import { pageFailed, pageFetched, scan } from './scan.js'
-import type { GatewayState, PendingDecision } from './state.js'
-import { accountsFailed, accountsFetched, tally } from './tally.js'
+import { scanKind } from './merged-scan.js'
+import { fail, isOver, type RequestKind, sweepMs } from './open-requests.js'
+import { entriesFailed, entriesFetched, range, rangeKind } from './range.js'
+import { fetched, fetchFailed, readReplicas } from './read.js'
+import { pageFailed, pageFetched, scan, vouchedScanKind } from './scan.js'
+import type { GatewayState, Pending, PendingDecision } from './state.js'
+import { accountsFailed, accountsFetched, tally, tallyKind } from './tally.js'
 import { UnseenWrites } from './unseen-writes.js'
 
 /** Differs from the actor of the node's vnodes, which is the incarnation itself. */
@@ -115,4 +124,70 @@ export const gatewayActor: Actor<GatewayState, GatewayMessage> = {
 function decisionOf({ pending }: GatewayState, { request }: Envelope): PendingDecision | undefined {
   const open = pending.get(request)
   return open?.type === 'decision' ? open : undefined
+}
+
+// A put takes one of three ways, Dynamo 4.5 and 6.4: a last-write-wins value goes to all replicas at once (direct-put.ts), a put that depends
+// on what is stored to the partition's decider (decided.ts), and every other put to a coordinator (coordinated-put.ts).
+
+function put(state: GatewayState, envelope: Envelope<Put>, turn: Turn): void {
+  const { message } = envelope
+  const { ring } = state
+  if (ring === undefined) return putByCoordinator(state, envelope, turn)
+  if (isDecided(message)) return decide(state, ring, envelope, turn)
+  if (!message.returnPrevious && putDirect(state, ring, envelope, turn)) return
+  if (message.returnPrevious || message.change === 'delete') {
+    // The answer says what the write has found, and the coordinator may be the one replica that missed the last write.
+    const primaries = preferenceList(ring, partitionOf(ring, message.hash)).slice(0, message.n)
+    return readReplicas(state, ring, envelope, answersWanted(state, message, primaries), turn)
+  }
+  putByCoordinator(state, envelope, turn)
+}
+
+// What open requests do while no answer comes: each kind has a record for that beside its functions. A sweep sees to it that every request is
+// answered by its deadline. A request whose node has died or begun a new life goes on at once.
+
+const kinds: { readonly [T in Pending['type']]: RequestKind<Extract<Pending, { type: T }>> } = {
+  read: readKind,
+  attempt: attemptKind,
+  decision: decisionKind,
+  'direct-put': directPutKind,
+  hint: hintKind,
+  scan: scanKind,
+  'vouched-scan': vouchedScanKind,
+  tally: tallyKind,
+  range: rangeKind,
+  audit: auditKind,
+}
+
+function kindOf({ type }: Pending): RequestKind<Pending> {
+  return kinds[type] as RequestKind<Pending>
+}
+
+function ringChanged(state: GatewayState, message: RingChanged): void {
+  state.ring = message.ring
+}
+
+function nodesChanged(state: GatewayState, message: NodesChanged, turn: Turn): void {
+  const nodes = []
+  for (const view of message.nodes) nodes[view.node] = view
+  state.nodes = nodes
+  state.lastStamp = Math.max(state.lastStamp, Math.ceil(turn.stampFloor))
+  for (const [request, pending] of state.pending)
+    if (state.pending.has(request)) kindOf(pending).nodesChanged(state, request, pending, turn)
+}
+
+function requestSweepDue(state: GatewayState, turn: Turn): void {
+  const all = state.pending.entries()
+  askSecondCoordinators(state, all, turn)
+  for (const [request, pending] of all) {
+    // Another attempt at the same put may have closed this one.
+    if (!state.pending.has(request)) continue
+    const kind = kindOf(pending)
+    if (kind.due?.(state, request, pending, turn) === true || !isOver(pending, turn)) continue
+    state.pending.delete(request)
+    if (kind.expired?.(state, pending, turn) === true) continue
+    fail(pending, kind.code?.(pending) ?? 'deadline', kind.details?.(pending) ?? {}, turn)
+  }
+  state.sweeping = state.pending.size > 0
+  if (state.sweeping) turn.after(sweepMs, state.self, { type: 'request-sweep-due' })
 }

@@ -1,5 +1,5 @@
 // The table of open requests: a request enters it here, and a failed one is answered here. What happens to it meanwhile is in the record
-// of its kind (kinds.ts).
+// of its kind (gateway.ts).
 
 import { unreachable } from '../../base/assert.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'

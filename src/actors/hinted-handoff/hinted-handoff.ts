@@ -2,13 +2,27 @@
 // Each node has one such actor.
 
 import { unreachable } from '../../base/assert.js'
-import type { Key } from '../../base/units.js'
+import { copyBytes } from '../../base/bytes.js'
+import { limits } from '../../base/limits.js'
+import type { Key, NodeId } from '../../base/units.js'
 import type { Address } from '../../protocol/address.js'
 import type { Envelope, HintedHandoffMessage } from '../../protocol/envelope.js'
-import { hintKey } from '../../protocol/hint.js'
-import { firstRequest, type ObjectActor, readsNothing, type Turn } from '../actor.js'
 import {
+  type DropHints,
+  type FetchHint,
+  hintKey,
+  type PauseHints,
+  type StoreHint,
+} from '../../protocol/hint.js'
+import type { RowsRead } from '../../protocol/pages.js'
+import { partitionOf, type Ring } from '../../ring/ring.js'
+import { firstRequest, nextRequest, type ObjectActor, readsNothing, type Turn, unreadable } from '../actor.js'
+import { askPage, awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
+import { storeCopy } from '../vnode/replicate.js'
+import {
+  armDelivery,
   countPage,
+  endRound,
   hintsDue,
   nodesChanged,
   replicated,
@@ -16,9 +30,14 @@ import {
   ringChanged,
   rowsRead,
 } from './deliver.js'
-import { dropHints, dropPage, pauseHints } from './pause-and-drop.js'
-import type { HintedHandoffState } from './state.js'
-import { checkHints, fetchHint, storeHint } from './store.js'
+import {
+  type Drop,
+  deleteHint,
+  type HintedHandoffState,
+  hintsOf,
+  type OwnerHints,
+  reportMissedWrites,
+} from './state.js'
 
 export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMessage> = {
   start(self: Address, turn: Turn): HintedHandoffState {
@@ -79,4 +98,165 @@ export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMe
     }
     return unreachable(message)
   },
+}
+
+// Stores hints and reads them. A hint is stored by the same function as a replica's copy, and merges with an earlier hint for
+// the same owner and key.
+
+export function storeHint(
+  state: HintedHandoffState,
+  envelope: Envelope,
+  message: StoreHint,
+  turn: Turn,
+): void {
+  const { ring } = state
+  const { owner, key, hash, object } = message
+  const known = state.owners.get(owner)
+  const isFull = (known?.bytes ?? 0) + object.length > limits.hintBytesMax || turn.rarely('hint-refused')
+  const isOld = known !== undefined && known.count > 0 && turn.now - known.since > limits.hintAgeMsMax
+  if (ring === undefined || ((isFull || isOld) && !message.neededForQuorum)) {
+    state.refused++
+    turn.note(
+      `refuses hints for node ${owner}: ${isFull ? 'they take too much room' : 'they have waited too long'}`,
+    )
+    reportMissedWrites(state, owner, turn)
+    const failed = { type: 'replicate-failed', code: 'overloaded' } as const
+    return turn.send(envelope.from as Address<'vnode'>, failed, envelope.request)
+  }
+  const hint = hintKey(owner, key)
+  const earlier = turn.getEncoded(hint, hash)
+  if (earlier === unreadable) {
+    // The earlier hint may be the only copy of a write, and readable the next time: it stays. A replica's damaged copy is replaced
+    // (vnode/replicate.ts), because other replicas have what it held.
+    const failed = { type: 'replicate-failed', code: 'unreadable' } as const
+    return turn.send(envelope.from as Address<'vnode'>, failed, envelope.request)
+  }
+  const bytesAdded = object.length + (earlier === undefined ? key.length : -earlier.length)
+  if (storeCopy(partitionOf(ring, hash), hint, envelope, message, turn) === 'refused') return
+  const hints = hintsOf(state, owner, turn.now)
+  if (hints.count === 0) {
+    hints.since = turn.now
+    const health = state.nodes[owner]?.state ?? 'away'
+    turn.note(
+      `keeps hints for node ${owner}, which ${health === 'up' ? 'has not taken a write' : `is ${health}`}`,
+    )
+  }
+  if (earlier === undefined) hints.count++
+  turn.count('hintsKept')
+  hints.bytes += bytesAdded
+  hints.storedInRound++
+  hints.round?.rewritten.add(hint)
+  const delivery = state.deliveriesByHint.get(hint)
+  if (delivery !== undefined) delivery.isStale = true
+  armDelivery(state, turn)
+}
+
+export function fetchHint(
+  _state: HintedHandoffState,
+  envelope: Envelope,
+  message: FetchHint,
+  turn: Turn,
+): void {
+  const gateway = envelope.from as Address<'gateway'>
+  const found = turn.getEncoded(hintKey(message.owner, message.key), message.hash)
+  if (found === unreadable) {
+    turn.send(gateway, { type: 'fetch-failed', code: 'unreadable' }, envelope.request)
+    return
+  }
+  const object = found === undefined ? undefined : copyBytes(found)
+  turn.send(gateway, { type: 'hint-fetched', owner: message.owner, object }, envelope.request, turn.travelEnd)
+}
+
+/** Answers `noHints` only when the deletion of all earlier hints is fsynced: after a power cut they would be back. */
+function checkHints(state: HintedHandoffState, envelope: Envelope, turn: Turn): void {
+  const reaper = envelope.from as Address<'reaper'>
+  const hasNone = state.ring !== undefined && state.owners.size === 0 && state.drops.size === 0
+  const hintsLeft = { type: 'hints-checked', noHints: false } as const
+  if (!hasNone) return turn.send(reaper, hintsLeft, envelope.request)
+  turn.sendDurable('disk', reaper, { type: 'hints-checked', noHints: true }, hintsLeft, envelope.request)
+}
+
+// The operator's commands for hints: stop delivery to an owner, resume it, or drop the hints of an owner. Dropped hints are
+// writes that the owner lacks until anti-entropy repairs it.
+
+function pauseHints(state: HintedHandoffState, message: PauseHints, turn: Turn): void {
+  const { owner, paused } = message
+  if (!paused) {
+    state.paused.delete(owner)
+    return armDelivery(state, turn, 1)
+  }
+  state.paused.add(owner)
+  const hints = state.owners.get(owner)
+  if (hints?.round !== undefined) endRound(state, owner, hints)
+}
+
+function dropHints(state: HintedHandoffState, message: DropHints, turn: Turn): void {
+  const { owner } = message
+  if (state.ring === undefined) return
+  const hints = hintsOf(state, owner, turn.now)
+  if (hints.round !== undefined) endRound(state, owner, hints)
+  beginPass(state, owner, hints, hints.count, turn)
+}
+
+function beginPass(
+  state: HintedHandoffState,
+  owner: NodeId,
+  hints: OwnerHints,
+  left: number,
+  turn: Turn,
+): void {
+  hints.storedInRound = 0
+  const walk = newWalk('hints', [owner], turn.now)
+  state.drops.set(owner, { walk, found: 0, left })
+  readPageToDrop(state, walk, turn)
+}
+
+function readPageToDrop(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
+  askPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'client')
+}
+
+/** False when the rows were not read to be dropped. */
+function dropPage(
+  state: HintedHandoffState,
+  ring: Ring,
+  request: number,
+  message: RowsRead,
+  turn: Turn,
+): boolean {
+  for (const [owner, drop] of state.drops) {
+    if (!awaitsPage(drop.walk, request)) continue
+    const hints = hintsOf(state, owner, turn.now)
+    for (const row of message.rows) deleteHint(hints, ring, row, turn)
+    state.dropped += message.rows.length
+    drop.found += message.rows.length
+    drop.left -= message.rows.length
+    takePage(drop.walk, message)
+    if (!hasEnded(drop.walk)) readPageToDrop(state, drop.walk, turn)
+    else passEnded(state, owner, hints, drop, message.failed, turn)
+    return true
+  }
+  return false
+}
+
+/**
+ * Begins another pass if this one has found hints: a page shows only some of those that are in memory alone. But new hints that
+ * arrive all the time do not keep the drop from ending. Hints that are left stay listed, and are delivered or dropped later.
+ */
+function passEnded(
+  state: HintedHandoffState,
+  owner: NodeId,
+  hints: OwnerHints,
+  drop: Drop,
+  hasFailed: boolean,
+  turn: Turn,
+): void {
+  const hasNew = hints.storedInRound > 0
+  if (!hasFailed && drop.found > 0 && (drop.left > 0 || !hasNew)) {
+    return beginPass(state, owner, hints, drop.left, turn)
+  }
+  state.drops.delete(owner)
+  state.reportedAt.delete(owner)
+  reportMissedWrites(state, owner, turn)
+  if (!hasFailed && drop.found === 0 && !hasNew) state.owners.delete(owner)
+  else armDelivery(state, turn)
 }

@@ -17,8 +17,13 @@ import { leftoverAnswered, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
 import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
 import type { VnodeState } from './state.js'
-import { ownListingRead } from './sync/compare-listings.js'
-import { objectFetched, objectNotFetched, objectRefused, objectStored } from './sync/exchange-objects.js'
+import {
+  objectFetched,
+  objectNotFetched,
+  objectRefused,
+  objectStored,
+  ownListingRead,
+} from './sync/compare-listings.js'
 import { answerListing } from './sync/run.js'
 
 export function replicated(state: VnodeState, envelope: Envelope, message: Replicated, turn: Turn): void {

@@ -7,6 +7,7 @@ import type { ErrorCode } from '../../base/errors.js'
 import type { Key, Partition } from '../../base/units.js'
 import { type Address, threadName } from '../../protocol/address.js'
 import type { Envelope } from '../../protocol/envelope.js'
+import type { RaiseCopies } from '../../protocol/raise-copies.js'
 import { replicatedMessage } from '../../protocol/replicated-codec.js'
 import type { Level, Replicate, Replicated, ReplicateFailed } from '../../protocol/write.js'
 import {
@@ -18,7 +19,7 @@ import {
   stampOf,
 } from '../../versions/encoded-object.js'
 import { isLater as isLaterSibling, latestOf, merge } from '../../versions/merge.js'
-import { conflictsOf, isVolatile } from '../../versions/mode.js'
+import { conflictsOf, isVolatile, withCopies } from '../../versions/mode.js'
 import type { StoredObject } from '../../versions/object.js'
 import { decodeObject, encodeObject, hasValidChecksum } from '../../versions/object-codec.js'
 import { liveSiblings } from '../../versions/read.js'
@@ -106,7 +107,7 @@ export function storeCopy(
     return refuse(envelope, 'unreadable', turn)
   }
   const found = turn.get(key, copy.hash)
-  // A damaged object is replaced (a damaged hint is not: hinted-handoff/store.ts). Siblings that it alone had here are on other
+  // A damaged object is replaced (a damaged hint is not: `storeHint`). Siblings that it alone had here are on other
   // replicas: the clock of the copy does not cover them, so catching up brings them back.
   const local = found === unreadable ? undefined : found
   let merged = merge(local, incoming, conflictsOf(incoming, local))
@@ -172,4 +173,17 @@ const notStored: ReplicateFailed = { type: 'replicate-failed', code: 'storage-fa
 
 function acknowledge({ from, request }: Envelope, message: Replicated, turn: Turn): void {
   turn.sendDurable(message.level, from as Address<'vnode'>, message, notStored, request)
+}
+
+// The `n` of a bucket was raised: its stored objects get the new number of copies, and anti-entropy then finds that the new replicas
+// lack them. The versions stay the same; merging keeps the greater number (versions/merge).
+
+/** An object that is skipped comes again: anti-entropy sends `raise-copies` until none is left. */
+export function raiseCopies(state: VnodeState, { key, hash, copies }: RaiseCopies, turn: Turn): void {
+  // A receiver would not get the change: only writes are forwarded.
+  if (turn.overloaded || state.transfers.length > 0) return
+  const found = turn.get(key, hash)
+  if (found === undefined || found === unreadable) return
+  const raised = withCopies(found, copies)
+  if (raised !== found) turn.put(state.self.partition, key, hash, raised, 'memory')
 }

@@ -7,6 +7,8 @@ import type { Key } from '../../base/units.js'
 import type { Address } from '../../protocol/address.js'
 import type { Envelope, HandoffMessage, SyncMessage, VnodeMessage } from '../../protocol/envelope.js'
 import { hintKey } from '../../protocol/hint.js'
+import type { NodesChanged, RingChanged } from '../../protocol/nodes.js'
+import { preferenceAfter, preferenceList } from '../../ring/preference.js'
 import { firstRequest, lostCopy, type ObjectActor, readsNothing, type Turn } from '../actor.js'
 import {
   fetched,
@@ -19,30 +21,36 @@ import {
   rowsRead,
   synced,
 } from './answers.js'
-import { catchUpDue } from './catch-up.js'
-import { putSweepDue } from './coordinate.js'
+import { beginCatchUp, catchUpDue, catchUpDuringChange } from './catch-up.js'
+import { putSweepDue, replicasChanged } from './coordinate.js'
 import { ReplacedAttempts } from './earlier-attempts.js'
 import { fetch, fetchPage } from './fetch.js'
-import { dropPartition, forwardWrites, relaySweepDue, takeOver } from './handoff/giver.js'
+import {
+  dropPartition,
+  forwardWrites,
+  receiversChanged,
+  relaySweepDue,
+  takeOver,
+  transfersMoved,
+} from './handoff/giver.js'
 import { returnLeftovers } from './handoff/leftovers.js'
 import {
+  abandon,
   forwardingStarted,
+  giverChanged,
   startTransfer,
   takenOver,
   takeOverRefused,
   transferRetryDue,
 } from './handoff/receiver.js'
-import { nodesChanged, ringChanged } from './nodes-changed.js'
+import { walkPeersChanged } from './peer-walk.js'
 import { put } from './put.js'
-import { raiseCopies } from './raise-copies.js'
 import { reap, requestReapVote } from './reap.js'
-import { replicate } from './replicate.js'
-import type { VnodeState } from './state.js'
-import { noTerm } from './state.js'
-import { listingFetched } from './sync/compare-listings.js'
-import { pushObject } from './sync/exchange-objects.js'
+import { raiseCopies, replicate } from './replicate.js'
+import { isAmong, noTerm, noteHeard, type VnodeState, walkOf } from './state.js'
+import { listingFetched, pushObject } from './sync/compare-listings.js'
 import { fetchHashes, fetchListing } from './sync/run.js'
-import { comparisonFailed, hashesFetched, sync, syncDue } from './sync/sync.js'
+import { comparisonFailed, hashesFetched, sync, syncDue, syncPeerChanged } from './sync/sync.js'
 
 export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
   start(self: Address, turn: Turn): VnodeState {
@@ -198,4 +206,41 @@ function receiveHandoff(state: VnodeState, envelope: Envelope, message: HandoffM
       return dropPartition(state, message, turn)
   }
   return unreachable(message)
+}
+
+// Every host tells its vnodes of a new ring, and of nodes whose state has changed. Requests to a node that died are lost, and each
+// part of the vnode that waits for one goes on without it.
+
+export function ringChanged(state: VnodeState, message: RingChanged, turn: Turn): void {
+  const { ring } = message
+  const { partition } = state.self
+  state.ring = ring
+  const isMoving = ring.change !== undefined && ring.change.moved[partition] === 0
+  state.preference = preferenceList(ring, partition)
+  if (!isMoving) {
+    transfersMoved(state)
+    state.hasReceived = false
+    state.isUnsure = false
+    if (state.receiving !== undefined) abandon(state, state.receiving, 'unavailable', turn)
+  }
+  const copies = ring.change?.copies ?? ring.copies
+  for (const node of state.unheard) {
+    const isReplica =
+      isAmong(state.preference, copies, node) || isAmong(preferenceAfter(ring, partition), copies, node)
+    if (!isReplica) noteHeard(state, node)
+  }
+  beginCatchUp(state, turn)
+  if (ring.epoch === turn.bornInChange) catchUpDuringChange(state, turn)
+}
+
+export function nodesChanged(state: VnodeState, message: NodesChanged, turn: Turn): void {
+  const nodes = []
+  for (const view of message.nodes) nodes[view.node] = view
+  state.nodes = nodes
+  replicasChanged(state, turn)
+  if (receiversChanged(state)) catchUpDuringChange(state, turn)
+  giverChanged(state, turn)
+  syncPeerChanged(state, turn)
+  const walk = walkOf(state)
+  if (walk !== undefined) walkPeersChanged(state, walk, turn)
 }

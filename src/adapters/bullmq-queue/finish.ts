@@ -5,9 +5,9 @@
 
 import type { JobJson, KeepJobs } from 'bullmq'
 import type { Millis } from '../../base/units.js'
+import { withErrorsCut } from './add.js'
 import { hasChildren, type JobName, releaseParent, waitsFor } from './children.js'
 import { isAwaited } from './ending.js'
-import { withErrorsCut } from './job-size.js'
 import type { JobQueue } from './queue.js'
 import { delayed, type Finished, JobError, present, type StoredJob, waiting } from './records.js'
 import { keptJobs, removeJob } from './remove.js'

@@ -4,8 +4,8 @@
 
 import type { JobJson, RetryOptions } from 'bullmq'
 import type { Millis } from '../../base/units.js'
+import { checkJobSize, withErrorsCut } from './add.js'
 import { expectAgain, makeParent } from './children.js'
-import { checkJobSize, withErrorsCut } from './job-size.js'
 import type { JobQueue } from './queue.js'
 import {
   delayed,

@@ -1,4 +1,4 @@
-// What BullMQ's queues and dashboards call: each method hands on to the part that does it.
+// What BullMQ's queues and dashboards call: what they ask about jobs is read here, and changes are handed on.
 
 import { EventEmitter } from 'node:events'
 import type {
@@ -21,11 +21,17 @@ import {
   returnedValues,
 } from './children.js'
 import { forgetOnce, standingJobId } from './deduplication.js'
-import { addToLog, countJobs, cutLog, findJob, listOf, pagesOfIds, readLog, resultOf } from './getters.js'
 import { finishedMetrics } from './metrics.js'
 import * as operate from './operate.js'
 import type { JobQueue, Settings } from './queue.js'
-import type { ChildState, Finished, StoredScheduler } from './records.js'
+import {
+  type ChildState,
+  type Finished,
+  keyOf,
+  type ListName,
+  type StoredJob,
+  type StoredScheduler,
+} from './records.js'
 import { removeOrphans, removeUnprocessed } from './remove.js'
 import { readScheduler, removeScheduler, schedulersOf } from './schedulers.js'
 import type { SharedQueue } from './shared-queue.js'
@@ -304,4 +310,100 @@ export abstract class QueueCalls extends EventEmitter {
   async removeDeprecatedPriorityKey(): Promise<number> {
     return 0
   }
+}
+
+// What dashboards and programs ask about jobs. It reads memory where that can tell.
+
+const names: Readonly<Record<string, ListName>> = {
+  wait: 'wait',
+  waiting: 'wait',
+  prioritized: 'prioritized',
+  delayed: 'delayed',
+  'waiting-children': 'waiting-children',
+  active: 'active',
+  completed: 'completed',
+  failed: 'failed',
+  repeat: 'schedulers',
+}
+
+/** Undefined for a state that is not known here. */
+function listOf(state: string): ListName | undefined {
+  return Object.hasOwn(names, state) ? names[state] : undefined
+}
+
+async function findJob(queue: JobQueue, id: string): Promise<StoredJob | undefined> {
+  return queue.store.read<StoredJob>(queue.jobKey(id))
+}
+
+async function countJobs(
+  { lists }: JobQueue,
+  types: readonly JobType[],
+  delayedBefore?: number,
+): Promise<number[]> {
+  return Promise.all(
+    types.map(async (type) => {
+      const list = listOf(type)
+      if (list === undefined) return 0
+      if (list === 'active') return (await lists.count(list)) + (await lists.count('ending'))
+      return lists.count(list, list === 'delayed' && delayedBefore !== undefined ? { to: delayedBefore } : {})
+    }),
+  )
+}
+
+/** Pages of ids. BullMQ reverses those of its lists, because Redis has the newest job of a list at its head. */
+async function pagesOfIds(
+  queue: JobQueue,
+  types: readonly JobType[],
+  start: number,
+  end: number,
+  isAscending: boolean,
+): Promise<string[][]> {
+  return Promise.all(
+    types.map(async (type) => {
+      const list = listOf(type)
+      if (list === undefined) return []
+      const keys = await queue.lists.between(list, start, end, !isAscending)
+      const ids = keys.map((key) => queue.jobId(key))
+      return isAscending && (list === 'wait' || list === 'active') ? ids.reverse() : ids
+    }),
+  )
+}
+
+/** 0: it has not finished; 1: completed; 2: failed; -1: there is none. With its result or reason. */
+async function resultOf(queue: JobQueue, id: string): Promise<[status: number, result: string]> {
+  const stored = await findJob(queue, id)
+  if (stored === undefined) return [-1, `Missing key for job ${queue.name}:${id}. isFinished`]
+  if (stored.list === 'completed') return [1, stored.job.returnvalue ?? '']
+  return stored.list === 'failed' ? [2, stored.job.failedReason ?? ''] : [0, '']
+}
+
+interface Log {
+  readonly rows: readonly string[]
+}
+
+/** Returns the number of rows. */
+async function addToLog(queue: JobQueue, id: string, row: string, kept: number | undefined): Promise<number> {
+  const log = await queue.store.change<Log>(keyOf('log', queue.name, id), (found) => {
+    const rows = [...(found?.rows ?? []), row]
+    return { rows: kept ? rows.slice(-kept) : rows }
+  })
+  return log?.rows.length ?? 0
+}
+
+async function cutLog({ store, name }: JobQueue, id: string, kept: number): Promise<void> {
+  const key = keyOf('log', name, id)
+  if (kept > 0) await store.change<Log>(key, (found) => found && { rows: found.rows.slice(-kept) })
+  else await store.remove(key)
+}
+
+async function readLog(
+  { store, name }: JobQueue,
+  id: string,
+  start: number,
+  end: number,
+  isAscending: boolean,
+): Promise<{ logs: string[]; count: number }> {
+  const { rows = [] } = (await store.read<Log>(keyOf('log', name, id))) ?? {}
+  const ordered = isAscending ? [...rows] : rows.toReversed()
+  return { logs: ordered.slice(start, end < 0 ? rows.length + end + 1 : end + 1), count: rows.length }
 }

@@ -294,7 +294,7 @@ const fields = ['key', 'prefix', 'after'] as const
 
 /**
  * A request that waited for the next nodes, as these understand it. A bucket may have another generation there: it was cleared meanwhile, or
- * it is kept in memory only (client/generations.ts).
+ * it is kept in memory only (client/buckets.ts).
  */
 function renewedMessage(message: Message, generations: Generations): Message {
   const known: Readonly<Record<string, unknown>> = { ...message }

@@ -57,7 +57,7 @@ function batchError(
   return new RingspunError('batch-incomplete', reason, { written, entries, index, code: first.code }, first)
 }
 
-// Clears a whole bucket by one number: the opener begins the bucket's next generation (client/generations.ts), and from then on no request
+// Clears a whole bucket by one number: the opener begins the bucket's next generation (client/buckets.ts), and from then on no request
 // of any thread reads an earlier one. The nodes drop the old keys later (runtime/background/drops.ts).
 
 /** The longest wait for nodes that must tell their keys. */

@@ -28,8 +28,8 @@ import type {
   ManyLoader,
 } from './api.js'
 import { cachedFunction } from './cached-function.js'
+import type { KeptNumbers } from './entries.js'
 import { Entry, type EntryState, headBytes, kinds } from './entry.js'
-import type { KeptNumbers } from './kept-numbers.js'
 import { abortedCall, type FirstAnswer, KeyLoad, untilAborted } from './key-load.js'
 import { isPrefix, shownKey, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'

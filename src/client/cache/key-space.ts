@@ -1,7 +1,7 @@
 // The keys of a cache or of one of its namespaces, as its bucket stores them.
 //
 // Invariant: different keys stay different. Keys of a namespace begin with NUL and its name; another key that begins with NUL gets a
-// second NUL in front. Keys that begin with NUL and 1 are the cache's own (kept-numbers.ts).
+// second NUL in front. Keys that begin with NUL and 1 are the cache's own (entries.ts).
 
 import { hashKey } from '../../ring/hash.js'
 import type { LeaseKey } from '../../runtime/threads/leases.js'

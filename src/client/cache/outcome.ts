@@ -4,11 +4,11 @@
 
 import { isErrorCode, RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
+import { type Counters, fieldsOf } from '../../runtime/shared/counters.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import type { Lease } from '../../runtime/threads/leases.js'
 import { type EncodedValue, encodeValue, encodings } from '../values/codec.js'
-import type { CacheGetOptions, Loader } from './api.js'
-import type { CacheCounts } from './counts.js'
+import type { CacheGetOptions, CacheStats, Loader } from './api.js'
 import type { DecodedValues } from './decoded-values.js'
 import { type Entries, writeMsMax } from './entries.js'
 import { Entry, headBytes, kinds } from './entry.js'
@@ -178,4 +178,58 @@ function decodeFailure(text: string): Error {
   // As in the errors of Node: not listed among the fields.
   Object.defineProperty(error, 'name', { value: name, configurable: true, writable: true })
   return code === undefined ? error : Object.assign(error, { code })
+}
+
+// Counts the calls and loads of one cache in this thread's row of shared memory.
+
+type Field = (typeof fieldsOf.cache)[number]
+
+const places = Object.fromEntries(fieldsOf.cache.map((name, index) => [name, index])) as Record<Field, number>
+const hitsPlace = places.hits
+
+export class CacheCounts {
+  private readonly name: string
+  private readonly counters: Counters
+  private readonly values: Float64Array
+  private readonly at: number
+
+  constructor({ counters, thread }: CacheTables, name: string) {
+    this.name = name
+    this.counters = counters
+    this.values = counters.values
+    this.at = counters.group(thread, 'cache', name)
+  }
+
+  countHit(): void {
+    this.values[this.at + hitsPlace]!++
+  }
+
+  count(field: Field): void {
+    this.values[this.at + places[field]]!++
+  }
+
+  /** `failure`: the error of a load that has failed. */
+  countLoad(ms: Millis, failure?: { readonly error: unknown }): void {
+    this.count('loads')
+    if (failure !== undefined) this.count('loadFailures')
+    if ((failure?.error as Partial<RingspunError> | undefined)?.code === 'loader-timeout')
+      this.count('loadTimeouts')
+    this.values[this.at + places.loadMs]! += ms
+  }
+
+  /** Of all threads. */
+  get stats(): Pick<CacheStats, Field> {
+    const group = this.counters.groups('cache').find(({ name }) => name === this.name)
+    const of = (field: Field) => group?.values[places[field]] ?? 0
+    return {
+      hits: of('hits'),
+      staleHits: of('staleHits'),
+      misses: of('misses'),
+      joined: of('joined'),
+      loads: of('loads'),
+      loadFailures: of('loadFailures'),
+      loadMs: of('loadMs'),
+      loadTimeouts: of('loadTimeouts'),
+    }
+  }
 }

@@ -3,7 +3,7 @@
 import type { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { ClientRelay } from '../../processes/relay/client-relay.js'
-import type { RelayedLeases } from '../../processes/relay/relayed-leases.js'
+import type { RelayedLeases } from '../../processes/relay/relayed-tables.js'
 import { CacheOptionsTable } from '../../runtime/shared/cache-options.js'
 import type { Counters } from '../../runtime/shared/counters.js'
 import { Invalidations } from '../../runtime/shared/invalidations.js'
@@ -25,7 +25,7 @@ export class CacheTables {
   readonly thread: NodeId
   readonly loads = new Set<OpenLoad>()
   readonly options: CacheOptionsTable
-  /** Leases of keys on which updates have met, and until when they take turns from the start (bucket/update-turn.ts). */
+  /** Leases of keys on which updates have met, and until when they take turns from the start (bucket/update.ts). */
   readonly contested = new Map<string, Millis>()
   /** The tier of each cache that has one in this thread. Closed with the caches. */
   readonly tiers = new Map<string, { close(): Promise<void> }>()

@@ -1,6 +1,6 @@
 // `cluster.admin`: changes of members, and hints and flushes, which go through the control of each node.
 
-import type { TransferState } from '../../actors/claimant/state.js'
+import type { TransferState } from '../../actors/claimant/claimant.js'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { preferenceList } from '../../ring/preference.js'

@@ -18,8 +18,7 @@ import {
   membersOf,
   mergeHistories,
 } from '../../membership/history.js'
-import { describePlan } from '../../ring/planning/plan-report.js'
-import { rebalance } from '../../ring/planning/rebalance.js'
+import { describePlan, rebalance } from '../../ring/planning/rebalance.js'
 import { type Ring, ringFromJson, ringToJson } from '../../ring/ring.js'
 import { clearTimeout, setImmediate, setTimeout, wall } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'

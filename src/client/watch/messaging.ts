@@ -1,17 +1,17 @@
-// `cluster.publish` and `cluster.subscribe`. Channels are text here, and binary strings in the messages of the nodes.
+// `cluster.publish`, `cluster.subscribe` and `bucket.watch`. Channels are text here, and binary strings in the messages of the nodes.
 
 import { copyBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Cluster, RequestOptions } from '../api.js'
-import type { ChannelMessage } from '../api-events.js'
+import type { BucketEvent, ChannelMessage, WatchedKeys, WatchOptions } from '../api-events.js'
 import { isBytes } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
-import { describe } from '../keys.js'
-import { abortSignal, checkOptions, requestShape } from '../option-checks.js'
+import { describe, keyText } from '../keys.js'
+import { abortSignal, checkOptions, oneOf, onUse, requestShape } from '../option-checks.js'
+import type { BucketWatch } from './bucket-watches.js'
 import type { ChannelListener, ClientEvents } from './client-events.js'
 import { EventQueue } from './event-queue.js'
-import { endWithSignal } from './watch-bucket.js'
 
 function channelName(channel: unknown): string {
   if (typeof channel === 'string' && channel.length <= limits.keyBytesMax)
@@ -78,4 +78,57 @@ interface WithEvents {
 
 export function eventsOf(cluster: Cluster): ServerEvents {
   return (cluster as Cluster & WithEvents).core.events
+}
+
+// `bucket.watch`: the events of a bucket as an async iterator.
+
+const shape = { prefix: onUse, keyType: oneOf('bytes', 'text'), signal: abortSignal }
+
+export function watchBucket<K extends keyof WatchedKeys>(
+  core: ClusterCore,
+  bucket: string,
+  options: WatchOptions<K>,
+): AsyncIterableIterator<BucketEvent<WatchedKeys[K]>> {
+  checkOptions(options, shape, 'watch')
+  const { prefix = '', keyType, signal } = options
+  const isText = keyType === 'text'
+  core.requests.check(undefined)
+  const queue = new EventQueue<BucketEvent<WatchedKeys[K]>>((full) => {
+    full.empty()
+    full.push({ type: 'missed', reason: 'slow' })
+  })
+  const watch: BucketWatch = {
+    bucket,
+    prefix: prefix.length === 0 ? '' : keyText(prefix),
+    isBegun: false,
+    tell(event) {
+      if (event.type === 'clear') queue.push({ type: 'clear' })
+      else if (event.type === 'missed') queue.push(event)
+      else {
+        const bytes = Buffer.from(event.key, 'latin1')
+        queue.push({ type: event.type, key: (isText ? bytes.toString() : bytes) as WatchedKeys[K] })
+      }
+    },
+  }
+  void core.events.watch([watch])
+  endWithSignal(core, queue, signal, () => core.events.unwatch([watch]))
+  return queue
+}
+
+/** Ends the queue with its signal and with the cluster. */
+function endWithSignal(
+  core: ClusterCore,
+  queue: { end(): void; endWith(release: () => void): void },
+  signal: AbortSignal | undefined,
+  release: () => void,
+): void {
+  const end = () => queue.end()
+  const forget = core.events.atClose(end)
+  signal?.addEventListener('abort', end, { once: true })
+  queue.endWith(() => {
+    forget()
+    signal?.removeEventListener('abort', end)
+    release()
+  })
+  if (signal?.aborted) end()
 }

@@ -19,8 +19,13 @@ import { Transport } from '../../runtime/threads/transport.js'
 import { beginAt } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableNews } from './messages.js'
-import { RelayedLeases } from './relayed-leases.js'
-import { changedParts, RelayedCacheOptions, RelayedInvalidations, takeParts } from './relayed-tables.js'
+import {
+  changedParts,
+  RelayedCacheOptions,
+  RelayedInvalidations,
+  RelayedLeases,
+  takeParts,
+} from './relayed-tables.js'
 
 const countersEveryMs = 1_000
 

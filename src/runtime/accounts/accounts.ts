@@ -16,10 +16,17 @@ import type { Write } from '../../storage/store.js'
 import { isMortal, isMortalAt, type Located, modeAt } from '../../versions/encoded-object.js'
 import { endOf } from '../../versions/lifetime.js'
 import type { VolatileKeys } from '../background/volatile-keys.js'
-import { Account, BucketAccounts, never } from './account.js'
+import {
+  Account,
+  accountsRow,
+  type Batch,
+  BucketAccounts,
+  encodeAccounts,
+  never,
+  type StoredAccounts,
+} from './account.js'
 import { type Counted, Coverage } from './coverage.js'
 import { ExpiryWheel } from './expiry-wheel.js'
-import { accountsRow, type Batch, encodeAccounts, type StoredAccounts } from './stored-accounts.js'
 
 /** The end of an object that does not exist. Given to `endOf`, it makes tombstones end at once. */
 const gone: Millis = Number.NEGATIVE_INFINITY

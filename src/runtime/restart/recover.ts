@@ -4,19 +4,23 @@
 //
 // Invariant: the incarnation of a life is on disk before the life issues its first dot.
 
-import type { Incarnation, Key, Millis } from '../../base/units.js'
+import { copyBytes, Malformed } from '../../base/bytes.js'
+import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
 import type { ObjectBuffer } from '../../buffer/object-buffer.js'
 import { hashOf, partitionOf, type Ring } from '../../ring/ring.js'
 import { encodeMeta, type Meta, metaRow } from '../../storage/meta.js'
 import { type Adopted, assess, stampFloorOf, type Verdict } from '../../storage/recovery.js'
-import type { Done, Store } from '../../storage/store.js'
+import { type RedoVisitor, readRedo, redoBounds } from '../../storage/redo-log/redo-record.js'
+import { objectRow } from '../../storage/row-keys.js'
+import type { Done, Row, RowKey, Store, Write } from '../../storage/store.js'
+import { unsoundRow } from '../../storage/tree-rows.js'
+import { latestStamp as latestStampOf, modeOf } from '../../versions/encoded-object.js'
 import type { Stamp } from '../../versions/object.js'
-import { accountsRow, decodeAccounts, type StoredAccounts } from '../accounts/stored-accounts.js'
+import { hasValidChecksum } from '../../versions/object-codec.js'
+import { accountsRow, decodeAccounts, type StoredAccounts } from '../accounts/account.js'
 import { Trees } from '../commit/trees.js'
 import type { Life } from '../ports.js'
-import { restoreRedo } from './restore-redo.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
-import { rewriteRows } from './rewrite-rows.js'
 
 export interface RecoverySources {
   readonly store: Store
@@ -163,4 +167,165 @@ function lifeOf(
   const since = full === undefined ? (lacksSince ?? 0) : 0
   const catchUp = lacksSince === undefined ? undefined : { since, copies }
   return { verdict, life: { incarnation, stampFloor, catchUp }, trees, sequence, accounts }
+}
+
+// Restores the objects of the last life's redo log that have no row yet, or an older one. They return to memory as unflushed, and a
+// later flush writes their rows. An object that memory has taken over from the last life is as new or newer, so it stays.
+// `memory.isLogRestored` records that memory holds all of the log, because a life may end during this.
+//
+// The log is read backwards. The first change of a key that it meets is the newest, and the others are skipped. So beside the
+// restored objects only the names of deleted keys take memory.
+//
+// Objects that do not fit, because memory is smaller than it was, go to their rows at once. Their partitions are marked unsound,
+// so restore-trees.ts reads them again.
+
+/** The rows of the first page, since a batch can be megabytes. Later pages have about `pageBytes`. */
+const pageRowsFirst = 16
+const pageRowsMax = 1024
+const pageBytes = 2 * 1024 * 1024
+const batchRows = 1024
+/** The share of memory that restored objects may fill. New writes are refused only far beyond it. */
+const roomShare = 1 / 4
+
+export interface RedoSources {
+  readonly store: Store
+  readonly memory: ObjectBuffer
+  readonly partitionOf: (hash: number) => Partition
+}
+
+/** `damage`: some of the log cannot be read, so acknowledged writes are missing. */
+export type RedoRestored = (error: Error | undefined, damage: Error | undefined) => void
+
+/** Restores the redo log, unless memory already holds all of it. */
+export function restoreRedo(sources: RedoSources, done: RedoRestored): void {
+  if (sources.memory.isLogRestored) return done(undefined, undefined)
+  const found = new RestoredRecords(sources)
+  let damage: Error | undefined
+  const page = (before: RowKey, limit: number): void => {
+    const take = (error: Error | undefined, rows: readonly Row[]) => {
+      if (error !== undefined) return done(error, undefined)
+      let bytes = 0
+      for (const { value } of rows) {
+        bytes += value.length
+        try {
+          readRedo(value, found)
+        } catch (failure) {
+          if (!(failure instanceof Malformed)) throw failure
+          damage ??= failure
+        }
+      }
+      const last = rows.at(-1)
+      if (rows.length === limit && last !== undefined)
+        return page(last.row, Math.min(pageRowsMax, Math.max(1, Math.floor((pageBytes * limit) / bytes))))
+      writeRows(sources.store, found.writes, (failure) => {
+        if (failure === undefined) sources.memory.isLogRestored = true
+        done(failure, damage)
+      })
+    }
+    sources.store.walk(redoBounds.after, before, limit, take, true)
+  }
+  page(redoBounds.before, pageRowsFirst)
+}
+
+/** Collects the newest record of each key. */
+class RestoredRecords implements RedoVisitor {
+  /** Rows of the objects that did not fit into memory. */
+  readonly writes: Write[] = []
+  private readonly memory: ObjectBuffer
+  private readonly partitionOf: RedoSources['partitionOf']
+  private readonly room: number
+  /** Keys whose newest record is known, but not in memory: deleted, or in their rows. */
+  private readonly settledKeys = new Set<Key>()
+  private readonly unsound = new Set<Partition>()
+
+  constructor({ memory, partitionOf }: RedoSources) {
+    this.memory = memory
+    this.partitionOf = partitionOf
+    this.room = memory.capacityBytes * roomShare
+  }
+
+  object(key: Key, hash: number, value: Uint8Array): void {
+    const { memory, settledKeys, unsound, writes } = this
+    if (settledKeys.has(key) || memory.has(key, hash)) return
+    // A damaged object goes to its row, where a read finds it.
+    const isWhole = hasValidChecksum(value, hash)
+    if (isWhole && memory.unflushedBytes < this.room && memory.put(key, hash, value, 'unflushed')) return
+    settledKeys.add(key)
+    const partition = this.partitionOf(hash)
+    if (!unsound.has(partition)) writes.push({ row: unsoundRow(partition), value: new Uint8Array(1) })
+    unsound.add(partition)
+    writes.push({ row: objectRow(partition, key), value: copyBytes(value) })
+  }
+
+  settled(key: Key): void {
+    this.settledKeys.add(key)
+  }
+}
+
+function writeRows(store: Store, writes: readonly Write[], done: (error: Error | undefined) => void): void {
+  if (writes.length === 0) return done(undefined)
+  store.commit(writes.slice(0, batchRows), 'os', (error) => {
+    if (error !== undefined) done(error)
+    else writeRows(store, writes.slice(batchRows), done)
+  })
+}
+
+// Writes the rows of all objects in memory again, after the store has lost rows while the memory of the last life survived. Otherwise
+// these objects would have no row: a copy from a peer is equal to the one in memory, so it writes nothing, and an eviction would lose
+// the object.
+//
+// Invariant: a flushed object in memory is equal to its row.
+
+/** Slots of the index that are visited between two looks at the size of the batch. */
+const slotsPerStep = 64
+const batchBytes = 2 * 1024 * 1024
+/** More objects would take longer than a start may, so they are dropped. The peers send them again. */
+const objectsMax = 4_000_000
+const bytesMax = 1024 * 1024 * 1024
+
+export interface RowSources {
+  readonly store: Store
+  readonly memory: Pick<ObjectBuffer, 'walk' | 'dropFlushed' | 'objects' | 'liveBytes'>
+  readonly partitionOf: (hash: number) => Partition
+}
+
+/** Call it before anything is put into memory, and before the meta row is written: the next life then takes the store for whole. */
+export function rewriteRows({ store, memory, partitionOf }: RowSources, done: Done): void {
+  if (memory.objects > objectsMax || memory.liveBytes > bytesMax) {
+    memory.dropFlushed()
+    return done(undefined)
+  }
+  let cursor = 0
+  const next = (): void => {
+    const writes: Write[] = []
+    let bytes = 0
+    do {
+      cursor = memory.walk(cursor, slotsPerStep, (key, hash, value) => {
+        if (modeOf(value).volatile) return
+        bytes += value.length
+        writes.push({ row: objectRow(partitionOf(hash), key), value: copyBytes(value) })
+      })
+    } while (cursor !== 0 && writes.length < batchRows && bytes < batchBytes)
+    store.commit(writes, 'os', (error) => {
+      if (error !== undefined) done(error)
+      else if (cursor !== 0) next()
+      // The log may be older than these rows, and a later life would replace them by it.
+      else store.deleteRange(redoBounds.after, redoBounds.before, done)
+    })
+  }
+  next()
+}
+
+// Takes over the object buffer of the last life, when only its thread has died and not the process. It drops damaged objects, and
+// finds the latest stamp.
+
+export function adoptMemory(memory: ObjectBuffer): Adopted {
+  const wasComplete = memory.isNodeComplete
+  let latestStamp = 0
+  const { dropped } = memory.adopt((_key, hash, value) => {
+    if (!hasValidChecksum(value, hash)) return false
+    latestStamp = Math.max(latestStamp, latestStampOf(value))
+    return true
+  })
+  return { dropped, wasComplete, latestStamp }
 }

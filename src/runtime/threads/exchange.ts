@@ -1,4 +1,4 @@
-// Carries wake ports (wake-ports.ts) between threads. Only the thread that opened the cluster has a channel to every other
+// Carries wake ports (doorbell.ts) between threads. Only the thread that opened the cluster has a channel to every other
 // thread, so it passes the ports on. A port that cannot be delivered is closed, which its sender notices.
 
 import type { MessagePort } from 'node:worker_threads'

@@ -11,36 +11,29 @@ import type { Incarnation, Millis } from '../../base/units.js'
 import { ownerOf, setOwner } from '../../buffer/layout.js'
 import { ObjectBuffer } from '../../buffer/object-buffer.js'
 import { decodeHistory, emptyHistory, type History, mergeHistories } from '../../membership/history.js'
+import { hostsOwner } from '../../protocol/hint.js'
 import { type Ring, ringFromJson } from '../../ring/ring.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
 import { type HighWaterFile, highWaterFile, openHighWater } from '../../storage/high-water.js'
 import { createMemoryStore } from '../../storage/memory-store.js'
-import type { Meta } from '../../storage/meta.js'
+import { decodeMeta, type Meta, membershipRow, metaRow } from '../../storage/meta.js'
+import { objectsFolder, setAside } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
-import type { RocksOptions } from '../../storage/rocksdb/rocksdb-store.js'
-import type { Store } from '../../storage/store.js'
-import { isDiskFull } from '../../storage/store.js'
+import {
+  openRocksStore,
+  openRocksStoreToRead,
+  type RocksOptions,
+} from '../../storage/rocksdb/rocksdb-store.js'
+import { hintBounds } from '../../storage/row-keys.js'
+import { isDamage, isDiskFull, type Store } from '../../storage/store.js'
 import { endOf } from '../../versions/lifetime.js'
 import type { Stamp } from '../../versions/object.js'
-import type { BucketMode } from '../background/bucket-modes.js'
+import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
 import type { HostStorage, Life } from '../ports.js'
-import { type NotRecovered, type Recovered, recover } from '../restart/recover.js'
-import { adoptMemory } from '../restart/rewrite-rows.js'
+import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
 import { setImmediate, setTimeout, wall } from './clock.js'
 import type { OpenReport } from './control.js'
 import { newIncarnation } from './incarnation.js'
-import {
-  closeStore,
-  type OpenedStore,
-  openStore,
-  openStoreToRead,
-  readHistory,
-  readMeta,
-  readModes,
-  refuseHintsForHosts,
-  replaceDamagedStore,
-  storeOptions,
-} from './node-store.js'
 import type { NodeTask } from './node-task.js'
 
 type HighWater = Omit<HighWaterFile, 'last' | 'isUnused'>
@@ -241,4 +234,116 @@ function withFaults(store: Store, faults: readonly Fault[] | undefined): Store {
   if (faults === undefined) return store
   const after = (delay: Millis, task: () => void) => void setTimeout(task, delay)
   return createFaultyStore(store, faults, { random: seededRandom(threadId), after })
+}
+
+// The store operations that a life needs at its start, as promises: opening the store, its meta row, its redo log and the
+// history of membership. A store that cannot be read is set aside, and the node starts with an empty one, which its peers fill
+// (storage/missing-store).
+
+export interface OpenedStore {
+  readonly store: Store
+  /** Set when the store was damaged. */
+  readonly damage: Error | undefined
+}
+
+const writeBufferBytesMin = 4 * 1024 * 1024
+const writeBufferBytesMax = 32 * 1024 * 1024
+
+/**
+ * All nodes share the background threads of RocksDB: two, and more where many nodes have a core each. Write buffers are in
+ * proportion to the object buffer. RocksDB keeps at most three of them.
+ */
+function storeOptions(nodes: number, cores: number, memoryBytes: number): RocksOptions {
+  return {
+    backgroundJobs: Math.max(2, Math.ceil(Math.min(nodes, cores) / 2)),
+    writeBufferBytes: Math.min(writeBufferBytesMax, Math.max(writeBufferBytesMin, memoryBytes >>> 3)),
+  }
+}
+
+/** Opens the store in `dir`. A store too damaged to open is set aside, if another node has an intact one. */
+export async function openStore(dir: string, options: RocksOptions): Promise<OpenedStore> {
+  try {
+    return await openExisting(dir, options)
+  } catch (error) {
+    return replaceDamagedStore(dir, options, error as Error)
+  }
+}
+
+/** Opens the store of a full disk for reading. Throws `full` if that is not possible. */
+function openStoreToRead(dir: string, options: RocksOptions, full: Error): Promise<Store> {
+  return openRocksStoreToRead(`${dir}/${objectsFolder}`, options, full).catch(() => Promise.reject(full))
+}
+
+/** If `error` says that the store is damaged, sets it aside and opens an empty one. Otherwise throws `error`. */
+async function replaceDamagedStore(dir: string, options: RocksOptions, error: Error): Promise<OpenedStore> {
+  const aside = isDamage(error) ? setAside(dir) : undefined
+  if (aside === undefined) throw error
+  const { store } = await openExisting(dir, options)
+  const reason = `${error.message}; it was set aside as ${aside}`
+  return { store, damage: new RingspunError('storage-failed', reason, { reason }, error) }
+}
+
+function openExisting(dir: string, options: RocksOptions): Promise<OpenedStore> {
+  return new Promise((resolve, reject) => {
+    openRocksStore(`${dir}/${objectsFolder}`, options, (error, store, damage) => {
+      if (error !== undefined || store === undefined) reject(error)
+      else resolve({ store, damage })
+    })
+  })
+}
+
+/** Refuses hints for other hosts, which only later versions write: this version would never deliver them. */
+function refuseHintsForHosts(store: Store, dir: string): Promise<void> {
+  const { after, before } = hintBounds(hostsOwner)
+  return new Promise((resolve, reject) => {
+    // Damage shows when the rows themselves are needed.
+    store.walk(after, before, 1, (_error, rows) => {
+      if (rows.length === 0) return resolve()
+      const reason = `${dir} keeps writes for other hosts, which this version of ringspun does not know`
+      reject(new RingspunError('data-dir-format', reason, { dir }))
+    })
+  })
+}
+
+export function closeStore(store: Store): Promise<void> {
+  return new Promise((resolve, reject) => {
+    store.close((error) => (error === undefined ? resolve() : reject(error)))
+  })
+}
+
+export function readMeta(store: Store): Promise<Meta | undefined> {
+  return new Promise((resolve, reject) => {
+    store.read([metaRow], (error, [row]) => {
+      if (error !== undefined) return reject(error)
+      if (row === undefined) return resolve(undefined)
+      if (row instanceof Error) return reject(row)
+      try {
+        resolve(decodeMeta(row))
+      } catch {
+        // With a damaged meta row the node is treated as one that has lost its data.
+        resolve(undefined)
+      }
+    })
+  })
+}
+
+/** Empty when the row is missing or damaged: other nodes send the history again. */
+function readHistory(store: Store): Promise<History> {
+  return new Promise((resolve) => {
+    store.read([membershipRow], (error, [row]) => {
+      if (error !== undefined || !(row instanceof Uint8Array)) return resolve(emptyHistory)
+      try {
+        resolve(decodeHistory(row))
+      } catch {
+        resolve(emptyHistory)
+      }
+    })
+  })
+}
+
+/** The modes of all buckets with objects in the store or unflushed in memory. Call it before the first flush. */
+function readModes(sources: ModeSources): Promise<readonly BucketMode[]> {
+  return new Promise((resolve, reject) => {
+    findModes(sources, (error, modes) => (error === undefined ? resolve(modes) : reject(error)))
+  })
 }

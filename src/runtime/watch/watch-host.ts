@@ -1,13 +1,13 @@
 // The part of a node's host that tells clients what they follow: changes of buckets, and messages of channels (protocol/watch.ts).
 // Without such clients it costs a turn one look at a field.
 
+import { globMatches } from '../../base/glob.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type Address, singleAddress } from '../../protocol/address.js'
 import { type Envelope, type Message, PlainEnvelope, type WatchMessage } from '../../protocol/envelope.js'
-import type { CountSubscribers, Follow, Publish } from '../../protocol/watch.js'
+import type { CountSubscribers, Follow, Publish, SubscribersCounted } from '../../protocol/watch.js'
 import type { HostTurn } from '../turn.js'
 import { ChangeLog } from './change-log.js'
-import { SubscriberTable } from './subscriber-table.js'
 
 /** Pause before a client with a full mailbox is told that it has lost changes. */
 const tellLossesAfterMs: Millis = 50
@@ -112,5 +112,66 @@ export class WatchHost {
 
   private countSubscribers({ from, request }: Envelope, { channels }: CountSubscribers): void {
     this.send(from.node, this.subscribers.count(channels), request)
+  }
+}
+
+// How many subscribers each client has for each channel and pattern. Every node has the whole table, so that any node can handle any
+// channel. Names are binary strings.
+
+interface Subscriptions {
+  readonly channel: Map<string, number>
+  readonly pattern: Map<string, number>
+}
+
+export interface Receiver {
+  readonly client: NodeId
+  readonly subscribers: number
+}
+
+class SubscriberTable {
+  private readonly clients = new Map<NodeId, Subscriptions>()
+
+  follow(client: NodeId, { isWhole, subscribers }: Pick<Follow, 'isWhole' | 'subscribers'>): void {
+    let known = isWhole ? undefined : this.clients.get(client)
+    if (known === undefined) {
+      known = { channel: new Map(), pattern: new Map() }
+      this.clients.set(client, known)
+    }
+    for (const [kind, name, count] of subscribers) {
+      if (count === 0) known[kind].delete(name)
+      else known[kind].set(name, count)
+    }
+    if (known.channel.size + known.pattern.size === 0) this.clients.delete(client)
+  }
+
+  forget(client: NodeId): void {
+    this.clients.delete(client)
+  }
+
+  /** The clients to which a message of this channel goes. A subscriber with two matching patterns receives it twice, as in Redis. */
+  receiversOf(channel: string): Receiver[] {
+    const receivers: Receiver[] = []
+    let bytes: Buffer | undefined
+    for (const [client, { channel: channels, pattern: patterns }] of this.clients) {
+      let subscribers = channels.get(channel) ?? 0
+      for (const [pattern, count] of patterns) {
+        bytes ??= Buffer.from(channel, 'latin1')
+        if (globMatches(Buffer.from(pattern, 'latin1'), bytes)) subscribers += count
+      }
+      if (subscribers > 0) receivers.push({ client, subscribers })
+    }
+    return receivers
+  }
+
+  count(wanted: readonly string[] | undefined): SubscribersCounted {
+    const counts = new Map<string, number>((wanted ?? []).map((channel) => [channel, 0]))
+    const patterns = new Set<string>()
+    for (const { channel: channels, pattern } of this.clients.values()) {
+      for (const name of pattern.keys()) patterns.add(name)
+      for (const [channel, count] of channels)
+        if (wanted === undefined || counts.has(channel))
+          counts.set(channel, (counts.get(channel) ?? 0) + count)
+    }
+    return { type: 'subscribers-counted', channels: [...counts], patterns: patterns.size }
   }
 }

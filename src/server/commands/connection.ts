@@ -1,13 +1,13 @@
-// Commands about the connection: PING ECHO HELLO SELECT QUIT RESET TIME. Commands that change the protocol, the database or the
+// Commands about the connection: PING ECHO HELLO AUTH SELECT QUIT RESET TIME. Commands that change the protocol, the database or the
 // user run alone.
 
 import { databasesMax } from '../../client/keys.js'
+import type { Verdict } from '../passwords.js'
 import { error, map, ok, pong, type Reply, simple } from '../resp/reply.js'
 import { integer, word } from './arguments.js'
-import { logIn } from './auth.js'
 import { validName } from './client.js'
 import type { Arguments, Command, Session } from './command.js'
-import { CommandError, printable, wrongArity } from './errors.js'
+import { CommandError, printable, syntaxError, wrongArity } from './errors.js'
 import { redisVersion } from './info.js'
 import { endSubscriptions } from './pubsub.js'
 
@@ -106,4 +106,56 @@ export const connectionCommands: readonly Command[] = [
   { name: 'quit', arity: -1, flags: always, order: 'alone', run: quit },
   { name: 'reset', arity: 1, flags: always, order: 'alone', run: reset },
   { name: 'time', arity: 1, flags, order: 'free', run: time },
+]
+
+// AUTH, and the log-in that HELLO … AUTH shares with it. There is one user, `default`, as in a Redis with `requirepass`.
+//
+// Invariant: without the password a client runs only the commands with the flag `no_auth`.
+
+const wrongPassword = error('WRONGPASS invalid username-password pair or user is disabled.')
+const noPassword = error(
+  'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
+)
+const tooManyTries = error('ERR too many wrong passwords from this address: try again in a few seconds')
+
+/** The reply to a command before AUTH. */
+export const notAuthenticated = error('NOAUTH Authentication required.')
+
+/** The error reply, or undefined when the client is `user` now. */
+function logIn(
+  session: Session,
+  user: Buffer,
+  password: Buffer,
+): Reply | undefined | Promise<Reply | undefined> {
+  if (user.toString('latin1', 0, 64) !== 'default') return wrongPassword
+  const { passwords } = session.server
+  if (passwords === undefined) return undefined
+  const { address, server } = session
+  // Without the port.
+  const host = address.slice(0, address.lastIndexOf(':'))
+  const verdict = passwords.check(host, password)
+  const conclude = (is: Verdict): Reply | undefined => {
+    if (is === 'right') {
+      session.isAuthenticated = true
+      return undefined
+    }
+    server.warnings.warn(`redis: wrong password from ${address}`)
+    return is === 'wrong' ? wrongPassword : tooManyTries
+  }
+  return verdict instanceof Promise ? verdict.then(conclude) : conclude(verdict)
+}
+
+const defaultUser = Buffer.from('default')
+
+function auth(session: Session, args: Arguments): Reply | Promise<Reply> {
+  if (args.length > 3) return error(syntaxError)
+  if (args.length === 2 && session.server.passwords === undefined) return noPassword
+  const user = args.length === 2 ? defaultUser : (args[1] as Buffer)
+  const refused = logIn(session, user, args[args.length - 1] as Buffer)
+  return refused instanceof Promise ? refused.then((reply) => reply ?? ok) : (refused ?? ok)
+}
+
+export const authCommands: readonly Command[] = [
+  // Alone: what the next command may do depends on it.
+  { name: 'auth', arity: -2, flags: ['loading', 'stale', 'fast', 'no_auth'], order: 'alone', run: auth },
 ]

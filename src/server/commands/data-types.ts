@@ -5,7 +5,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Held, TypedKeys } from '../../client/types/typed-keys.js'
-import { isDecimal } from '../../types/long-double.js'
+import { isDecimal } from '../../types/numbers.js'
 import type { Operation, Result } from '../../types/operation.js'
 import { membersByChance } from '../../types/set.js'
 import { type DataType, dataTypes } from '../../types/typed-value.js'

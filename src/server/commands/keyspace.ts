@@ -1,15 +1,22 @@
-// DEL, EXISTS, TYPE, TOUCH, SCAN, KEYS, DBSIZE and FLUSH.
+// Commands for keys of any type: DEL, EXISTS, TYPE, TOUCH, SCAN, KEYS, DBSIZE and FLUSH; their expiry; OBJECT and MEMORY.
 //
 // FLUSHDB clears the chosen database and FLUSHALL all sixteen. Buckets of the application are never cleared.
 
 import { globMatches, literalPrefix, patternBytesMax } from '../../base/glob.js'
+import type { Millis } from '../../base/units.js'
 import { writeAll } from '../../client/bucket/batch.js'
 import { databasesInUse } from '../../client/databases.js'
+import type { Held } from '../../client/types/typed-keys.js'
+import { wall } from '../../runtime/threads/clock.js'
+import { fieldsOf, namesOf } from '../../types/read.js'
+import { dataTypes } from '../../types/typed-value.js'
 import { error, ok, type Reply, simple } from '../resp/reply.js'
-import { integer, word } from './arguments.js'
-import type { Arguments, Command, Session } from './command.js'
+import { type ExpiryUnit, instantOf, integer, isInteger, word } from './arguments.js'
+import type { Arguments, ByteBucket, Command, Session } from './command.js'
 import { heldAt, typeName } from './data-types.js'
-import { CommandError, syntaxError } from './errors.js'
+import { CommandError, printable, syntaxError } from './errors.js'
+import { family, refusedSubcommands } from './family.js'
+import { unlessConditionFailed } from './strings.js'
 
 /**
  * Keys of one page of a scan, at least and at most, whatever COUNT says. That is a hint in Redis too, and each page costs requests to
@@ -158,4 +165,175 @@ export const keyspaceCommands: readonly Command[] = [
   },
   { name: 'flushdb', arity: -1, order: 'alone', flags: ['write'], run: flush },
   { name: 'flushall', arity: -1, order: 'alone', flags: ['write'], run: flushAll },
+]
+
+// EXPIRE, TTL, PERSIST and their variants. A change of the expiry is a write of a new version, so repair cannot bring an expired
+// value back.
+//
+// NX, XX, GT, LT and PERSIST read the key and then write. Another connection may write in between; the later write wins. An
+// instant in the past deletes the key, as in Redis.
+
+interface Conditions {
+  nx: boolean
+  xx: boolean
+  gt: boolean
+  lt: boolean
+}
+
+function conditions(args: Arguments): Conditions | undefined {
+  if (args.length === 3) return undefined
+  const found: Conditions = { nx: false, xx: false, gt: false, lt: false }
+  for (const option of args.slice(3)) {
+    const name = word(option).toLowerCase()
+    if (name !== 'nx' && name !== 'xx' && name !== 'gt' && name !== 'lt') {
+      throw new CommandError(`ERR Unsupported option ${printable(option)}`)
+    }
+    found[name] = true
+  }
+  if (found.nx && (found.xx || found.gt || found.lt)) {
+    throw new CommandError('ERR NX and XX, GT or LT options at the same time are not compatible')
+  }
+  if (found.gt && found.lt) {
+    throw new CommandError('ERR GT and LT options at the same time are not compatible')
+  }
+  return found
+}
+
+/** `current` is 0 for a key without expiry, which is later than any instant. */
+function allowed(wanted: Conditions, current: Millis, next: Millis): boolean {
+  if (wanted.nx && current !== 0) return false
+  if (wanted.xx && current === 0) return false
+  if (wanted.gt && (current === 0 || next <= current)) return false
+  return !(wanted.lt && current !== 0 && next >= current)
+}
+
+const absentAsZero = unlessConditionFailed(0)
+
+async function expireAt(
+  bucket: ByteBucket,
+  key: Buffer,
+  at: Millis,
+  wanted: Conditions | undefined,
+): Promise<Reply> {
+  if (wanted !== undefined) {
+    const result = await bucket.get(key)
+    if (result.values.length === 0 || !allowed(wanted, result.expiresAt, at)) return 0
+  }
+  if (at <= wall()) return (await bucket.delete(key)).existed ? 1 : 0
+  return bucket.expire(key, at).then(() => 1, absentAsZero)
+}
+
+function expire(unit: ExpiryUnit, name: string): Command['run'] {
+  return ({ bucket }, args) => {
+    const wanted = conditions(args)
+    const at = instantOf(unit, args[2], name)
+    return expireAt(bucket, args[1] as Buffer, at, wanted)
+  }
+}
+
+/** Replies -2 for an absent key, -1 for one without expiry, and otherwise `of(expiresAt)`. */
+function readExpiry(of: (expiresAt: Millis) => number): Command['run'] {
+  return ({ bucket }, args) =>
+    bucket.get(args[1] as Buffer).then((result) => {
+      if (result.values.length === 0) return -2
+      return result.expiresAt === 0 ? -1 : of(result.expiresAt)
+    })
+}
+
+const left = (at: Millis): Millis => Math.max(0, at - wall())
+
+const persist: Command['run'] = async ({ bucket }, args) => {
+  const key = args[1] as Buffer
+  const result = await bucket.get(key)
+  if (result.values.length === 0 || result.expiresAt === 0) return 0
+  return bucket.expire(key, 0).then(() => 1, absentAsZero)
+}
+
+const write = { order: 'write', keys: [1, 1, 1], flags: ['write', 'fast'] } as const
+
+export const expiryCommands: readonly Command[] = [
+  { name: 'expire', arity: -3, ...write, run: expire('EX', 'expire') },
+  { name: 'pexpire', arity: -3, ...write, run: expire('PX', 'pexpire') },
+  { name: 'expireat', arity: -3, ...write, run: expire('EXAT', 'expireat') },
+  { name: 'pexpireat', arity: -3, ...write, run: expire('PXAT', 'pexpireat') },
+  { name: 'persist', arity: 2, ...write, run: persist },
+  { name: 'ttl', arity: 2, ...read, run: readExpiry((at) => Math.floor((left(at) + 500) / 1000)) },
+  { name: 'pttl', arity: 2, ...read, run: readExpiry(left) },
+  { name: 'expiretime', arity: 2, ...read, run: readExpiry((at) => Math.floor((at + 500) / 1000)) },
+  { name: 'pexpiretime', arity: 2, ...read, run: readExpiry((at) => at) },
+]
+
+// OBJECT and MEMORY: the encoding and size of one value. Values are stored as bytes; the reply is the encoding that Redis would
+// choose.
+
+/** The longest text with the encoding `embstr`. */
+const embeddedBytesMax = 44
+
+/** Bytes in memory beside key and value: the header of the entry, the version, and its place in the table. */
+const entryBytes = 80
+
+/** The largest hashes and sets with the encodings `listpack` and `intset`. */
+const namesMax = 512
+const fieldBytesMax = 64
+
+async function withValue({ bucket }: Session, key: Buffer, answer: (held: Held) => Reply): Promise<Reply> {
+  const held = await heldAt(bucket, key)
+  return held === undefined ? null : answer(held)
+}
+
+function encodingOf({ type, value }: Held): string {
+  if (type === dataTypes.counter) return 'int'
+  if (type === dataTypes.set) {
+    const members = namesOf(value)
+    const areIntegers = members.length <= namesMax && members.every((name) => isInteger(Buffer.from(name)))
+    return areIntegers ? 'intset' : 'hashtable'
+  }
+  if (type === dataTypes.map) {
+    const fields = fieldsOf(value)
+    const isShort = ([name, field]: (typeof fields)[number]) =>
+      name.length <= fieldBytesMax && (field.type !== 'value' || field.bytes.length <= fieldBytesMax)
+    return fields.length <= namesMax && fields.every(isShort) ? 'listpack' : 'hashtable'
+  }
+  if (isInteger(value)) return 'int'
+  return value.length <= embeddedBytesMax ? 'embstr' : 'raw'
+}
+
+/** MEMORY USAGE key [SAMPLES n]: the bytes of one replica. SAMPLES has no effect. */
+function usage(session: Session, args: Arguments): Promise<Reply> {
+  for (let i = 3; i < args.length; i += 2) {
+    if (word(args[i]) !== 'SAMPLES' || args[i + 1] === undefined) throw new CommandError(syntaxError)
+    if (integer(args[i + 1]) < 0) throw new CommandError(syntaxError)
+  }
+  const key = args[2] as Buffer
+  return withValue(session, key, ({ value }) => entryBytes + key.length + value.length)
+}
+
+const rest = { flags: ['readonly'], order: 'alone', keys: [2, 2, 1] } as const
+
+export const objectCommands: readonly Command[] = [
+  family(
+    'object',
+    {
+      ENCODING: { arity: 3, run: (session, args) => withValue(session, args[2] as Buffer, encodingOf) },
+      REFCOUNT: { arity: 3, run: (session, args) => withValue(session, args[2] as Buffer, () => 1) },
+      ...refusedSubcommands(
+        'object',
+        'IDLETIME FREQ',
+        'is not possible: this server does not record when a key was used',
+      ),
+    },
+    rest,
+  ),
+  family(
+    'memory',
+    {
+      USAGE: { arity: -3, run: usage },
+      ...refusedSubcommands(
+        'memory',
+        'DOCTOR MALLOC-STATS PURGE STATS',
+        'inspects or administers a Redis server. Use INFO and RS.STATUS',
+      ),
+    },
+    rest,
+  ),
 ]

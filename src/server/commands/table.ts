@@ -1,24 +1,107 @@
 // All commands by name, in lower case and in upper case. `findCommand` takes any other spelling too, with a second look-up.
 
+import { globMatches } from '../../base/glob.js'
+import { error, map, type Reply } from '../resp/reply.js'
 import { adminCommands } from './admin.js'
-import { authCommands } from './auth.js'
-import { catalogueCommands } from './catalogue.js'
+import { word } from './arguments.js'
 import { clientCommands } from './client.js'
-import type { Command, CommandTable } from './command.js'
-import { configCommands } from './config.js'
-import { connectionCommands } from './connection.js'
+import type { Arguments, Command, CommandTable, Session } from './command.js'
+import { authCommands, connectionCommands } from './connection.js'
 import { counterCommands } from './counters.js'
-import { expiryCommands } from './expiry.js'
+import { CommandError, refusalOf, syntaxError } from './errors.js'
+import { family } from './family.js'
 import { hashCommands } from './hashes.js'
-import { infoCommands } from './info.js'
-import { keyspaceCommands } from './keyspace.js'
-import { objectCommands } from './object.js'
+import { configCommands, infoCommands } from './info.js'
+import { expiryCommands, keyspaceCommands, objectCommands } from './keyspace.js'
 import { pubsubCommands } from './pubsub.js'
 import { refusedCommands, scriptingCommands } from './refused.js'
 import { ringspunCommands } from './ringspun.js'
 import { setCommands } from './sets.js'
 import { stringCommands } from './strings.js'
 import { transactionCommands } from './transaction.js'
+
+// COMMAND: lists the commands of this server for Redis clients and redis-cli. Commands that are always refused are not listed.
+// DOCS is empty: docs/redis-protocol.md has the documentation.
+
+function describe(command: Command): Reply {
+  const [first, last, step] = command.keys ?? [0, 0, 0]
+  const flags = command.flags.map((text): Reply => ({ type: 'simple', text }))
+  // The last four, from Redis 7: categories, tips, key specifications, subcommands.
+  return [command.name, command.arity, { type: 'set', items: flags }, first, last, step, [], [], [], []]
+}
+
+function find(commands: CommandTable, name: Buffer): Command | undefined {
+  const command = name.length > 64 ? undefined : commands.get(name.toString('latin1').toLowerCase())
+  return command?.flags.includes('refused') ? undefined : command
+}
+
+function information(session: Session, args: Arguments): Reply {
+  if (args.length === 2) return supported(session).map(describe)
+  return args.slice(2).map((name) => {
+    const command = find(session.server.commands, name)
+    return command === undefined ? null : describe(command)
+  })
+}
+
+function supported(session: Session): Command[] {
+  const commands: Command[] = []
+  // The table holds each command under its lower-case and its upper-case name.
+  for (const [name, command] of session.server.commands) {
+    if (name === command.name && !command.flags.includes('refused')) commands.push(command)
+  }
+  return commands
+}
+
+function list(session: Session, args: Arguments): Reply {
+  const names = supported(session).map((command) => command.name)
+  if (args.length === 2) return names
+  if (args.length !== 5 || word(args[2]) !== 'FILTERBY') throw new CommandError(syntaxError)
+  switch (word(args[3])) {
+    case 'PATTERN':
+      return names.filter((name) => globMatches(args[4] as Buffer, Buffer.from(name)))
+    case 'MODULE':
+    case 'ACLCAT':
+      return []
+    default:
+      throw new CommandError(syntaxError)
+  }
+}
+
+/** COMMAND GETKEYS name argument ...: the arguments that are keys. */
+function getKeys(session: Session, args: Arguments): Reply {
+  const call = args.slice(2)
+  const command = find(session.server.commands, call[0] as Buffer)
+  if (command === undefined) return error('ERR Invalid command specified')
+  if (refusalOf(command, call) !== undefined) {
+    return error('ERR Invalid number of arguments specified for command')
+  }
+  if (command.keys === undefined) return error('ERR The command has no key arguments')
+  const [first, last, step] = command.keys
+  const end = last < 0 ? call.length + last : last
+  return call.filter((_, at) => at >= first && at <= end && (at - first) % step === 0)
+}
+
+const subcommands = family(
+  'command',
+  {
+    COUNT: { arity: 2, run: (session) => supported(session).length },
+    INFO: { arity: -2, run: information },
+    DOCS: { arity: -2, run: () => map([]) },
+    LIST: { arity: -2, run: list },
+    GETKEYS: { arity: -4, run: getKeys },
+  },
+  { flags: ['loading', 'stale'], order: 'free' },
+)
+
+const catalogueCommands: readonly Command[] = [
+  {
+    ...subcommands,
+    arity: -1,
+    check: (args) => args.length > 1 && subcommands.check?.(args),
+    run: (session, args) =>
+      args.length === 1 ? supported(session).map(describe) : subcommands.run(session, args),
+  },
+]
 
 const families: readonly (readonly Command[])[] = [
   authCommands,

@@ -4,8 +4,8 @@
 import { type Random, randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import type { Level } from '../../protocol/write.js'
-import type { HomeFaults } from '../home/home-faults.js'
-import { drawHomeFaults, noHomeFaults } from '../home/home-faults.js'
+import type { HomeFaults } from '../home/simulated-home.js'
+import { drawHomeFaults, noHomeFaults } from '../home/simulated-home.js'
 
 export const hostFaultKinds = [
   'node-dies',

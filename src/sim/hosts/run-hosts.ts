@@ -1,7 +1,7 @@
 // Runs one plan of several hosts with one home, and returns the violations. The same plan gives the same run, event for event.
 //
 //   plan.ts              draws hosts, faults and operations from a seed
-//   host.ts              a whole cluster (world.ts) with the real carrier, over the client's real part for homes (host-cluster.ts)
+//   host.ts              a whole cluster (world.ts) with the real carrier, over the client's real part for homes
 //   waiting-timeline.ts  one clock for all, and promises that settle between events
 //   host-faults.ts       what happens to hosts and home            to add a fault, begin there
 //   host-clients.ts      what clients do                           to add a workload, begin there

@@ -13,11 +13,12 @@ import { copyBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { metaRow } from '../meta.js'
 import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../store.js'
-import { EarlierRecords, type LoggedRecord } from './earlier-records.js'
 import {
+  EarlierRecords,
   type EntryNote,
   entryOf,
   type LoggedEntry,
+  type LoggedRecord,
   type Marks,
   marksRow,
   readEntryNote,

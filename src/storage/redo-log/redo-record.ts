@@ -1,6 +1,6 @@
 // A record of the redo log: what one batch changed. An object is durable once its record is. It gets a row of its own later, when the
 // object buffer is flushed (Dynamo 6.1, the writer thread), because most objects are overwritten before they need one. A new life reads
-// the records first (runtime/restart/restore-redo.ts).
+// the records first (runtime/restart/recover.ts).
 //
 //     name of the record:  'r', sequence of the batch (7 bytes)
 //     record:              changes, in their order; crc32

@@ -2,8 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../../src/ring/placement.js'
-import { describePlan } from '../../../src/ring/planning/plan-report.js'
-import { rebalance } from '../../../src/ring/planning/rebalance.js'
+import { describePlan, rebalance } from '../../../src/ring/planning/rebalance.js'
 import { membersOf, movedBetween, nodesOf, replicasOf } from './members.js'
 
 describe('a report', () => {

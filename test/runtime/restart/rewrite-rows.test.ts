@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { createObjectBuffer } from '../../../src/buffer/layout.js'
 import { ObjectBuffer } from '../../../src/buffer/object-buffer.js'
-import { rewriteRows } from '../../../src/runtime/restart/rewrite-rows.js'
+import { rewriteRows } from '../../../src/runtime/restart/recover.js'
 import { createMemoryStore } from '../../../src/storage/memory-store.js'
 import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
 import { objectRow } from '../../../src/storage/row-keys.js'

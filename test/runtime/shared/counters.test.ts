@@ -3,13 +3,14 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { threadsMax } from '../../../src/protocol/address.js'
-import { Counters, createCounters } from '../../../src/runtime/shared/counters.js'
 import {
+  Counters,
+  createCounters,
   latencyBucket,
   latencyBuckets,
   latencyLimit,
   latencyPercentile,
-} from '../../../src/runtime/shared/latency-buckets.js'
+} from '../../../src/runtime/shared/counters.js'
 import { runs } from '../../runs.js'
 
 test('counts of all threads are added up, and seen through another view', () => {

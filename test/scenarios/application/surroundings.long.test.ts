@@ -7,7 +7,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { memoryDefault, nodesDefault } from '../../../src/client/machine-defaults.js'
+import { memoryDefault, nodesDefault } from '../../../src/client/options.js'
 import { threadFlags } from '../../../src/runtime/threads/thread-flags.js'
 import { temporary } from '../../threads/cluster-helpers.js'
 

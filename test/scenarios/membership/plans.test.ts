@@ -3,8 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Member } from '../../../src/ring/planning/members.js'
-import { describePlan } from '../../../src/ring/planning/plan-report.js'
-import { rebalance } from '../../../src/ring/planning/rebalance.js'
+import { describePlan, rebalance } from '../../../src/ring/planning/rebalance.js'
 import { preferenceList } from '../../../src/ring/preference.js'
 import type { World } from '../../../src/sim/world.js'
 import { substitute } from '../../ring/planning/members.js'

@@ -6,7 +6,7 @@ import { differ, lost } from './checks.mjs'
 export const mergingBugs = [
   {
     name: 'an object of another host replaces the stored one',
-    file: 'actors/vnode/operate.js',
+    file: 'actors/vnode/put.js',
     of: 'mergeWith',
     plant: (mergeWith) => (state, _local, incoming, turn) => mergeWith(state, undefined, incoming, turn),
     found: differ,
@@ -14,7 +14,7 @@ export const mergingBugs = [
   },
   {
     name: 'of the values of two hosts only the latest stays',
-    file: 'actors/vnode/operate.js',
+    file: 'actors/vnode/put.js',
     of: 'mergeWith',
     plant:
       (mergeWith) =>

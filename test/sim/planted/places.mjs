@@ -31,7 +31,7 @@ export const placeBugs = [
   },
   {
     name: 'a fallback acknowledges a hint that it does not keep',
-    file: 'actors/hinted-handoff/store.js',
+    file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'storeHint',
     plant: () => (_state, envelope, message, turn) =>
       turn.send(envelope.from, { type: 'replicated', level: message.level }, envelope.request),
@@ -40,7 +40,7 @@ export const placeBugs = [
   {
     name: 'a hint is deleted although it was written again on its way',
     near: 171,
-    file: 'actors/hinted-handoff/store.js',
+    file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'storeHint',
     plant: (storeHint) => (state, envelope, message, turn) => {
       const delivery = state.deliveriesByHint.get(hintKey(message.owner, message.key))
@@ -53,7 +53,7 @@ export const placeBugs = [
   },
   {
     name: 'a fallback denies every hint',
-    file: 'actors/hinted-handoff/store.js',
+    file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'fetchHint',
     plant:
       () =>
@@ -122,7 +122,7 @@ export const placeBugs = [
   {
     name: 'suspected nodes do not get a new ring',
     near: 17,
-    file: 'actors/claimant/ring-change.js',
+    file: 'actors/claimant/claimant.js',
     of: 'canHear',
     plant: (canHear) => (state, node) => state.nodes[node]?.state !== 'suspected' && canHear(state, node),
     found: ['the ring is wrong'],
@@ -131,7 +131,7 @@ export const placeBugs = [
   {
     name: 'half of the nodes do not get a new ring',
     near: 18,
-    file: 'actors/claimant/ring-change.js',
+    file: 'actors/claimant/claimant.js',
     of: 'canHear',
     plant: (canHear) => (state, node) => (state.ring.epoch + node) % 2 === 0 && canHear(state, node),
     found: ['the ring is wrong', 'the cluster is not whole'],

@@ -21,7 +21,7 @@ export const recoveryBugs = [
   {
     name: 'a sync sends no objects',
     near: 13,
-    file: 'actors/vnode/sync/exchange-objects.js',
+    file: 'actors/vnode/sync/compare-listings.js',
     of: 'pushObject',
     plant: (pushObject) => (state, envelope, message, turn) =>
       pushObject(state, envelope, { ...message, key: `${message.key} of which nothing is here` }, turn),
@@ -67,7 +67,7 @@ export const recoveryBugs = [
   {
     name: 'the log is not read',
     near: 18,
-    file: 'runtime/restart/restore-redo.js',
+    file: 'runtime/restart/recover.js',
     of: 'restoreRedo',
     plant: () => (_sources, done) => done(undefined, undefined),
     found: lost,
@@ -95,7 +95,7 @@ export const recoveryBugs = [
   },
   {
     name: 'only the last page of the log is read',
-    file: 'runtime/restart/restore-redo.js',
+    file: 'runtime/restart/recover.js',
     of: 'restoreRedo',
     plant: (restoreRedo) => (sources, done) => {
       const { store } = sources
@@ -123,7 +123,7 @@ export const recoveryBugs = [
   {
     name: 'objects restored from the log count as flushed',
     near: 45,
-    file: 'runtime/restart/restore-redo.js',
+    file: 'runtime/restart/recover.js',
     of: 'RestoredRecords.object',
     plant: (object) =>
       function (key, hash, value) {

@@ -1,6 +1,6 @@
 // A sync, Dynamo 4.7: this vnode compares its partition with a peer's by hash trees, from the root down to the leaves that differ. A
 // write that is on its way also makes leaves differ, so they are compared again after a pause. The objects in leaves that still
-// differ are listed (compare-listings.ts) and exchanged (exchange-objects.ts).
+// differ are listed and exchanged (compare-listings.ts).
 //
 // A vnode has one sync at a time, and queues the others. Each sync ends with an answer: also when its peer dies or falls silent.
 
