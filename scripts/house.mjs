@@ -57,7 +57,7 @@ async function filesOfPut(folder) {
 }
 
 async function report(name, folder) {
-  const sources = textsOf(join(folder, 'src'), 'ts')
+  const sources = textsOf(join(folder, 'src'), '.ts')
   const lines = sources.map((text) => text.split('\n').length - 1)
   const documents = [...textsOf(folder, '.md', false), ...textsOf(join(folder, 'docs'), '.md')]
   const figures = [

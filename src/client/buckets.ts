@@ -1,4 +1,5 @@
-// The opener's part for all buckets: their generations, and their properties, those that were given, over the defaults of the cluster. buckets.json has those that were given.
+// The opener's part for all buckets: their properties and their generations. Properties that were given lie over the defaults of the
+// cluster, and buckets.json has them.
 //
 // Invariant: a bucket keeps the mode (`conflicts`) of its first use, whatever a later cluster is opened with. A bucket without a
 // mode in buckets.json has siblings. So has a bucket that is not in the file, unless its objects say otherwise.
