@@ -11,7 +11,7 @@ it('finds what was written before all nodes told of writes, however long that to
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
   const copies = one.copies as Copies
-  const { progress } = one.carrier as Carrier as unknown as { progress: Progress }
+  const { progress } = (one.carrier as Carrier)['parts'] as { progress: Progress }
   let tell = () => {}
   const told = new Promise<void>((resolve) => {
     tell = resolve

@@ -105,8 +105,7 @@ describe('values of a bucket whose n is raised', () => {
     expectRaised(world, 2)
     for (const { node } of world.nodes.values())
       expect(nodeOf(world, node).host?.antiEntropy?.raising, `node ${node}`).toMatchObject({
-        partitions: [],
-        page: undefined,
+        walk: { parts: [], request: 0 },
         timerAt: undefined,
       })
   })
