@@ -249,7 +249,3 @@ export function extremeValueAt({ location, scale, shape }: ExtremeValue, share: 
   const rest = -Math.log(Math.max(share, Number.MIN_VALUE))
   return location + (scale * (Math.exp(-shape * Math.log(rest)) - 1)) / shape
 }
-
-export function extremeValue(random: Random, distribution: ExtremeValue): Draw {
-  return () => extremeValueAt(distribution, random())
-}

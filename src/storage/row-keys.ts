@@ -21,11 +21,6 @@ export interface Bounds {
 /** Offset of the key in the name of an object's row. */
 const keyAt = 3
 
-/** Sorts before every object. */
-export function namedRow(name: string): RowKey {
-  return `m${name}`
-}
-
 /** The row of an object, or of a hint. */
 export function objectRow(partition: number, key: Key): RowKey {
   if (key.length > 0 && isHintKey(key)) {
@@ -48,13 +43,6 @@ export function keyOfRow(row: RowKey): Key {
 
 export function partitionBounds(partition: Partition): Bounds {
   return { after: objectRow(partition, '' as Key), before: endOfPartition(partition) }
-}
-
-export function bucketBounds(partition: Partition, bucket: string): Bounds {
-  return {
-    after: objectRow(partition, `${bucket}\0` as Key),
-    before: objectRow(partition, `${bucket}\x01` as Key),
-  }
 }
 
 /** First name behind the partition. Behind the last partition that is the letter after 'o'. */

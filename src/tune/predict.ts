@@ -105,90 +105,15 @@ export function shareAbove(sorted: Float64Array, value: number): number {
   return sorted.length === 0 ? 0 : (sorted.length - low) / sorted.length
 }
 
-// How likely a read misses a write that was acknowledged some time ago: probabilistically bounded staleness (Bailis et al., "Probabilistically
-// Bounded Staleness for Practical Partial Quorums", VLDB 2012), and its model of four delays.
-//
-//     put --write--> replica --acknowledge--> w answers: acknowledged .. some time .. get --request--> replica --answer--> r answers
-//
-// Invariant: with r + w > n no write is ever missed.
-
-/** One put and one get, by replica. */
-export interface Delays {
-  readonly write: readonly Millis[]
-  readonly acknowledge: readonly Millis[]
-  readonly request: readonly Millis[]
-  readonly answer: readonly Millis[]
-}
-
-/** When the put has w answers. */
-function acknowledgedAfter({ write, acknowledge }: Delays, w: number): Millis {
-  return write.map((ms, replica) => ms + (acknowledge[replica] as Millis)).sort(ascending)[w - 1] as Millis
-}
-
-/** The replicas whose answers the get takes: the r that are first. */
-function replicasRead({ request, answer }: Delays, r: number): readonly number[] {
-  const arrivals = request.map((ms, replica) => ({ replica, at: ms + (answer[replica] as Millis) }))
-  return arrivals
-    .sort((a, b) => a.at - b.at)
-    .slice(0, r)
-    .map(({ replica }) => replica)
-}
-
 /**
- * How long after its acknowledgement the write is missed by a get of these replicas. 0 or less: never. `stored`: when each replica
- * has stored the write, since the put began.
+ * How long after its acknowledgement a write is missed by a get of these replicas; 0 or less: never, as always with r + w > n. `stored`:
+ * when each replica has stored the write, since the put began. This is "Probabilistically Bounded Staleness for Practical Partial Quorums"
+ * (Bailis et al., VLDB 2012).
  */
-function missedFor(
+export function missedFor(
   stored: readonly Millis[],
   acknowledged: Millis,
   replicas: readonly number[],
-  request?: readonly Millis[],
 ): Millis {
-  let first = Number.POSITIVE_INFINITY
-  for (const replica of replicas)
-    first = Math.min(first, (stored[replica] as Millis) - (request?.[replica] ?? 0))
-  return first - acknowledged
-}
-
-/** The share of gets that miss a write, so long after its acknowledgement. `draw` gives the delays of one put and one get. */
-export function staleShares(
-  draw: () => Delays,
-  { r, w }: { readonly r: number; readonly w: number },
-  afterMs: readonly Millis[],
-  draws: number,
-): readonly number[] {
-  const stale = afterMs.map(() => 0)
-  for (let i = 0; i < draws; i++) {
-    const delays = draw()
-    const missed = missedFor(
-      delays.write,
-      acknowledgedAfter(delays, w),
-      replicasRead(delays, r),
-      delays.request,
-    )
-    for (const [at, ms] of afterMs.entries()) if (missed > ms) stale[at] = (stale[at] as number) + 1
-  }
-  return stale.map((count) => count / draws)
-}
-
-/**
- * The same at the instant of the acknowledgement, when the w replicas that have the write and the r that are read are independent
- * and all others lack it: the worst case.
- */
-export function staleShareMax({
-  n,
-  r,
-  w,
-}: {
-  readonly n: number
-  readonly r: number
-  readonly w: number
-}): number {
-  let share = 1
-  for (let i = 0; i < r; i++) share *= Math.max(0, n - w - i) / (n - i)
-  return share
-}
-
-function ascending(a: number, b: number): number {
-  return a - b
+  return Math.min(...replicas.map((replica) => stored[replica] as Millis)) - acknowledged
 }

@@ -6,7 +6,7 @@ import {
   type Draw,
   discrete,
   exponential,
-  extremeValue,
+  extremeValueAt,
   hotSpot,
   latest,
   pareto,
@@ -126,7 +126,8 @@ describe('sizes', () => {
   it('generalised extreme value', () => {
     const [location, scale, shape] = [30.7984, 8.20449, 0.078688]
     const below = (size: number) => Math.exp(-((1 + (shape * (size - location)) / scale) ** (-1 / shape)))
-    expect(tenths(extremeValue(seededRandom(1), { location, scale, shape }), below)).toBeLessThan(4)
+    const random = seededRandom(1)
+    expect(tenths(() => extremeValueAt({ location, scale, shape }, random()), below)).toBeLessThan(4)
   })
 
   it('generalised Pareto', () => {

@@ -2,15 +2,8 @@
 
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../src/base/random.js'
-import {
-  byOwners,
-  efficiency,
-  outOfBalance,
-  ownership,
-  requestLoads,
-  succession,
-  takeover,
-} from '../../src/paper/strategies.js'
+import { byOwners, efficiency, outOfBalance, ownership, requestLoads } from '../../src/paper/strategies.js'
+import { succession, takeover } from './takeover.js'
 
 const small = byOwners([1, 2, 3], Uint16Array.of(1, 2, 1, 3))
 

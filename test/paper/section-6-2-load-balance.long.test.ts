@@ -14,10 +14,9 @@ import {
   partitioning,
   requestLoads,
   type Strategy,
-  succession,
-  takeover,
 } from '../../src/paper/strategies.js'
 import { hashKey } from '../../src/ring/hash.js'
+import { succession, takeover } from './takeover.js'
 
 const copies = 3
 const nodesOf = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1)

@@ -5,10 +5,8 @@ import { describe, expect, it } from 'vitest'
 import type { Key } from '../../src/base/units.js'
 import { metaRow } from '../../src/storage/meta.js'
 import {
-  bucketBounds,
   isObjectRow,
   keyOfRow,
-  namedRow,
   objectRow,
   partitionBounds,
   partitionOfRow,
@@ -42,13 +40,11 @@ describe('the row of an object', () => {
     )
   })
 
-  it('lies within its partition and bucket, and within no other', () => {
+  it('lies within its partition, and within no other', () => {
     fc.assert(
-      fc.property(partitions, keys, partitions, buckets, (partition, key, otherPartition, otherBucket) => {
+      fc.property(partitions, keys, partitions, (partition, key, otherPartition) => {
         const row = objectRow(partition, key)
         expect(isWithin(row, partitionBounds(otherPartition))).toBe(partition === otherPartition)
-        const sameBucket = partition === otherPartition && key.startsWith(`${otherBucket}\0`)
-        expect(isWithin(row, bucketBounds(otherPartition, otherBucket))).toBe(sameBucket)
       }),
     )
   })
@@ -56,9 +52,7 @@ describe('the row of an object', () => {
 
 describe('a row with data of the node itself', () => {
   it('sorts before every object, and does not count as one', () => {
-    for (const row of [metaRow, namedRow('anything')]) {
-      expect(isObjectRow(row)).toBe(false)
-      expect(row < partitionBounds(0).after).toBe(true)
-    }
+    expect(isObjectRow(metaRow)).toBe(false)
+    expect(metaRow < partitionBounds(0).after).toBe(true)
   })
 })

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../src/base/random.js'
-import { staleShareMax, staleShares } from '../../src/tune/predict.js'
+import { staleShareMax, staleShares } from './four-delays.js'
 
 const pareto = (random: Random, least: number, shape: number) => least / (1 - random()) ** (1 / shape)
 const exponential = (random: Random, rate: number) => -Math.log(1 - random()) / rate

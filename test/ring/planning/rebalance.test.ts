@@ -1,10 +1,11 @@
 // Dynamo 4.2, 6.2: what moves when members come, go, are replaced or get another weight.
 
 import { describe, expect, test } from 'vitest'
-import { byOwners, efficiency, takeover } from '../../../src/paper/strategies.js'
+import { byOwners, efficiency } from '../../../src/paper/strategies.js'
 import { placeOwners } from '../../../src/ring/placement.js'
 import type { Member } from '../../../src/ring/planning/members.js'
 import { rebalance } from '../../../src/ring/planning/rebalance.js'
+import { takeover } from '../../paper/takeover.js'
 import {
   countOf,
   membersOf,
