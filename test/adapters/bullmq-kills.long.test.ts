@@ -14,6 +14,7 @@ import { temporary, until } from '../threads/cluster-helpers.js'
 const program = fileURLToPath(new URL('./job-process.mjs', import.meta.url))
 /** One round of each kind. RINGSPUN_RUNS=25 makes 100 rounds of each test, and 100,000 jobs in all. */
 const rounds = runs(4)
+/** Where processes share the cluster. Alone, each round begins by making the lists of all kept jobs again, so it has few. */
 const jobsOfRound = Math.max(10, runs(20))
 const timeout = 600_000 + rounds * 30_000
 
@@ -55,8 +56,8 @@ class JobProcesses {
     await until(what, areThere, 120_000)
   }
 
-  untilJobsAreDone(): Promise<void> {
-    return this.untilNoted('jobs are completed', jobsOfRound, ([what]) => what === 'completed')
+  untilJobsAreDone(count = 10): Promise<void> {
+    return this.untilNoted('jobs are completed', count, ([what]) => what === 'completed')
   }
 
   async start(role: 'add' | 'work' | 'both' | 'finish'): Promise<ChildProcess> {
@@ -151,7 +152,7 @@ test(
     const killAll = () => Promise.all(members.map((member) => processes.kill(member)))
     let members = await start()
     for (let round = 0; round < rounds; round++) {
-      await processes.untilJobsAreDone()
+      await processes.untilJobsAreDone(jobsOfRound)
       await pause()
       if (round % 4 === 1) await killHolder(processes.dir)
       else if (round % 4 === 3) {
