@@ -80,6 +80,34 @@ describe('the exports', () => {
     expect(Object.keys(built).sort()).toEqual(Object.keys(source).sort())
   })
 
+  it('of the other entries are what their pages name, and nothing of their insides', async () => {
+    const named = {
+      keyv: 'keyvStore',
+      bentocache: 'bentocacheDriver',
+      unstorage: 'unstorageDriver',
+      undici: 'undiciStore',
+      session: 'sessionStore',
+      next: 'nextCacheHandler nextIncrementalCacheHandler',
+      'rate-limit': 'expressRateLimitStore fastifyRateLimitStore rateLimiterClient',
+      redis: 'redisTier',
+      jetstream: 'jetstream',
+      bullmq: 'bullmq',
+      testing: 'clock',
+      sim: 'simulate',
+      load: 'runByTurns runLoad',
+      monitor: 'metricsOf monitorCluster',
+    }
+    const load = createRequire(join(root, 'package.json'))
+    const names = Object.keys(manifest.exports).filter((name) => !/^\.$|json$/.test(name))
+    const found = names.map((name) => [
+      name.slice(2),
+      Object.keys(load(`ringspun${name.slice(1)}`))
+        .sort()
+        .join(' '),
+    ])
+    expect(Object.fromEntries(found)).toEqual(named)
+  })
+
   it('are one copy for import and require, and another for programs that cannot require ES modules', async () => {
     const load = createRequire(import.meta.url)
     const code =

@@ -6,7 +6,7 @@ import { hostsPlanOf } from '../sim/hosts/plan.js'
 import { runHosts } from '../sim/hosts/run-hosts.js'
 import { planOf } from '../sim/plan.js'
 import { runPlan } from '../sim/run.js'
-import { commandOf, indexesOf, shrink } from '../sim/simulate.js'
+import { commandOf, indexesOf, shrink } from '../sim/shrink.js'
 import {
   type Arguments,
   integerOption,

@@ -8,7 +8,7 @@
 //   oracle.ts     the true history of all writes
 //   checks.ts     compares answers and nodes with it              to add an invariant, begin there
 //   ending.ts     heals all faults and checks the final state
-//   simulate.ts     makes a failing plan smaller
+//   shrink.ts       makes a failing plan smaller
 
 import type { RareBranch } from '../actors/actor.js'
 import { randomBelow, seededRandom } from '../base/random.js'

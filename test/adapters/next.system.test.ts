@@ -1,12 +1,8 @@
 // The contract of the cache handlers of Next.js. scripts/check-next.mjs runs a real application.
 
 import { afterAll, expect, test, vi } from 'vitest'
-import {
-  nextCacheHandler,
-  nextIncrementalCacheHandler,
-  nextTime,
-  RevalidatedTags,
-} from '../../dist/adapters/next.js'
+import { nextCacheHandler, nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
+import { nextTime, RevalidatedTags } from '../../dist/adapters/revalidated-tags.js'
 import { Cluster } from '../../dist/index.js'
 import { small } from '../client/helpers.js'
 

@@ -5,7 +5,8 @@ import { describe, expect, it } from 'vitest'
 import type { Application } from '../../src/sim/application.js'
 import { planOf } from '../../src/sim/plan.js'
 import { runPlan } from '../../src/sim/run.js'
-import { commandOf, indexesOf, rangesOf, shrink, simulate } from '../../src/sim/simulate.js'
+import { commandOf, indexesOf, rangesOf, shrink } from '../../src/sim/shrink.js'
+import { simulate } from '../../src/sim/simulate.js'
 import { runs, seeds } from '../runs.js'
 
 type Cart = readonly string[]

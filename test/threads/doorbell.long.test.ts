@@ -25,7 +25,6 @@ describe('between threads', () => {
       'src/runtime/shared/mailbox-writer.ts',
       `${threads}/doorbell.ts`,
       `${threads}/exchange.ts`,
-      `${threads}/wake-ports.ts`,
       'src/base/random.ts',
     ])
     urls = {
