@@ -58,7 +58,7 @@ async function check(name, folder) {
 const names = Object.keys(sets)
 const folders = await Promise.all(names.map(install))
 try {
-  for (const [index, name] of names.entries()) await check(name, folders[index])
+  await Promise.all(names.map((name, index) => check(name, folders[index])))
 } finally {
   for (const folder of folders) rmSync(folder, { recursive: true, force: true })
 }
