@@ -79,6 +79,15 @@ test('a worker takes the urgent jobs first, the delayed ones when they are due, 
   })
 })
 
+test('a new worker is drained after the jobs that are added at once, not before them', async () => {
+  const { queue, worker } = await startProcess()
+  const done: string[] = []
+  const working = worker('drained', async ({ name }) => void done.push(name))
+  const drained = new Promise((resolve) => working.once('drained', () => resolve([...done])))
+  await queue('drained').addBulk(['first', 'second'].map((name) => ({ name, data: {} })))
+  expect(await drained).toEqual(['first', 'second'])
+})
+
 test('a process is told how the job has ended that another one has done', async () => {
   const [here, there] = await Promise.all([startProcess(), startProcess()])
   const events = await here.events('results')

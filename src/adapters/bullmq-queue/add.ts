@@ -45,9 +45,13 @@ class Batch {
   private held: string[] = []
   private added: StoredJob[] = []
   private end = () => {}
-  private readonly ended = new Promise<void>((resolve) => {
+  readonly ended = new Promise<void>((resolve) => {
     this.end = resolve
   })
+
+  get isOpen(): boolean {
+    return this.open > 0
+  }
 
   /** Runs an addition, and resolves when all of the batch are visible. */
   async run<T>(queue: JobQueue, addition: () => Promise<T>): Promise<T> {
@@ -109,10 +113,17 @@ export function storedJob(queue: JobQueue, job: JobJson, id: string, turn: numbe
 export class Adding {
   readonly ids = new Ids()
   private current: Batch | undefined
+  private latest: Batch | undefined
+
+  /** Resolves when the jobs that this thread began to add last are visible, or have failed. */
+  async settled(): Promise<void> {
+    if (this.latest?.isOpen) await this.latest.ended
+  }
 
   get batch(): Batch {
     if (this.current === undefined) {
       this.current = new Batch()
+      this.latest = this.current
       setImmediate(() => {
         this.current = undefined
       })

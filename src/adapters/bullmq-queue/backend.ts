@@ -197,6 +197,8 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
   // A worker
 
   async moveToActive(token: string, name?: string): Promise<Taken> {
+    // A program that makes a worker and adds jobs at once does not expect `drained` before them.
+    if (this.newsSeen === -1) await this.shared.adding.settled()
     this.newsSeen = this.queue.news
     const { lockDuration = lockMsDefault, limiter } = this.options
     return takeJob(this.queue, this.shared.beginning, { name, lockDuration, limiter }, token)
