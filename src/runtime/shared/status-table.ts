@@ -35,8 +35,9 @@ const wordsPerThread = 16
 const fencesWord = threadsMax * wordsPerThread
 /** Grows after each change of any word. */
 const changesWord = fencesWord + 1
-/** 1: the cluster rests. */
+/** `awake`, `resting` or `waking`. */
 const restWord = fencesWord + 2
+const [awake, resting, waking] = [0, 1, 2]
 const wordsAll = fencesWord + 16
 
 export const statusTableBytes = wordsAll * 4
@@ -125,11 +126,20 @@ export class StatusTable {
 
   /** True after a minute without writes, but not while nodes are asked: nodes beat, gossip and compare replicas seldom (threads/pulse.ts). */
   get isResting(): boolean {
-    return Atomics.load(this.words, restWord) === 1
+    return Atomics.load(this.words, restWord) === resting
   }
 
   set isResting(isResting: boolean) {
-    Atomics.store(this.words, restWord, isResting ? 1 : 0)
+    Atomics.store(this.words, restWord, isResting ? resting : waking)
+  }
+
+  /** False during a rest, and after it until the nodes have had time to beat. */
+  get isAwake(): boolean {
+    return Atomics.load(this.words, restWord) === awake
+  }
+
+  endWaking(): void {
+    Atomics.compareExchange(this.words, restWord, waking, awake)
   }
 
   /** For a process that does not share this memory. */

@@ -1,4 +1,5 @@
 // Runs one life of a node as a Piscina task: it recovers the node's data, then runs its host until the node is drained or dies.
+// Meanwhile it reports by its pulse, and carries out the faults that tests ask for.
 //
 // Invariant: crash-only. Any failure in here ends the thread, and the next life recovers.
 

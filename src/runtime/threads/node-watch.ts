@@ -16,6 +16,8 @@ const wakeMsMax = 200
 const restAfterWriteMs: Millis = 60_000
 /** And no request for so long: enough to notice a node that hangs since that request. */
 const restAfterRequestMs: Millis = 500
+/** And every node has beaten so recently: one that hangs is noticed later during a rest. */
+const restBeatMsMax: Millis = 150
 
 /** Between two reports of lost hints of one node. */
 const hintsReportEveryMs: Millis = 10_000
@@ -25,6 +27,10 @@ interface Silence {
   readonly since: Millis
   /** The application was warned, and hears of its end. */
   isReported: boolean
+}
+
+function isRunning({ hasStarted, isEnding, killed }: Life): boolean {
+  return hasStarted && !isEnding && killed === undefined
 }
 
 export class NodeWatch {
@@ -71,7 +77,7 @@ export class NodeWatch {
     const at = now()
     this.checkRest(at)
     for (const [node, life] of this.lives) {
-      if (!life.hasStarted || life.isEnding || life.killed !== undefined) continue
+      if (!isRunning(life)) continue
       this.checkHints(node)
       this.damages.check(node, this.lives.keys())
       this.checkDisk(node)
@@ -83,6 +89,7 @@ export class NodeWatch {
     const { status, wasResting } = this
     this.wasResting = status.isResting
     if (wasResting && !this.wasResting) this.awakeSince = at
+    if (at > this.awakeSince + wakeMsMax) status.endWaking()
     let writes = 0
     for (const node of this.lives.keys())
       writes += status.counter(node, 'puts') + status.counter(node, 'replications')
@@ -90,7 +97,11 @@ export class NodeWatch {
     this.writes = writes
     if (this.wasResting || this.slow.size > 0 || at <= this.writtenAt + restAfterWriteMs) return
     const requestedAt = Math.max(this.awakeSince, status.greatest('requestedAt'))
-    if (at > requestedAt + restAfterRequestMs) status.isResting = true
+    if (at <= requestedAt + restAfterRequestMs) return
+    for (const [node, life] of this.lives)
+      if (isRunning(life) && at > status.lastBeat(node) + restBeatMsMax) return
+    status.isResting = true
+    this.wasResting = true
   }
 
   /** Lost hints leave a write one copy short until replicas are compared. */

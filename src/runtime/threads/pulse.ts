@@ -11,7 +11,7 @@ const restingBeatMs: Millis = 1_000
 
 /** A node that is silent for longer is slow. While the cluster rests, the opener notices it within three seconds. */
 export function silenceMax(status: StatusTable): Millis {
-  return status.isResting ? 1_900 : 6 * beatMs
+  return status.isAwake ? 6 * beatMs : 1_900
 }
 
 export class Pulse {

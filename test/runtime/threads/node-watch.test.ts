@@ -27,6 +27,10 @@ function watchNode() {
   const status = {
     lastBeat: () => Math.min(heart.stoodAt, Date.now()),
     isResting: false,
+    get isAwake() {
+      return !this.isResting
+    },
+    endWaking() {},
     greatest: () => Math.min(asked.at, Date.now()),
     counter: (_node: number, name: string) => (name === 'replications' ? asked.writes : 0),
     state: () => 'up',
@@ -97,5 +101,15 @@ test('the cluster rests a minute after a write, and half a second after a read',
   expect([isRestingAfter(400), isRestingAfter(300)]).toEqual([false, true])
   ask(1)
   expect([isRestingAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
+  watch.stop()
+})
+
+test('the cluster does not rest while a node is about to count as slow', () => {
+  const { watch, asked, status, heart, told } = watchNode()
+  vi.advanceTimersByTime(100_000)
+  asked.at = Date.now()
+  heart.stoodAt = Date.now() + 340
+  vi.advanceTimersByTime(750)
+  expect([status.isResting, told]).toEqual([false, ['slow']])
   watch.stop()
 })

@@ -3,6 +3,7 @@
 // in which nodes lose more.
 
 import { expect, test } from 'vitest'
+import { now } from '../../../src/runtime/threads/clock.js'
 import { openCluster, statesSeen, until } from '../../threads/cluster-helpers.js'
 import { count, expectEqual, fill, healed, nodeOf } from './hurt-nodes.js'
 
@@ -49,13 +50,25 @@ test('a node that is silent for less than a second makes no line in the log', as
   expect(told()).toEqual([expect.stringMatching(/^node 2 is slow: .* for 1\d{3} ms$/)])
 })
 
+test('no node counts as slow in the moment in which a request ends the rest', async () => {
+  const cluster = await openCluster()
+  const { status } = cluster.machine
+  status.isResting = true
+  await until('node 1 beats seldom', () => now() - status.lastBeat(1) > 400)
+  const read = cluster.bucket('b').scan({ limit: 1 })
+  expect(status.isResting).toBe(false)
+  expect(cluster.status().nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
+  await read
+  await until('the nodes are awake', () => status.isAwake)
+})
+
 test('a node that hangs while the cluster rests is noticed; a request ends the rest', async () => {
   const cluster = await openCluster()
   const { status } = cluster.machine
   const seen = (node: number) =>
     cluster['host'].nodesSeen().find((view: { node: number }) => view.node === node)?.state
   const beats = () => status.counter(1, 'beats')
-  // As after a minute without requests.
+  // As after a minute without writes.
   status.isResting = true
   await cluster.faults.stall(2, 4_000)
   await until('the opener notices it', () => seen(2) === 'slow')
