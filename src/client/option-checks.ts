@@ -23,17 +23,35 @@ export type Shape<Options = Record<string, unknown>> = { readonly [Name in keyof
 /** Stands for a call without options. Checks compare by identity and skip it. */
 export const noOptions: Readonly<Record<never, never>> = {}
 
+/** The options of each shape that have a check. */
+const checkedNames = new WeakMap<Shape, readonly string[]>()
+/** The last call: callers in a loop pass the same object again, and then only its values are checked. */
+const last: { options: object; shape: Shape; names: readonly string[] } = {
+  options: noOptions,
+  shape: {},
+  names: [],
+}
+
 /** `where`: the method, for the message. */
 export function checkOptions(options: object, shape: Shape, where: string): void {
   if (options === noOptions) return
-  checkObject(options, where)
-  // Most calls give few options. An instance of a class may have others as getters.
-  const isPlain = Object.getPrototypeOf(options) === Object.prototype
-  for (const name of Object.keys(isPlain ? options : { ...options, ...shape })) {
-    if (!Object.hasOwn(shape, name)) throw unknownOption(name, Object.keys(shape), where)
+  checkNames(options, shape, where)
+  for (const name of last.names) {
     const value = (options as Record<string, unknown>)[name]
     if (value !== undefined) (shape[name] as Check)(name, value)
   }
+}
+
+export function checkNames(options: object, shape: Shape, where: string): void {
+  if (options === last.options && shape === last.shape) return
+  checkObject(options, where)
+  for (const name of Object.keys(options))
+    if (!Object.hasOwn(shape, name)) throw unknownOption(name, Object.keys(shape), where)
+  last.options = options
+  if (shape === last.shape) return
+  last.shape = shape
+  last.names = checkedNames.get(shape) ?? Object.keys(shape).filter((name) => shape[name] !== onUse)
+  checkedNames.set(shape, last.names)
 }
 
 function checkObject(options: unknown, where: string): void {

@@ -57,7 +57,7 @@ export function nodesDefault(
   cores: number = availableParallelism(),
   bytes = availableBytes(),
 ): number {
-  const copies = typeof n === 'number' && n <= limits.copiesMax ? n : 0
+  const copies = typeof n === 'number' && n <= limits.copiesMax ? Math.floor(n) : 0
   return Math.max(nodesMin, copies, Math.min(cores, limits.copiesMax, Math.floor(bytes / nodeBytesMin)))
 }
 

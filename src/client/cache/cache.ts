@@ -33,7 +33,7 @@ import { Entry, type EntryState, headBytes, kinds } from './entry.js'
 import { abortedCall, type FirstAnswer, KeyLoad, untilAborted } from './key-load.js'
 import { isPrefix, shownKey, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'
-import { checkTags, getShape, setShape } from './options.js'
+import { checkGetOptions, checkTags, setShape } from './options.js'
 import type { LoadContext, LoadRequest } from './outcome.js'
 import { type TierChanges, tierWrite } from './tier-link.js'
 
@@ -246,7 +246,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     if (typeof load !== 'function') {
       throw new RingspunError('option-invalid', `the loader must be a function, got ${describe(load)}`)
     }
-    checkOptions(options, getShape, 'getOrSet')
+    checkGetOptions(options)
     // Also when the key has a value: otherwise the first miss would fail, long after the tests.
     if (this.context.settings.hasTier && options.mode !== 'bypass') this.context.tier()
   }

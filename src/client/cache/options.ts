@@ -9,8 +9,10 @@ import {
   abortSignal,
   callable,
   checkFlag,
+  checkNames,
   checkOptions,
   integer,
+  noOptions,
   numberIn,
   oneOf,
   someText,
@@ -49,7 +51,7 @@ export const cacheShape: Shape<CacheOptions<never>> = {
 
 export const setShape: Shape<CacheSetOptions> = { ...lifetimeShape, tags: (_name, tags) => checkTags(tags) }
 export const keepShape: Shape<KeepOptions> = { ...setShape, store: checkFlag }
-export const getShape: Shape<Omit<CacheGetOptions, 'explain'>> = {
+const getShape: Shape<Omit<CacheGetOptions, 'explain'>> = {
   ...setShape,
   signal: abortSignal,
   mode: oneOf('normal', 'load', 'bypass'),
@@ -59,6 +61,19 @@ const cachedShape: Shape<Omit<CachedOptions<never>, 'explain'>> = {
   ...getShape,
   name: someText('a text that tells the functions of a cache apart'),
   key: callable('a function that makes a text of the arguments'),
+}
+
+/** As `checkOptions`, but reads each option by its name: a loop over the shape would add two fifths to the time of a hit. */
+export function checkGetOptions(options: CacheGetOptions): void {
+  if (options === noOptions) return
+  checkNames(options, getShape, 'getOrSet')
+  const { ttl, stale, grace, tags, signal, mode } = options
+  if (ttl !== undefined) getShape.ttl('ttl', ttl)
+  if (stale !== undefined) getShape.stale('stale', stale)
+  if (grace !== undefined) getShape.grace('grace', grace)
+  if (tags !== undefined) getShape.tags('tags', tags)
+  if (signal !== undefined) getShape.signal('signal', signal)
+  if (mode !== undefined) getShape.mode('mode', mode)
 }
 
 export function checkTags(tags: unknown): readonly string[] {
