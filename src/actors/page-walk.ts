@@ -51,7 +51,8 @@ export function awaitsPage(walk: PageWalk, request: RequestId): boolean {
 }
 
 /** Moves behind a page that has come, and returns its part. After a page that has failed, the walk goes on with the next part. */
-export function takePage(walk: PageWalk, { next }: RowsRead): number {
+export function takePage(walk: PageWalk, page: RowsRead): number {
+  const next = page.failed ? undefined : page.next
   const part = walk.parts[0] as number
   walk.request = 0
   walk.after = next ?? ''

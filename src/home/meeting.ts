@@ -1,5 +1,5 @@
-// How a host begins to talk with its home: it beats, and hears that beat. So it learns the home's clock, and whether the home is still what it
-// was.
+// How a host begins to talk with its home: it joins, beats, and hears that beat. So it learns the home's clock, and whether the home is
+// still what it was.
 //
 // The home takes a beat only in place of this host's last one. If it has no longer the last beat that this host knows, it was set back to an
 // earlier state, and may lack anything.

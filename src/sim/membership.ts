@@ -1,4 +1,4 @@
-// The claimant's thread of the simulated world; client/membership.ts is its counterpart on real threads. It learns of
+// The claimant's thread of the simulated world; client/operator/membership.ts is its counterpart on real threads. It learns of
 // membership changes by gossip, starts new nodes, and has the ring changed, one change at a time.
 
 import { gossipDefaults } from '../actors/gossip/gossip.js'

@@ -1,6 +1,6 @@
 // Delivers hints (Dynamo 4.6). When an owner is healthy, all hints for it are sent to it, in rounds of pages, with at most
 // limits.hintsInFlightMax under way. A round that the death of either node cuts short begins again: a hint that arrives twice
-// changes nothing. Hints for an owner that has left the cluster go to another node.
+// changes nothing. Hints for an owner that has left the cluster go to another node. A new life first counts the hints that it finds.
 //
 // Invariant: a delivery deletes a hint only after its receiver has confirmed it, or has found that no replica can store it, or when
 // its bucket was cleared.

@@ -1,4 +1,5 @@
-// How a load has ended, and what it leaves: its entry, or an outcome for the calls of other threads that wait.
+// How a load has ended, and what it leaves: its entry, or an outcome for the calls of other threads that wait. Calls and
+// loads are counted here.
 //
 // Invariant: a load whose key was deleted or set meanwhile leaves nothing.
 

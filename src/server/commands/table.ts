@@ -1,4 +1,5 @@
 // All commands by name, in lower case and in upper case. `findCommand` takes any other spelling too, with a second look-up.
+// COMMAND lists them.
 
 import { globMatches } from '../../base/glob.js'
 import { error, map, type Reply } from '../resp/reply.js'
