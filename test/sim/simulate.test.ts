@@ -82,6 +82,10 @@ describe('a run', () => {
     expect(part.operations).toEqual(whole.operations.filter(({ index }) => [5, 9, 11].includes(index)))
   })
 
+  it('breaks nothing when rows cannot be read while cleared keys are dropped', () => {
+    expect(runPlan(planOf(2809)).violations).toEqual([])
+  })
+
   it('breaks nothing, for the first seeds', { timeout: 900_000 }, () => {
     const { failures } = simulate({ seeds: firstSeeds })
     expect(failures.map(({ command, violations }) => `${command}: ${violations[0]?.text}`)).toEqual([])

@@ -33,6 +33,8 @@ const pageRowsMax = 128
 const pauseMs: Millis = 5
 /** Pause after each step while requests come: all nodes together then drop for a fifth of one processor's time. */
 const pauseMsBusy: Millis = 20
+/** Pause before a sweep is made again, because it could not read some rows. */
+const retryMs: Millis = 60_000
 
 interface Cleared {
   readonly bucket: string
@@ -65,6 +67,8 @@ interface Sweep {
   after: RowKey | undefined
   /** Rows that were read and are not dropped yet. */
   page: readonly Row[]
+  /** A page could not be read. */
+  hasFailed: boolean
 }
 
 export class Drops {
@@ -121,7 +125,7 @@ export class Drops {
       else if (sweep.cursor !== undefined) this.sweepMemory(sweep, sweep.cursor)
       else if (sweep.page.length > 0) this.dropPage(sweep)
       else this.sweepStore(sweep)
-      if (this.isBehindRequests()) this.due = this.ports.now() + pauseMsBusy
+      if (this.isBehindRequests()) this.due = Math.max(this.due, this.ports.now() + pauseMsBusy)
     })
   }
 
@@ -148,13 +152,27 @@ export class Drops {
       if (generation !== this.swept.get(bucket)) buckets.push({ bucket, generation })
     }
     const isInMemory = this.storage.memory.hasAllRows
-    return { changes, isInMemory, buckets, cursor: 0, round: 0, partition: 0, after: undefined, page: [] }
+    return {
+      changes,
+      isInMemory,
+      buckets,
+      cursor: 0,
+      round: 0,
+      partition: 0,
+      after: undefined,
+      page: [],
+      hasFailed: false,
+    }
   }
 
-  private endSweep({ changes, buckets }: Sweep): void {
+  private endSweep({ changes, buckets, hasFailed }: Sweep): void {
+    this.sweep = undefined
+    if (hasFailed) {
+      this.due = this.ports.now() + retryMs
+      return
+    }
     for (const { bucket, generation } of buckets) this.swept.set(bucket, generation)
     this.changes = changes
-    this.sweep = undefined
   }
 
   private sweepMemory(sweep: Sweep, from: number): void {
@@ -201,7 +219,7 @@ export class Drops {
     const { partition } = sweep
     const { bucket, generation } = first
     if (partition === trees.partitions) {
-      this.swept.set(bucket, generation)
+      if (!sweep.hasFailed) this.swept.set(bucket, generation)
       sweep.buckets.shift()
       sweep.partition = 0
       return
@@ -212,7 +230,7 @@ export class Drops {
     this.isWaiting = true
     store.walk(after, end, limit, (error, rows) => {
       this.isWaiting = false
-      // Rows that cannot be read stay until the next life.
+      sweep.hasFailed ||= error !== undefined
       sweep.page = error === undefined ? rows : []
       sweep.after = sweep.page.length < limit ? undefined : sweep.page.at(-1)?.row
       if (sweep.after === undefined) sweep.partition++
