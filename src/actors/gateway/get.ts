@@ -1,7 +1,7 @@
 // A get, Dynamo 4.5: a read of the replicas (read.ts) whose answer goes to the client. The decider answers for an exact bucket. Also what open
 // reads do while no answer comes, for gets and for puts.
 
-import type { NodeId } from '../../base/units.js'
+import type { NodeId, RequestId } from '../../base/units.js'
 import type { Address } from '../../protocol/address.js'
 import type { Envelope } from '../../protocol/envelope.js'
 import type { Get } from '../../protocol/read.js'
@@ -10,9 +10,11 @@ import { countBits } from '../../quorum/tally.js'
 import { hasLost, isAlive } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import { decide } from './decided.js'
+import { slotsWithHints } from './hint-reads.js'
 import type { RequestKind } from './open-requests.js'
+import { isOver } from './open-requests.js'
 import { readReplicas } from './read.js'
-import { endRead, settleRead } from './read-verdict.js'
+import { endRead, mustHearOthers, settleRead } from './read-verdict.js'
 import type { GatewayState, PendingRead } from './state.js'
 
 export function get(state: GatewayState, envelope: Envelope<Get>, turn: Turn): void {
@@ -42,6 +44,7 @@ export const readKind: RequestKind<PendingRead> = {
       return true
     }
     if (!isRestDue) return false
+    if (mustHearOthers(state, pending)) return readAgainIfDelivered(state, request, pending, turn)
     // The other replicas have had their time: an answer that may lack hinted writes counts now.
     pending.tally.mayLackHints = 0
     settleRead(state, request, pending, turn)
@@ -65,4 +68,19 @@ function waitsForLost(state: GatewayState, pending: PendingRead): boolean {
     if (hintReads.some((read) => read.slot === slot && !isAlive(state, read.node))) return true
   }
   return false
+}
+
+/** A primary that has answered has got its hints since: a new read need not wait. */
+function readAgainIfDelivered(
+  state: GatewayState,
+  request: RequestId,
+  pending: PendingRead,
+  turn: Turn,
+): boolean {
+  const { tally, replicas, envelope, choice } = pending
+  const delivered = tally.mayLackHints & tally.complete & ~slotsWithHints(replicas, turn)
+  if (delivered === 0 || state.ring === undefined || isOver(pending, turn)) return false
+  state.pending.delete(request)
+  decide(state, state.ring, envelope, turn, choice?.tries)
+  return true
 }

@@ -7,7 +7,7 @@ import { isDecided, isExact, type Put } from '../../protocol/write.js'
 import { countBits, exactVerdict, type ReadTally, readVerdict } from '../../quorum/tally.js'
 import { partitionOf } from '../../ring/ring.js'
 import { encodeObject } from '../../versions/object-codec.js'
-import { isReadable, takesWrites } from '../active-preference.js'
+import { hasLost, isReadable, takesWrites } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import { askDecider } from './ask-decider.js'
 import { putByCoordinator } from './coordinated-put.js'
@@ -19,6 +19,7 @@ export function settleRead(state: GatewayState, request: RequestId, pending: Pen
   const { tally, envelope } = pending
   const verdict = isExact(envelope.message) ? exactVerdict(tally) : readVerdict(tally)
   if (verdict === 'waiting' || (verdict === 'enough' && mayBeNowhere(state, pending, turn))) return
+  if (mustHearOthers(state, pending)) return
   if (verdict === 'enough' || maySufficeForPut(pending)) conclude(state, pending, turn)
   else failUnavailable(pending, turn)
   // A failed read repairs too. Otherwise a damaged copy would fail every later read of all replicas.
@@ -43,6 +44,23 @@ function mayBeNowhere(state: GatewayState, pending: PendingRead, turn: Turn): bo
 
 function isOpen(state: GatewayState, { incomplete, failed }: ReadTally, node: NodeId, slot: number): boolean {
   return (((incomplete | failed) >>> slot) & 1) === 0 && isReadable(state, node)
+}
+
+/**
+ * A condition must be judged with the last write. With fewer than r answers that lack no hint, that write may be on the other primaries
+ * alone. So the gateway waits for them, also when it suspects them, unless their threads stand still.
+ */
+export function mustHearOthers(state: GatewayState, pending: PendingRead): boolean {
+  const { choice, envelope, tally, replicas, generations, refused } = pending
+  if (choice === undefined || isExact(envelope.message)) return false
+  if (countBits(tally.complete & ~tally.mayLackHints) >= tally.r) return false
+  const heard = tally.primariesAnswered | refused
+  return replicas.some(
+    (node, slot) =>
+      ((heard >>> slot) & 1) === 0 &&
+      !hasLost(state, node, generations[slot] as number) &&
+      state.nodes[node]?.state !== 'slow',
+  )
 }
 
 /** A put goes on with fewer answers than wanted: its coordinator refuses it if that is not enough. */

@@ -60,6 +60,7 @@ export function readReplicas(
     answers: [],
     differ: false,
     damaged: 0,
+    refused: 0,
   }
   const request = nextRequest(state)
   const question = { type: 'fetch', key: message.key, hash: message.hash } as const
@@ -68,6 +69,7 @@ export function readReplicas(
     const isAsked = isAlive(state, node)
     if (!isAsked || state.nodes[node]?.state === 'suspected') noteReadPrimaryLost(pending.tally, slot)
     if (isAsked) turn.send(vnodeAddress(node, partition), question, request, envelope.deadline)
+    else pending.refused |= 1 << slot
     if (isHealthy(state, node)) continue
     const asksFallback = !isForExact && readHints(state, request, pending, slot, turn)
     if (!asksFallback && !isAsked) noteReadFailed(pending.tally, slot)
@@ -85,6 +87,7 @@ export function fetched(state: GatewayState, envelope: Envelope, message: Fetche
     if (pending.fastest === 0) pending.fastest = envelope.from.node
     noteRead(pending.tally, slot, isExact(pending.envelope.message) ? message.intact : message.complete)
   } else {
+    pending.refused |= 1 << slot
     noteDamaged(pending, slot)
     noteReadFailed(pending.tally, slot)
   }
@@ -128,6 +131,7 @@ export function fetchFailed(state: GatewayState, envelope: Envelope, message: Fe
   }
   const slot = pending.replicas.indexOf(node)
   if (slot < 0) return
+  pending.refused |= 1 << slot
   if (message.code === 'unreadable') {
     noteDamaged(pending, slot)
     noteReadFailed(pending.tally, slot)

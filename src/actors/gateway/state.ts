@@ -73,6 +73,8 @@ export interface PendingRead extends Asked {
   differ: boolean
   /** Slots, as bits, of replicas whose copy has a wrong checksum. */
   damaged: number
+  /** Slots, as bits, whose primary was not asked, or has answered with a failure. */
+  refused: number
 }
 
 /** A put that a coordinator makes the version of. A silent coordinator is joined by another: each is one attempt. */

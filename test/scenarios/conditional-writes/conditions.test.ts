@@ -18,6 +18,7 @@ import {
   nodeOf,
   preference,
   put,
+  separate,
   setNetwork,
   settle,
   startLedWorld,
@@ -32,6 +33,27 @@ function liveTexts(world: World, key: string, r = 3): string[] {
 }
 
 describe('absent (NX) and present (XX)', () => {
+  it('a replica that suspects the two that have the key does not find it absent, though a fallback answers', () => {
+    const world = startWorld({ seed: 1, nodes: 4 })
+    const [first, second, third] = preference(world, 'k') as [number, number, number]
+    separate(world, third, first)
+    separate(world, third, second)
+    const options: SimWrite = { condition: 'absent', w: 2, conflicts: 'last-write-wins', timeoutMs: 3_000 }
+    // Its requests find no answer, so it suspects them.
+    put(world, keyLedBy(world, first, 'other'), 'v', { ...options, via: third })
+    mustPut(world, 'k', 'first', { ...options, via: first })
+    expect(put(world, 'k', 'second', { ...options, via: third }).type).toBe('put-failed')
+  })
+
+  it('two replicas do not find a key absent that the third has, and a fallback as their hint', () => {
+    const world = startWorld({ seed: 1, nodes: 4 })
+    const [first, second, third, fallback] = preference(world, 'k') as [number, number, number, number]
+    for (const one of [first, fallback]) for (const other of [second, third]) separate(world, one, other)
+    const options: SimWrite = { w: 2, conflicts: 'last-write-wins', timeoutMs: 3_000 }
+    mustPut(world, 'k', 'first', { ...options, via: first })
+    expect(put(world, 'k', 'second', { ...options, condition: 'absent', via: third }).type).toBe('put-failed')
+  })
+
   it('exactly one of two racing NX puts wins, through any gateway', () => {
     for (const seed of seeds(1, 60)) {
       const world = startWorld({ seed, nodes: 4 })
