@@ -96,7 +96,7 @@ it('has all its keys there soon', async () => {
 it('finds out anew whether the host can keep all deleted keys in mind', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
-  const { forgetting } = one.carrier?.['parts'] as { forgetting: Forgetting }
+  const { forgetting } = (one.carrier as unknown as { parts: { forgetting: Forgetting } }).parts
   for (let count = 0; count <= 131_072; count++) forgetting.heard(`${count}`, 1, epoch)
   expect(forgetting.isOverfull).toBe(true)
   one.carrier?.bucketJoined()
