@@ -163,16 +163,13 @@ class RedisTier<T> implements Tier<T> {
   private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
     if (now() < this.pausedUntil)
       throw new RingspunError('tier-failed', 'Redis has just not answered in time')
-    const begunAt = now()
-    try {
-      return await answerOf(this.timeout, signal, async () => {
-        await this.watcher?.ready()
-        return work()
-      })
-    } catch (error) {
-      if (now() - begunAt >= this.timeout) this.pausedUntil = now() + pauseMs
-      throw error
+    const whenReady = async () => {
+      await this.watcher?.ready()
+      return work()
     }
+    return answerOf(this.timeout, signal, whenReady, () => {
+      this.pausedUntil = now() + pauseMs
+    })
   }
 
   /** For changes by the application, which fail with the tier. */

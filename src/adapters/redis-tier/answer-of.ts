@@ -4,11 +4,15 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { within } from '../../runtime/threads/within.js'
 
-/** Fails with `tier-failed` after `timeout` and when `work` fails; with the reason of `signal` when that is aborted. */
+/**
+ * Fails with `tier-failed` when `work` fails, and after `timeout`, which `onLate` hears first. Fails with the reason of `signal` when that is
+ * aborted.
+ */
 export async function answerOf<R>(
   timeout: Millis,
   signal: AbortSignal | undefined,
   work: () => Promise<R> | undefined,
+  onLate?: () => void,
 ): Promise<R> {
   signal?.throwIfAborted()
   const answer = Promise.resolve()
@@ -16,8 +20,10 @@ export async function answerOf<R>(
     .catch((error: unknown) => {
       throw typed(error)
     })
-  const late = () =>
-    new RingspunError('tier-failed', `Redis did not answer within ${timeout} ms`, { timeout })
+  const late = () => {
+    onLate?.()
+    return new RingspunError('tier-failed', `Redis did not answer within ${timeout} ms`, { timeout })
+  }
   return (await within(answer, { ms: timeout, late, signal })) as R
 }
 
