@@ -239,12 +239,14 @@ const mark = '~'
 
 /** The same key in this generation of the bucket. */
 export function keyIn(generation: number, key: string): string {
-  const [plain = ''] = key.split(mark)
+  const end = key.indexOf(mark)
+  const plain = end < 0 ? key : key.slice(0, end)
   return generation === 0 ? plain : `${plain}${mark}${generation}`
 }
 
 export function generationOf(key: string): number {
-  return Number(key.split(mark)[1] ?? 0)
+  const end = key.indexOf(mark)
+  return end < 0 ? 0 : Number(key.slice(end + mark.length))
 }
 
 export function internalKey(key: string): Key {

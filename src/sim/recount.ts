@@ -19,7 +19,7 @@ import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 
 const accountFields = Object.keys(new Account()) as (keyof Account)[]
 
-/** All objects of a node: those in memory, and the rows of the others. */
+/** All objects of a node: those in memory, and the rows of the others. The bytes hold until the node's next turn. */
 export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Uint8Array> {
   const objects = new Map<Key, Uint8Array>()
   const after = partitionBounds(0).after
@@ -29,7 +29,7 @@ export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Ui
     if (host?.journal?.isDeleted(key) !== true) objects.set(key, value)
   }
   const visit = (key: Key, _hash: number, value: Uint8Array) => {
-    if (!isHintKey(key)) objects.set(key, new Uint8Array(value))
+    if (!isHintKey(key)) objects.set(key, value)
   }
   for (let cursor = storage?.memory.walk(0, 4096, visit) ?? 0; cursor !== 0; )
     cursor = storage?.memory.walk(cursor, 4096, visit) ?? 0
