@@ -14,12 +14,9 @@ export function seeds(first: number, last: number): number[] {
   return Array.from({ length: runs(last - first + 1) }, (_, index) => first + index)
 }
 
-/** Whether this is the whole run, as in `npm run test:long`. */
-export const isWhole = share >= 1
-
 /** `count` rows of a table from its first to its last in the short run, otherwise all. Each row must be a case of one mechanism. */
 export function some<T>(table: readonly T[], count: number): readonly T[] {
-  if (isWhole || count >= table.length) return table
+  if (share >= 1 || count >= table.length) return table
   const step = (table.length - 1) / Math.max(1, count - 1)
   return Array.from({ length: count }, (_, index) => table[Math.round(index * step)] as T)
 }

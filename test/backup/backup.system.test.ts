@@ -1,6 +1,5 @@
-// From a running cluster to a file, and from the file to a new directory, by the library and by the command line.
+// From a running cluster to a file, and from the file to a new directory, by the library.
 
-import { appendFileSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
@@ -11,8 +10,6 @@ import { restoreTo } from '../../dist/cli/restore.js'
 import type { LocalCluster } from '../../dist/client/cluster.js'
 import { backupOf } from '../../dist/client/operator/backup.js'
 import { importLines } from '../../dist/exchange/import-lines.js'
-import { Connection, expectRefused, ringspun, serve } from '../cli/helpers.js'
-import { isWhole } from '../runs.js'
 import { all, openCluster, temporary } from '../threads/cluster-helpers.js'
 
 const golden = fileURLToPath(new URL('../fixtures/backup-1.rsb', import.meta.url))
@@ -104,45 +101,3 @@ test('the stream gets the backup and its end, or the backup fails with the strea
   await expect(cluster.admin.backup(broken)).rejects.toThrow()
   await expect(cluster.admin.backup('shop.rsb' as never)).rejects.toMatchObject({ code: 'option-invalid' })
 })
-
-test.runIf(isWhole)(
-  'the command line backs up a server by its port and by its directory, and refuses what is not whole',
-  async () => {
-    const folder = temporary()
-    const at = (name: string) => join(folder, name)
-    const serving = await serve('--dir', at('data'), '--nodes', '3', '--partitions', '8', '--memory', '32')
-    const redis = await Connection.open(serving.port)
-    await redis.say('SET', 'greeting', 'hello')
-    await redis.say('SELECT', '5')
-    await redis.say('HSET', 'ann', 'age', '33')
-    await expect(redis.say('RS.BACKUP', 'NEXT')).rejects.toThrow('no backup has begun')
-
-    const made = ringspun('backup', at('shop.rsb'), '--port', String(serving.port))
-    expect(made).toMatchObject({ status: 0, stderr: '' })
-    expect(made.stdout).toMatch(/^2 keys in \d buckets, .* Has every write acknowledged before 20\d\d-.*Z$/m)
-    expect(statSync(at('shop.rsb')).mode & 0o777).toBe(0o600)
-    const piped = ringspun('backup', '--dir', at('data'), '-')
-    expect(piped.status).toBe(0)
-    expect(piped.stderr).toMatch(/^2 keys/)
-    expect(piped.stdout).toMatch(/^ringspun backup 1\n/)
-
-    expect(ringspun('export', '--bucket', '@5', at('ann.jsonl'), '--dir', at('data')).status).toBe(0)
-    expect(readFileSync(at('ann.jsonl'), 'utf8')).toBe('{"key":"ann","value":{"age":"33"},"type":"hash"}\n')
-    appendFileSync(at('ann.jsonl'), '{"key":"bob"}\n')
-    const importing = ['import', '--bucket', 'default', '--port', String(serving.port), at('ann.jsonl')]
-    const unread = ringspun(...importing)
-    expect(unread).toMatchObject({ status: 1, stderr: 'not imported: line 2: it has no "value"\n' })
-    await redis.say('SELECT', '0')
-    expect(await redis.say('HGET', 'ann', 'age')).toBe(null)
-    truncateSync(at('ann.jsonl'), statSync(at('ann.jsonl')).size - 14)
-    expect(ringspun(...importing)).toMatchObject({ status: 0, stderr: '' })
-    expect(await redis.say('HGET', 'ann', 'age')).toBe('33')
-    rmSync(at('ann.jsonl'))
-
-    truncateSync(at('shop.rsb'), statSync(at('shop.rsb')).size - 1)
-    const refused = ringspun('restore', at('shop.rsb'), '--dir', at('new'))
-    expectRefused(refused, 1, /shop\.rsb: the backup was cut off before its end/)
-    expect(readdirSync(folder).sort()).toEqual(['data', 'shop.rsb'])
-  },
-  180_000,
-)

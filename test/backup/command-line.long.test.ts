@@ -1,13 +1,22 @@
-// Backups of closed directories, and commands that are killed while they write.
+// Backups by the command line: of servers, of closed directories, and commands that are killed while they write.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { checkBackup } from '../../dist/cli/backup-file.js'
-import { expectRefused, ringspun } from '../cli/helpers.js'
+import { Connection, expectRefused, ringspun, serve } from '../cli/helpers.js'
 import { contexts, unpackFormat3 } from '../fixtures/format-3.js'
 import { runs } from '../runs.js'
 import { openCluster, temporary } from '../threads/cluster-helpers.js'
@@ -80,3 +89,41 @@ test('a command that is killed leaves nothing that looks whole', async () => {
   }
   expect(killed).toBeGreaterThan(0)
 }, 600_000)
+
+test('the command line backs up a server by its port and by its directory, and refuses what is not whole', async () => {
+  const folder = temporary()
+  const at = (name: string) => join(folder, name)
+  const serving = await serve('--dir', at('data'), '--nodes', '3', '--partitions', '8', '--memory', '32')
+  const redis = await Connection.open(serving.port)
+  await redis.say('SET', 'greeting', 'hello')
+  await redis.say('SELECT', '5')
+  await redis.say('HSET', 'ann', 'age', '33')
+  await expect(redis.say('RS.BACKUP', 'NEXT')).rejects.toThrow('no backup has begun')
+
+  const made = ringspun('backup', at('shop.rsb'), '--port', String(serving.port))
+  expect(made).toMatchObject({ status: 0, stderr: '' })
+  expect(made.stdout).toMatch(/^2 keys in \d buckets, .* Has every write acknowledged before 20\d\d-.*Z$/m)
+  expect(statSync(at('shop.rsb')).mode & 0o777).toBe(0o600)
+  const piped = ringspun('backup', '--dir', at('data'), '-')
+  expect(piped.status).toBe(0)
+  expect(piped.stderr).toMatch(/^2 keys/)
+  expect(piped.stdout).toMatch(/^ringspun backup 1\n/)
+
+  expect(ringspun('export', '--bucket', '@5', at('ann.jsonl'), '--dir', at('data')).status).toBe(0)
+  expect(readFileSync(at('ann.jsonl'), 'utf8')).toBe('{"key":"ann","value":{"age":"33"},"type":"hash"}\n')
+  appendFileSync(at('ann.jsonl'), '{"key":"bob"}\n')
+  const importing = ['import', '--bucket', 'default', '--port', String(serving.port), at('ann.jsonl')]
+  const unread = ringspun(...importing)
+  expect(unread).toMatchObject({ status: 1, stderr: 'not imported: line 2: it has no "value"\n' })
+  await redis.say('SELECT', '0')
+  expect(await redis.say('HGET', 'ann', 'age')).toBe(null)
+  truncateSync(at('ann.jsonl'), statSync(at('ann.jsonl')).size - 14)
+  expect(ringspun(...importing)).toMatchObject({ status: 0, stderr: '' })
+  expect(await redis.say('HGET', 'ann', 'age')).toBe('33')
+  rmSync(at('ann.jsonl'))
+
+  truncateSync(at('shop.rsb'), statSync(at('shop.rsb')).size - 1)
+  const refused = ringspun('restore', at('shop.rsb'), '--dir', at('new'))
+  expectRefused(refused, 1, /shop\.rsb: the backup was cut off before its end/)
+  expect(readdirSync(folder).sort()).toEqual(['data', 'shop.rsb'])
+}, 180_000)

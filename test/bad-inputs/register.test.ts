@@ -1,12 +1,14 @@
 // The table of the sixty bad inputs (README.md) has each once, and each names a test that exists.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
 const at = (path: string) => fileURLToPath(new URL(`../${path}`, import.meta.url))
 const doors = ['api', 'redis', 'data-directory', 'command-line']
-const textOf = (door: string) => readFileSync(at(`bad-inputs/${door}.system.test.ts`), 'utf8')
+const files = readdirSync(at('bad-inputs'))
+const textOf = (door: string) =>
+  readFileSync(at(`bad-inputs/${files.find((name) => name.startsWith(`${door}.`))}`), 'utf8')
 
 const page = readFileSync(at('bad-inputs/README.md'), 'utf8')
 const rows = page

@@ -1,12 +1,8 @@
-// Counters, maps and sets of the application, on real threads: results, plain values, refusals, restarts, and the stock that many
-// clients of the Redis protocol sell at once.
+// Counters, maps and sets of the application, on real threads: results, plain values, refusals and restarts.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Redis } from 'ioredis'
-import { expect, onTestFinished, test } from 'vitest'
-import { startRedisServer } from '../../dist/server/redis-server.js'
-import { isWhole } from '../runs.js'
+import { expect, test } from 'vitest'
 import { openCluster, temporary } from '../threads/cluster-helpers.js'
 import { expectRefused, openShared } from './helpers.js'
 
@@ -89,45 +85,3 @@ test('a directory says that it holds data types from the first operation on, and
   const again = await openCluster({ dir })
   expect(await again.bucket('b').counter('k').add(3)).toBe(6)
 })
-
-test.runIf(isWhole)(
-  'four Redis clients sell a stock of 1,000, and no more, while nodes die and stall',
-  {
-    timeout: 60_000,
-  },
-  async () => {
-    const cluster = await openCluster({ dir: temporary() })
-    const shop = cluster.bucket<number>('shop', { exact: true, durability: 'os' })
-    await shop.put('stock', 1000)
-    const server = await startRedisServer({ cluster, host: '127.0.0.1', port: 0 })
-    onTestFinished(() => server.close())
-    const open = () => {
-      const redis = new Redis({ host: server.host, port: server.port })
-      onTestFinished(() => redis.disconnect())
-      return redis
-    }
-    let unknown = 0
-    const sell = async (redis: Redis): Promise<number> => {
-      let sold = 0
-      for (let failures = 0; failures < 1_000; ) {
-        try {
-          const left = await redis.call('RS.INCRBY', 'shop', 'stock', '-1', 'MIN', '0')
-          if (left === null) return sold
-          sold++
-          if (left === 800) cluster.faults.kill(2)
-          if (left === 500) void cluster.faults.stall(3, 600)
-          if (left === 200) cluster.faults.kill(1)
-        } catch (error) {
-          if (String(error).includes('INDETERMINATE')) unknown++
-          failures++
-        }
-      }
-      throw new Error('the stock is never sold out')
-    }
-    const sold = await Promise.all([open(), open(), open(), open()].map(sell))
-    const total = sold.reduce((sum, each) => sum + each, 0)
-    expect(total).toBeLessThanOrEqual(1_000)
-    expect(total + unknown).toBeGreaterThanOrEqual(1_000)
-    expect(await shop.counter('stock').get()).toBe(0)
-  },
-)

@@ -7,7 +7,7 @@ interface Numbered {
 }
 
 function numbered(world: World): Numbered[] {
-  const all: Numbered[] = [world['host'].gateway]
+  const all: Numbered[] = [world.host.gateway]
   for (const { host } of world.nodes.values()) {
     if (host === undefined) continue
     const { gateway, hintedHandoff, antiEntropy, reaper } = host['actors']

@@ -46,7 +46,7 @@ async function damage(
 
 function rowOf(cluster: LocalCluster, key: string): string {
   const internal = `kept\0${key}` as never
-  const { ring } = cluster as unknown as { ring: Parameters<typeof hashOf>[0] }
+  const { ring } = cluster
   return objectRow(partitionOf(ring, hashOf(ring, internal)), internal)
 }
 

@@ -246,7 +246,7 @@ it('a replica that has lost its store does not count before it has heard enough 
   world.pass(2_000)
   const absent = { ...exact, condition: 'absent' } as const
   expect(put(world, key, 'second', absent)).toMatchObject({ type: 'put-failed' })
-  world['spawn'](two)
+  world.spawn(two)
   settle(world)
   expect(put(world, key, 'third', absent)).toMatchObject({ code: 'condition-failed' })
 })
@@ -294,7 +294,7 @@ it('the same when the decider dies before its copies arrive, and returns', () =>
   sendAway(world, [one])
   story.take(two)
   expect(story.get(two, story.look(two, three))).toMatchObject(foundNothing)
-  world['spawn'](one)
+  world.spawn(one)
   settle(world, 10_000)
   expect(story.get(two, story.look(one, three))).toMatchObject(foundNothing)
 })

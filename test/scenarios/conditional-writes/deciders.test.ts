@@ -90,7 +90,7 @@ it.each(seeds(21, 30))('a later version that no client has heard of does not com
   expect(put(world, 'k', 'of the second', absent).type).toBe('put-failed')
   sendAway(world, [second])
   world.network.healAll()
-  world['spawn'](first)
+  world.spawn(first)
   let answer = put(world, 'k', 'late', absent)
   for (let tries = 0; tries < 50 && !('code' in answer && answer.code === 'condition-failed'); tries++) {
     world.pass(50)
@@ -98,7 +98,7 @@ it.each(seeds(21, 30))('a later version that no client has heard of does not com
   }
   // The first node's version was told.
   expect(answer).toMatchObject({ code: 'condition-failed' })
-  world['spawn'](second)
+  world.spawn(second)
   settle(world, 5_000)
   expect(values(world, 'k', read)).toEqual(['of the first'])
 })

@@ -9,7 +9,6 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { copyBuild, plant } from '../../scripts/copy-build.mjs'
 import type { Panel, Sample } from '../../src/monitor/source.js'
-import { isWhole, some } from '../runs.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const
@@ -67,7 +66,7 @@ test('shows what the server does', async () => {
   expect((await serving.end('SIGTERM')).status).toBe(0)
 })
 
-test.runIf(isWhole)('shows a running load and its cluster', async () => {
+test('shows a running load and its cluster', async () => {
   const child = spawn(process.execPath, [command, 'load', '--seconds', '60', '--keys', '100', '--http', '0'])
   onTestFinished(() => {
     child.kill('SIGKILL')
@@ -98,7 +97,7 @@ test.runIf(isWhole)('shows a running load and its cluster', async () => {
   expect(await once(child, 'exit')).toEqual([0, null])
 })
 
-test.runIf(isWhole)('ends when the live page cannot listen', async () => {
+test('ends when the live page cannot listen', async () => {
   const other = createServer().listen(0, '127.0.0.1')
   onTestFinished(() => void other.close())
   await once(other, 'listening')
@@ -122,18 +121,13 @@ test.runIf(isWhole)('ends when the live page cannot listen', async () => {
   expectRefused(ended, 69, `cannot listen on 127.0.0.1:${port}: EADDRINUSE`)
 })
 
-test.each(
-  some(
-    [
-      [['--http', '7379'], '--http and --port must differ, got 7379 for both'],
-      [['--http', '7379', '--http-host', 'localhost'], '--http and --port must differ, got 7379 for both'],
-      [['--host', '0.0.0.0', '--http', '7379'], '--http and --port must differ, got 7379 for both'],
-      [['--http', '0', '--http-host', ''], '--http-host must be an address or a name, got an empty text'],
-      [['--http-host', '127.0.0.1'], '--http-host and --http-name need --http PORT'],
-      [['--http', 'x'], '--http must be an integer from 0 to 65535, got x'],
-    ] as const,
-    2,
-  ),
-)('refuses %j', (args, sentence) => {
+test.each([
+  [['--http', '7379'], '--http and --port must differ, got 7379 for both'],
+  [['--http', '7379', '--http-host', 'localhost'], '--http and --port must differ, got 7379 for both'],
+  [['--host', '0.0.0.0', '--http', '7379'], '--http and --port must differ, got 7379 for both'],
+  [['--http', '0', '--http-host', ''], '--http-host must be an address or a name, got an empty text'],
+  [['--http-host', '127.0.0.1'], '--http-host and --http-name need --http PORT'],
+  [['--http', 'x'], '--http must be an integer from 0 to 65535, got x'],
+] as const)('refuses %j', (args, sentence) => {
   expectRefused(ringspun('serve', ...args), 64, sentence)
 })

@@ -5,7 +5,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { Connection, expectRefused, ringspun, serve, temporary } from '../cli/helpers.js'
-import { isWhole, some } from '../runs.js'
 import { replaceFile } from '../storage/replace-file.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '16']
@@ -23,7 +22,7 @@ describe('before anything is made', () => {
     ['#54 port 70000', '--port 70000', 64, '--port must be an integer from 0 to 65535, got 70000'],
   ]
 
-  test.each(some(table, 5))('%s', (_title, line, status, sentence) => {
+  test.each(table)('%s', (_title, line, status, sentence) => {
     const dir = join(temporary(), 'data')
     const ended = ringspun('serve', '--dir', dir, '--nodes', '3', ...line.split(' '))
     expectRefused(ended, status, sentence)
@@ -58,7 +57,7 @@ describe('#56 the directory', () => {
     expect(readdirSync(dir)).toEqual(['thesis'])
   })
 
-  test.runIf(isWhole)('#56 locked: 75, and the first process goes on; a newer format: 78', async () => {
+  test('#56 locked: 75, and the first process goes on; a newer format: 78', async () => {
     const dir = temporary()
     const first = await serve('--dir', dir, ...few)
     const connection = await Connection.open(first.port)

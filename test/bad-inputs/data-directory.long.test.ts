@@ -19,7 +19,6 @@ import {
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../dist/index.js'
-import { isWhole, some } from '../runs.js'
 import { replaceFile } from '../storage/replace-file.js'
 import { openCluster, quick, refusalOf, temporary, until } from '../threads/cluster-helpers.js'
 
@@ -151,7 +150,7 @@ describe('#56 refused, and left as it was', () => {
     ],
   ]
 
-  test.each(some(table, 5))('%s', async (_title, code, sentence, spoil) => {
+  test.each(table)('%s', async (_title, code, sentence, spoil) => {
     const dir = made()
     spoil(dir)
     const before = contents(dir)
@@ -179,7 +178,7 @@ describe('#56 refused, and left as it was', () => {
     expect(readFileSync(file, 'utf8')).toBe('precious')
   })
 
-  test.runIf(isWhole)('#56 locked by another opening', async () => {
+  test('#56 locked by another opening', async () => {
     const dir = made()
     const cluster = await openCluster({ dir })
     expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-locked' })
@@ -188,14 +187,14 @@ describe('#56 refused, and left as it was', () => {
 })
 
 describe('#56 opened', () => {
-  test.runIf(isWhole)('#56 missing: made, for its owner only', async () => {
+  test('#56 missing: made, for its owner only', async () => {
     const dir = join(temporary(), 'not', 'there')
     await make(dir)
     expect(statSync(dir).mode & 0o777).toBe(0o700)
     await expectServes(dir)
   })
 
-  test.runIf(isWhole)('#56 by a symbolic link', async () => {
+  test('#56 by a symbolic link', async () => {
     const link = join(temporary(), 'link')
     symlinkSync(made(), link)
     await expectServes(link)
@@ -259,44 +258,38 @@ describe('#56 disks', () => {
     await expectServes(dir)
   })
 
-  test.runIf(isWhole)(
-    '#56 full, for a new cluster: refused, and made when there is room',
-    async (context) => {
-      const place = disk(16 * 1024)
-      if (place === undefined) return context.skip('this process may not mount')
-      const dir = join(place, 'data')
-      const error = await refusalOf({ dir })
-      expect({ code: error.code, outcome: error.outcome }).toEqual({
-        code: 'storage-unavailable',
-        outcome: 'refused',
-      })
-      remount(place, `size=${256 * MiB}`)
-      await make(dir)
-      await expectServes(dir)
-    },
-  )
+  test('#56 full, for a new cluster: refused, and made when there is room', async (context) => {
+    const place = disk(16 * 1024)
+    if (place === undefined) return context.skip('this process may not mount')
+    const dir = join(place, 'data')
+    const error = await refusalOf({ dir })
+    expect({ code: error.code, outcome: error.outcome }).toEqual({
+      code: 'storage-unavailable',
+      outcome: 'refused',
+    })
+    remount(place, `size=${256 * MiB}`)
+    await make(dir)
+    await expectServes(dir)
+  })
 
-  test.runIf(isWhole)(
-    '#56 full, for one that is there: it is read, and written when there is room',
-    async (context) => {
-      const place = disk(256 * MiB)
-      if (place === undefined) return context.skip('this process may not mount')
-      const dir = join(place, 'data')
-      cpSync(template, dir, { recursive: true })
-      fill(join(place, 'ballast'))
-      const cluster = await openCluster({ dir })
-      const bucket = cluster.bucket('inputs')
-      const states = () => cluster.status().nodes.map(({ state }) => state)
-      expect(states()).toEqual(['full', 'full', 'full'])
-      expect((await bucket.get('kept', { r: 3 })).values).toEqual(['before'])
-      await expect(bucket.put('k', 'v')).rejects.toMatchObject({ code: 'unavailable', outcome: 'refused' })
-      rmSync(join(place, 'ballast'), { recursive: true })
-      await until('all nodes take writes', () => states().every((state) => state === 'up'))
-      await bucket.put('k', 'v', { w: 3 })
-      await cluster.close()
-      await expectServes(dir)
-    },
-  )
+  test('#56 full, for one that is there: it is read, and written when there is room', async (context) => {
+    const place = disk(256 * MiB)
+    if (place === undefined) return context.skip('this process may not mount')
+    const dir = join(place, 'data')
+    cpSync(template, dir, { recursive: true })
+    fill(join(place, 'ballast'))
+    const cluster = await openCluster({ dir })
+    const bucket = cluster.bucket('inputs')
+    const states = () => cluster.status().nodes.map(({ state }) => state)
+    expect(states()).toEqual(['full', 'full', 'full'])
+    expect((await bucket.get('kept', { r: 3 })).values).toEqual(['before'])
+    await expect(bucket.put('k', 'v')).rejects.toMatchObject({ code: 'unavailable', outcome: 'refused' })
+    rmSync(join(place, 'ballast'), { recursive: true })
+    await until('all nodes take writes', () => states().every((state) => state === 'up'))
+    await bucket.put('k', 'v', { w: 3 })
+    await cluster.close()
+    await expectServes(dir)
+  })
 
   // In pages of 4 KiB: the status table that processes share has four.
   test.for([0, 4])('#56 full but for %i pages: processes share the cluster', async (pages, context) => {

@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../../dist/index.js'
-import { some } from '../../runs.js'
 import { all, openCluster, quick, textOf } from '../../threads/cluster-helpers.js'
 
 const kinds: readonly (readonly [string, { readonly stored: boolean } & Pick<ClusterOptions, 'routing'>])[] =
@@ -17,7 +16,7 @@ const kinds: readonly (readonly [string, { readonly stored: boolean } & Pick<Clu
     ['in memory, with server routing', { stored: false, routing: 'server' }],
   ]
 
-describe.each(some(kinds, 2))('a cluster %s', (_name, { stored, routing }) => {
+describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
   let cluster: Cluster
   let dir: string
 
@@ -165,7 +164,7 @@ describe.each(some(kinds, 2))('a cluster %s', (_name, { stored, routing }) => {
 
   test('takes values of 1 MiB, and of 16 MiB when it was told so', async () => {
     const bucket = cluster.bucket<Uint8Array>('large')
-    for (const bytes of some([1024 * 1024, 16 * 1024 * 1024], 1)) {
+    for (const bytes of [1024 * 1024, 16 * 1024 * 1024]) {
       const value = Buffer.alloc(bytes, 'ringspun')
       value.writeUInt32LE(bytes, bytes - 4)
       await bucket.put(`of ${bytes}`, value, { w: 3, timeout: 30_000 })
@@ -204,7 +203,7 @@ describe.each(some(kinds, 2))('a cluster %s', (_name, { stored, routing }) => {
 })
 
 test('siblings together may be as large as a node takes, in client-driven and server-driven requests', async () => {
-  for (const routing of some(['client', 'server'] as const, 1)) {
+  for (const routing of ['client', 'server'] as const) {
     const cluster = await openCluster({ routing, memory: 64 * 1024 * 1024, valueBytesMax: 64 * 1024 })
     const bucket = cluster.bucket<Uint8Array>('large', { conflicts: 'siblings' })
     for (let i = 0; i < 50; i++) await bucket.put('k', new Uint8Array(64 * 1024).fill(i), { w: 3 })

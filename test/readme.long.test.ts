@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { manual, root, textOf } from './readme/pages.js'
-import { some } from './runs.js'
 
 const node = promisify(execFile)
 
@@ -64,7 +63,7 @@ describe('the programs', () => {
   })
 
   // One after the other in one folder, and that of the README once more: as a newcomer tries them.
-  it.each(some([...programs, ...programs.slice(0, 1)], 6))(
+  it.each([...programs, ...programs.slice(0, 1)])(
     '$name prints what its comments say',
     async ({ text }) => {
       const promised = [...text.matchAll(/^\s*console\.log\(.+\) \/\/ (.+)$/gm)].map(([, comment]) => comment)
