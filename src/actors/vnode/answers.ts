@@ -1,10 +1,8 @@
-// Answers to the requests of this vnode. An answer finds its pending request by its number, and the type of that request says
-// what the answer does. An answer without one is late: its request has ended, and it is ignored.
-//
-// A relayed request takes any answer: it goes back to the requester as it is.
+// Answers to the requests of this vnode. An answer finds its pending request by its number, and the record of that kind of request says
+// what the answer does. An answer without a request is late: its request has ended, and it is ignored.
 
 import type { Envelope } from '../../protocol/envelope.js'
-import type { PageFetched, RowsRead } from '../../protocol/pages.js'
+import type { PageFailed, PageFetched, RowsRead } from '../../protocol/pages.js'
 import type { Fetched, FetchFailed } from '../../protocol/read.js'
 import type { ListingRead, Synced } from '../../protocol/sync.js'
 import type { Replicated, ReplicateFailed } from '../../protocol/write.js'
@@ -16,6 +14,7 @@ import { answerRelayed, forwardAnswered } from './handoff/giver.js'
 import { leftoverAnswered, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
 import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
+import type { Pending, RelayedRequest } from './pending.js'
 import type { VnodeState } from './state.js'
 import {
   objectFetched,
@@ -26,121 +25,90 @@ import {
 } from './sync/compare-listings.js'
 import { answerListing } from './sync/run.js'
 
-export function replicated(state: VnodeState, envelope: Envelope, message: Replicated, turn: Turn): void {
-  const { request } = envelope
-  const pending = state.pending.get(request)
-  switch (pending?.type) {
-    case 'put':
-      return versionStored(state, envelope, pending, message, turn)
-    case 'peer-walk':
-      rowStored(state, pending.walk, turn)
-      return endWalk(state, pending.walk, turn)
-    case 'sync-object':
-      return objectStored(state, request, pending, turn)
-    case 'leftover':
-      return leftoverAnswered(state, request, pending, true, turn)
-    case 'forwarded-write':
-      return forwardAnswered(state, request, pending, true, turn)
-    case 'relayed':
-      return answerRelayed(state, pending, envelope, turn)
-  }
-}
+type Answer =
+  | Replicated
+  | ReplicateFailed
+  | Fetched
+  | FetchFailed
+  | PageFetched
+  | PageFailed
+  | Synced
+  | RowsRead
+  | ListingRead
 
-export function replicateFailed(
-  state: VnodeState,
-  envelope: Envelope,
-  message: ReplicateFailed,
-  turn: Turn,
-): void {
-  const { request } = envelope
-  const pending = state.pending.get(request)
-  switch (pending?.type) {
-    case 'put':
-      return versionRefused(state, envelope, pending, message, turn)
-    case 'peer-walk':
-      rowRefused(state, pending.walk, message.code, turn)
-      return endWalk(state, pending.walk, turn)
-    case 'sync-object':
-      return objectRefused(state, request, message.code, turn)
-    case 'leftover':
-      return leftoverAnswered(state, request, pending, false, turn)
-    case 'forwarded-write':
-      return forwardAnswered(state, request, pending, false, turn)
-    case 'relayed':
-      return answerRelayed(state, pending, envelope, turn)
-  }
-}
+type Handler<P, A> = (state: VnodeState, envelope: Envelope, pending: P, answer: A, turn: Turn) => void
 
-export function fetched(state: VnodeState, envelope: Envelope, message: Fetched, turn: Turn): void {
-  const pending = state.pending.get(envelope.request)
-  switch (pending?.type) {
-    case 'sync-object':
-      return objectFetched(state, envelope, pending, message, turn)
-    case 'relayed':
-      return answerRelayed(state, pending, envelope, turn)
-  }
-}
+/** The answers that one kind of request takes. */
+type Kind<P> = { readonly [A in Answer as A['type']]?: Handler<P, A> }
 
-export function fetchFailed(state: VnodeState, envelope: Envelope, message: FetchFailed, turn: Turn): void {
-  const pending = state.pending.get(envelope.request)
-  switch (pending?.type) {
-    case 'sync-object':
-      return objectNotFetched(state, envelope.request, pending, message, turn)
-    case 'relayed':
-      return answerRelayed(state, pending, envelope, turn)
-  }
-}
+/** The answer goes back to the requester as it is. */
+const relay: Handler<RelayedRequest, Answer> = (state, envelope, pending, _answer, turn) =>
+  answerRelayed(state, pending, envelope, turn)
 
-export function pageFetched(state: VnodeState, envelope: Envelope, message: PageFetched, turn: Turn): void {
-  const pending = state.pending.get(envelope.request)
-  switch (pending?.type) {
-    case 'peer-walk':
-      storePage(state, envelope, pending.walk, message, turn)
+const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
+  put: { replicated: versionStored, 'replicate-failed': versionRefused },
+  'peer-walk': {
+    'page-fetched'(state, envelope, { walk }, page, turn) {
+      storePage(state, envelope, walk, page, turn)
       reportProgress(state, turn)
-      return endWalk(state, pending.walk, turn)
-    case 'relayed':
-      return answerRelayed(state, pending, envelope, turn)
-  }
+      endWalk(state, walk, turn)
+    },
+    'page-failed': (state, _envelope, { walk }, _answer, turn) => retryPeer(state, walk, turn),
+    replicated(state, _envelope, { walk }, _answer, turn) {
+      rowStored(state, walk, turn)
+      endWalk(state, walk, turn)
+    },
+    'replicate-failed'(state, _envelope, { walk }, { code }, turn) {
+      rowRefused(state, walk, code, turn)
+      endWalk(state, walk, turn)
+    },
+    // The end of a sync that this vnode asked itself for.
+    synced(state, _envelope, { walk }, answer, turn) {
+      peerSynced(state, walk, answer, turn)
+      endWalk(state, walk, turn)
+    },
+  },
+  'sync-object': {
+    fetched: objectFetched,
+    'fetch-failed': (state, { request }, own, answer, turn) =>
+      objectNotFetched(state, request, own, answer, turn),
+    replicated: (state, { request }, own, _answer, turn) => objectStored(state, request, own, turn),
+    'replicate-failed': (state, { request }, _own, { code }, turn) =>
+      objectRefused(state, request, code, turn),
+  },
+  leftover: { replicated: leftoverAnswered, 'replicate-failed': leftoverAnswered },
+  'forwarded-write': { replicated: forwardAnswered, 'replicate-failed': forwardAnswered },
+  relayed: {
+    replicated: relay,
+    'replicate-failed': relay,
+    fetched: relay,
+    'fetch-failed': relay,
+    'page-fetched': relay,
+    'page-failed': relay,
+  },
+  page: {
+    'rows-read': (state, _envelope, { envelope }, rows, turn) => answerPage(state, envelope, rows, turn),
+  },
+  'leftover-page': {
+    'rows-read': (state, _envelope, { run }, rows, turn) => returnPage(state, run, rows, turn),
+  },
+  'cleared-page': {
+    'rows-read': (state, _envelope, { walk }, rows, turn) => clearPage(state, walk, rows, turn),
+  },
+  listing: {
+    'listing-read': (_state, _envelope, { envelope }, read, turn) => answerListing(envelope, read, turn),
+  },
+  'own-listing': {
+    'listing-read': (state, _envelope, { run }, read, turn) => ownListingRead(state, run, read, turn),
+  },
 }
 
-export function pageFailed(state: VnodeState, envelope: Envelope, turn: Turn): void {
+export function answered(state: VnodeState, envelope: Envelope, answer: Answer, turn: Turn): void {
   const pending = state.pending.get(envelope.request)
-  switch (pending?.type) {
-    case 'peer-walk':
-      return retryPeer(state, pending.walk, turn)
-    case 'relayed':
-      return answerRelayed(state, pending, envelope, turn)
-  }
-}
-
-/** The end of a sync that this vnode asked itself for. */
-export function synced(state: VnodeState, envelope: Envelope, message: Synced, turn: Turn): void {
-  const pending = state.pending.get(envelope.request)
-  if (pending?.type !== 'peer-walk') return
-  peerSynced(state, pending.walk, message, turn)
-  endWalk(state, pending.walk, turn)
-}
-
-export function rowsRead(state: VnodeState, envelope: Envelope, message: RowsRead, turn: Turn): void {
-  const pending = state.pending.get(envelope.request)
-  state.pending.delete(envelope.request)
-  switch (pending?.type) {
-    case 'page':
-      return answerPage(state, pending.envelope, message, turn)
-    case 'leftover-page':
-      return returnPage(state, pending.run, message, turn)
-    case 'cleared-page':
-      return clearPage(state, pending.walk, message, turn)
-  }
-}
-
-export function listingRead(state: VnodeState, envelope: Envelope, message: ListingRead, turn: Turn): void {
-  const pending = state.pending.get(envelope.request)
-  state.pending.delete(envelope.request)
-  switch (pending?.type) {
-    case 'listing':
-      return answerListing(pending.envelope, message, turn)
-    case 'own-listing':
-      return ownListingRead(state, pending.run, message, turn)
-  }
+  if (pending === undefined) return
+  const { type } = answer
+  // The host answers each read once. Other requests end when their handlers say so.
+  if (type === 'rows-read' || type === 'listing-read') state.pending.delete(envelope.request)
+  const handler = kinds[pending.type][type] as Handler<Pending, Answer> | undefined
+  handler?.(state, envelope, pending, answer, turn)
 }

@@ -1,5 +1,5 @@
 // The vnode: the actor that holds one partition on one node. This file has its first state and one switch over all messages. Each
-// handler has the name of its message.
+// handler has the name of its message; answers.ts takes the answers to this vnode's requests.
 
 import { unreachable } from '../../base/assert.js'
 import { NumberMap } from '../../base/number-map.js'
@@ -8,19 +8,10 @@ import type { Address } from '../../protocol/address.js'
 import type { Envelope, HandoffMessage, SyncMessage, VnodeMessage } from '../../protocol/envelope.js'
 import { hintKey } from '../../protocol/hint.js'
 import type { NodesChanged, RingChanged } from '../../protocol/nodes.js'
+import type { ListingRead } from '../../protocol/sync.js'
 import { preferenceAfter, preferenceList } from '../../ring/preference.js'
 import { firstRequest, lostCopy, type ObjectActor, readsNothing, type Turn } from '../actor.js'
-import {
-  fetched,
-  fetchFailed,
-  listingRead,
-  pageFailed,
-  pageFetched,
-  replicated,
-  replicateFailed,
-  rowsRead,
-  synced,
-} from './answers.js'
+import { answered } from './answers.js'
 import { beginCatchUp, catchUpDue, catchUpDuringChange } from './catch-up.js'
 import { putSweepDue, replicasChanged } from './coordinate.js'
 import { ReplacedAttempts } from './earlier-attempts.js'
@@ -111,29 +102,23 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
       case 'replicate':
         return replicate(state, envelope, message, turn)
       case 'replicated':
-        return replicated(state, envelope, message, turn)
       case 'replicate-failed':
-        return replicateFailed(state, envelope, message, turn)
+      case 'fetched':
+      case 'fetch-failed':
+      case 'page-fetched':
+      case 'page-failed':
+      case 'synced':
+      case 'rows-read':
+      case 'listing-read':
+        return answered(state, envelope, message, turn)
       case 'put-sweep-due':
         return putSweepDue(state, turn)
       case 'fetch':
         return fetch(state, envelope, message, turn)
       case 'fetch-page':
         return fetchPage(state, envelope, message, turn)
-      case 'rows-read':
-        return rowsRead(state, envelope, message, turn)
-      case 'page-fetched':
-        return pageFetched(state, envelope, message, turn)
-      case 'page-failed':
-        return pageFailed(state, envelope, turn)
       case 'catch-up-due':
         return catchUpDue(state, turn)
-      case 'synced':
-        return synced(state, envelope, message, turn)
-      case 'fetched':
-        return fetched(state, envelope, message, turn)
-      case 'fetch-failed':
-        return fetchFailed(state, envelope, message, turn)
       case 'return-leftovers':
         return returnLeftovers(state, turn)
       case 'request-reap-vote':
@@ -156,7 +141,7 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
 function receiveSync(
   state: VnodeState,
   envelope: Envelope,
-  message: SyncMessage | HandoffMessage,
+  message: Exclude<SyncMessage, ListingRead> | HandoffMessage,
   turn: Turn,
 ): void {
   switch (message.type) {
@@ -176,8 +161,6 @@ function receiveSync(
       return fetchListing(state, envelope, message, turn)
     case 'listing-fetched':
       return listingFetched(state, envelope, message, turn)
-    case 'listing-read':
-      return listingRead(state, envelope, message, turn)
     default:
       return receiveHandoff(state, envelope, message, turn)
   }

@@ -4,11 +4,11 @@
 //
 // Invariant: when `taken-over` leaves, the receiver has every write that this node has acknowledged for the position.
 
-import type { Millis, NodeId, RequestId } from '../../../base/units.js'
+import type { Millis, NodeId } from '../../../base/units.js'
 import { type Address, vnodeAddress } from '../../../protocol/address.js'
 import type { Envelope, Message, VnodeMessage } from '../../../protocol/envelope.js'
 import type { DropPartition, ForwardWrites } from '../../../protocol/handoff.js'
-import type { Replicate } from '../../../protocol/write.js'
+import type { Replicate, Replicated, ReplicateFailed } from '../../../protocol/write.js'
 import { transfersOf } from '../../../ring/transfers.js'
 import { modeOf } from '../../../versions/encoded-object.js'
 import { takesWrites } from '../../active-preference.js'
@@ -83,14 +83,14 @@ export function forwardToReceivers(
 /** The receiver has stored a forwarded write, or refused it. */
 export function forwardAnswered(
   state: VnodeState,
-  request: RequestId,
+  { request }: Envelope,
   { transfer }: ForwardedWrite,
-  isStored: boolean,
+  answer: Replicated | ReplicateFailed,
   turn: Turn,
 ): void {
   state.pending.delete(request)
   transfer.outstanding--
-  if (!isStored) transfer.failed++
+  if (answer.type === 'replicate-failed') transfer.failed++
   answerTakeOver(state, transfer, turn)
 }
 

@@ -2,10 +2,12 @@
 // may be the only copy of an acknowledged write. So each one goes to a replica, and is deleted when that has stored it.
 
 import { limits } from '../../../base/limits.js'
-import type { Key, Millis, NodeId, RequestId } from '../../../base/units.js'
+import type { Key, Millis, NodeId } from '../../../base/units.js'
 import { type Signature, sign } from '../../../merkle/tree.js'
 import { vnodeAddress } from '../../../protocol/address.js'
+import type { Envelope } from '../../../protocol/envelope.js'
 import type { RowsRead } from '../../../protocol/pages.js'
+import type { Replicated, ReplicateFailed } from '../../../protocol/write.js'
 import { hashOf } from '../../../ring/ring.js'
 import { modeOf } from '../../../versions/encoded-object.js'
 import { isHealthy } from '../../active-preference.js'
@@ -89,14 +91,14 @@ function goOn(state: VnodeState, run: LeftoverRun, turn: Turn): void {
 /** A replica has stored the object, or refused it. */
 export function leftoverAnswered(
   state: VnodeState,
-  request: RequestId,
+  { request }: Envelope,
   { run, key, hash, high, low }: PendingLeftover,
-  isStored: boolean,
+  answer: Replicated | ReplicateFailed,
   turn: Turn,
 ): void {
   state.pending.delete(request)
   run.inFlight--
   // `reap` deletes it only if it is still the version that was sent.
-  if (isStored) turn.send(state.self, { type: 'reap', key, hash, high, low })
+  if (answer.type === 'replicated') turn.send(state.self, { type: 'reap', key, hash, high, low })
   goOn(state, run, turn)
 }
