@@ -44,13 +44,21 @@ import { ListMaker } from './lists/list-maker.js'
 import { fetchEntries, Lists } from './lists/lists.js'
 import { type KeptHints, NodeActors, Vnodes } from './node-actors.js'
 import { PendingReads } from './pending-reads.js'
-import type { HostCounters, HostPorts } from './ports.js'
+import type { HostCounters, HostPorts, HostStorage } from './ports.js'
 import { TurnPrefetch } from './prefetch.js'
 import { Inbox, Timers } from './timers.js'
 import { HostTurn } from './turn.js'
 import { WatchHost } from './watch/watch-host.js'
 
 const never = Number.POSITIVE_INFINITY
+
+/** Work of a node beside its turns. It does a little after each turn. */
+interface Task {
+  /** When it needs a turn without a message; undefined: never. */
+  nextDue(): Millis | undefined
+  /** `queued`: messages that wait. */
+  pump(now: Millis, queued: number): void
+}
 
 export class Host {
   readonly counters: HostCounters = { turns: 0, messages: 0, puts: 0, gets: 0, replications: 0 }
@@ -64,10 +72,8 @@ export class Host {
   private readonly pendingReads: PendingReads | undefined
   private readonly prefetch: TurnPrefetch | undefined
   private readonly walks: Walks | undefined
-  private readonly warming: Warming | undefined
-  private readonly drops: Drops | undefined
-  private readonly census: Census | undefined
-  private readonly listMaker: ListMaker | undefined
+  /** They wait for the ring. */
+  private readonly tasks: readonly Task[] = []
   private readonly inbox = new Inbox()
   private readonly vnodes: Vnodes
   private readonly actors: NodeActors
@@ -80,53 +86,42 @@ export class Host {
   constructor(ports: HostPorts, roles: { readonly supervisor: boolean }) {
     this.ports = ports
     const { storage } = ports
-    const deliver = (envelope: Envelope) => this.receive(envelope)
-    const hash = (key: Key) => hashOf(this.knownRing(), key)
-    const partition = (of: number) => partitionOf(this.knownRing(), of)
-    this.journal =
-      storage &&
-      new Journal(
+    this.admission = new Admission(ports.now, ports.lateness)
+    if (storage === undefined)
+      this.turn = new HostTurn(ports, this.timers, undefined, undefined, undefined, undefined)
+    else {
+      const deliver = (envelope: Envelope) => this.receive(envelope)
+      const journal = new Journal(
         ports,
         storage,
         (envelope) => this.release(envelope),
-        partition,
+        (hash) => partitionOf(this.knownRing(), hash),
         () => (this.catchingUp ? (ports.life.catchUp?.since ?? lostCopy) : undefined),
       )
-    this.accounts =
-      storage && new Accounts(storage.memory, storage.trees.partitions, ports.wall(), storage.accounts)
-    const admission = new Admission(ports.now, ports.lateness)
-    this.admission = admission
-    this.walks =
-      storage &&
-      this.journal &&
-      new Walks(ports, storage, this.journal, hash, deliver, admission, this.accounts)
-    const listings = storage && this.walks && new Listings(this.walks, storage.trees, hash, deliver)
-    this.warming =
-      storage &&
-      this.journal &&
-      new Warming(ports, storage, this.journal, hash, admission, () => this.walks?.isListing === true)
-    this.prefetch = storage && new TurnPrefetch(storage)
-    this.pendingReads =
-      storage && new PendingReads(ports, storage, (key) => this.journal?.isDeleted(key) ?? false)
-    this.lists = storage && new Lists(ports)
-    this.turn = new HostTurn(ports, this.timers, this.journal, this.walks, listings, this.accounts)
-    this.turn.lists = this.lists
-    this.turn.begin()
-    const { journal, turn, accounts, walks, lists } = this
-    this.census = accounts && walks && new Census(ports, accounts, walks, hash)
-    this.listMaker =
-      storage && lists && walks && accounts && new ListMaker(ports, storage, lists, walks, accounts, hash)
-    if (journal !== undefined && accounts !== undefined && walks !== undefined) {
+      const accounts = new Accounts(storage.memory, storage.trees.partitions, ports.wall(), storage.accounts)
+      const walks = new Walks(ports, storage, journal, this.hashOf, deliver, this.admission, accounts)
+      const listings = new Listings(walks, storage.trees, this.hashOf, deliver)
+      const lists = new Lists(ports)
+      const turn = new HostTurn(ports, this.timers, journal, walks, listings, accounts)
+      turn.lists = lists
       const { incarnation } = ports.life
       journal.lastRows = (sequence) => accounts.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys)
+      accounts.onVanish = (entry) => lists.evicted(entry)
+      accounts.onExpire = (entry) => {
+        turn.changes?.expired(entry)
+        lists.expired(entry)
+      }
+      this.journal = journal
+      this.accounts = accounts
+      this.walks = walks
+      this.lists = lists
+      this.turn = turn
+      this.prefetch = new TurnPrefetch(storage)
+      this.pendingReads = new PendingReads(ports, storage, (key) => journal.isDeleted(key))
+      this.tasks = this.tasksOf(storage, journal, accounts, walks, lists)
     }
-    const { generations } = ports
-    this.drops =
-      storage &&
-      journal &&
-      accounts &&
-      generations &&
-      new Drops(ports, storage, { journal, turn, admission, accounts, hashOf: hash, generations })
+    const { turn } = this
+    turn.begin()
     this.vnodes = new Vnodes(ports, this.turn, () => [
       this.nodes && this.withSuspicions(this.nodes),
       this.ring,
@@ -135,13 +130,27 @@ export class Host {
     this.watch = new WatchHost(ports.thread, ports.travelMsMax, turn, (log) => {
       turn.changes = log
     })
-    if (accounts === undefined) return
-    accounts.onVanish = (entry) => lists?.evicted(entry)
-    accounts.onExpire = (entry) => {
-      turn.changes?.expired(entry)
-      lists?.expired(entry)
-    }
   }
+
+  /** In the order in which they work. */
+  private tasksOf(
+    storage: HostStorage,
+    journal: Journal,
+    accounts: Accounts,
+    walks: Walks,
+    lists: Lists,
+  ): Task[] {
+    const { ports, turn, admission, hashOf } = this
+    const { generations } = ports
+    const warming = new Warming(ports, storage, journal, hashOf, admission, () => walks.isListing)
+    const drops =
+      generations && new Drops(ports, storage, { journal, turn, admission, accounts, hashOf, generations })
+    const census = new Census(ports, accounts, walks, hashOf, warming)
+    const listMaker = new ListMaker(ports, storage, lists, walks, accounts, hashOf)
+    return [warming, ...(drops === undefined ? [] : [drops]), census, listMaker]
+  }
+
+  private readonly hashOf = (key: Key): number => hashOf(this.knownRing(), key)
 
   private knownRing() {
     if (this.ring === undefined) throw new Error('invariant broken: work before the ring is known')
@@ -228,19 +237,11 @@ export class Host {
 
   /** When the host needs a turn without a message; undefined: never. */
   nextDue(): Millis | undefined {
-    const { timers, journal, suspicion, warming, drops, accounts } = this
-    let due = Math.min(timers.nextDue() ?? never, journal?.nextDue() ?? never)
-    due = Math.min(due, this.admission.nextDue() ?? never)
-    due = Math.min(due, suspicion.nextDue() ?? never, warming?.nextDue() ?? never, drops?.nextDue() ?? never)
-    due = Math.min(due, accounts?.nextDue() ?? never)
-    if (this.ring !== undefined) due = Math.min(due, this.listMaker?.nextDue() ?? never)
-    if (this.canCount) due = Math.min(due, this.census?.nextDue() ?? never)
+    const { timers, journal, suspicion, admission, accounts } = this
+    let due = Math.min(timers.nextDue() ?? never, journal?.nextDue() ?? never, suspicion.nextDue() ?? never)
+    due = Math.min(due, admission.nextDue() ?? never, accounts?.nextDue() ?? never)
+    if (this.ring !== undefined) for (const task of this.tasks) due = Math.min(due, task.nextDue() ?? never)
     return due === never ? undefined : due
-  }
-
-  /** Warming may fill memory with all rows, so the census waits for its end. */
-  private get canCount(): boolean {
-    return this.ring !== undefined && this.warming?.isOver === true
   }
 
   /** Runs one turn. */
@@ -267,10 +268,7 @@ export class Host {
     this.publishHintOwners()
     this.releaseAll()
     this.journal?.pump()
-    if (this.ring !== undefined) this.warming?.pump(turn.now, this.queued)
-    if (this.ring !== undefined) this.drops?.pump(turn.now)
-    if (this.canCount) this.census?.pump(turn.now)
-    if (this.ring !== undefined) this.listMaker?.pump(turn.now)
+    if (this.ring !== undefined) for (const task of this.tasks) task.pump(turn.now, this.queued)
     this.accounts?.pump(turn.now, turn.wall)
     this.admission.pump(turn.now)
     this.walks?.pump(turn.now)

@@ -1,11 +1,14 @@
 // Counts the objects of a node that its accounts do not know: those that a life began with, and those of a partition in which an
 // unreadable object was replaced. It reads one partition after the other, page by page, when requests leave time.
+//
+// It waits for the end of warming. Where all rows fit into memory, the census then reads memory, and the store is read once.
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { vnodeAddress } from '../../protocol/address.js'
 import type { RowsRead } from '../../protocol/pages.js'
 import type { Walks } from '../background/walks.js'
+import type { Warming } from '../background/warming.js'
 import type { HostPorts } from '../ports.js'
 import type { Accounts } from './accounts.js'
 
@@ -17,24 +20,34 @@ export class Census {
   private readonly accounts: Accounts
   private readonly walks: Walks
   private readonly hashOf: (key: Key) => number
+  private readonly warming: Pick<Warming, 'isOver'>
   private isReading = false
   private due: Millis = 0
 
-  constructor(ports: HostPorts, accounts: Accounts, walks: Walks, hashOf: (key: Key) => number) {
+  constructor(
+    ports: HostPorts,
+    accounts: Accounts,
+    walks: Walks,
+    hashOf: (key: Key) => number,
+    warming: Pick<Warming, 'isOver'>,
+  ) {
     this.ports = ports
     this.accounts = accounts
     this.walks = walks
     this.hashOf = hashOf
+    this.warming = warming
   }
 
   /** When `pump` has something to do; undefined: when the page that is being read has come, or never. */
   nextDue(): Millis | undefined {
-    return this.isReading || this.accounts.coverage.next === undefined ? undefined : this.due
+    return !this.warming.isOver || this.isReading || this.accounts.coverage.next === undefined
+      ? undefined
+      : this.due
   }
 
   pump(now: Millis): void {
     const partition = this.accounts.coverage.next
-    if (partition === undefined || this.isReading || now < this.due) return
+    if (partition === undefined || !this.warming.isOver || this.isReading || now < this.due) return
     this.accounts.begin(partition)
     // Not the turn's time: a walk of this turn may have listed the unflushed objects before the turn's last writes.
     this.read(partition, '', this.ports.now())
