@@ -13,7 +13,6 @@ import { encodeContext } from '../../versions/context-codec.js'
 import { findOnly, ValuePlace } from '../../versions/encoded-object.js'
 import { mergeAll } from '../../versions/merge-function.js'
 import type { Context, StoredObject } from '../../versions/object.js'
-import { hasValidChecksumIn } from '../../versions/object-codec.js'
 import { liveSiblings } from '../../versions/read.js'
 import type {
   Bucket,
@@ -204,20 +203,14 @@ export class ClusterBucket<T> implements Bucket<T> {
     if (found === undefined) return undefined
     const { hash } = keyWords
     const { copy, firstNode: first } = shared
-    const { bytes, data, valueStart, valueEnd } = copy
+    const { bytes, valueStart, valueEnd } = copy
     const source = home === 'all' ? this.sourceOf(this.internalKeys.internal(text)) : this
-    // With r + w <= n, the replicas that were read may lack this thread's own last write.
-    const isEnough = r + w > n || shared.hasOwnWrites(hash)
+    const isEnough = shared.isEnough(hash, n, r, w)
     if (found === absent && isEnough) {
       this.core.meter.countSharedGet(this.internalKeys.counts, 0)
       return new ObjectResult(source, undefined, hash, first, true)
     }
-    // Two equal copies verify each other. A single copy is verified by the checksum of its words, or by its own.
-    if (
-      isEnough &&
-      (r > 1 || copy.isWhole || hasValidChecksumIn(data, hash, valueStart, valueEnd)) &&
-      findOnly(bytes, valueStart, valueEnd, this.place)
-    ) {
+    if (isEnough && shared.isVerified(hash, r) && findOnly(bytes, valueStart, valueEnd, this.place)) {
       const { encoding, start, end } = this.place
       const value = isRaw(encoding, this.codec)
         ? copy.aligned(start, end)

@@ -12,7 +12,6 @@ import { KeyWords } from '../../ring/hash.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { findLatest, ValuePlace } from '../../versions/encoded-object.js'
 import type { StoredObject } from '../../versions/object.js'
-import { hasValidChecksumIn } from '../../versions/object-codec.js'
 import { expiresFlag } from '../../versions/object-layout.js'
 import { contextOf } from '../../versions/read.js'
 import type { BucketProperties, ContextToken, KeyInput, RequestOptions } from '../api.js'
@@ -70,8 +69,7 @@ export function readShared(
   if (exact === true) return undefined
   const found = shared?.read(sought, n, r, isLoaded)
   if (shared === undefined || found === undefined) return undefined
-  // With r + w <= n, the replicas that were read may lack this thread's own last write.
-  const isEnough = r + w > n || shared.hasOwnWrites(sought.hash)
+  const isEnough = shared.isEnough(sought.hash, n, r, w)
   try {
     return { object: shared.object(found, sought, n, conflicts, isEnough), fastest: shared.firstNode }
   } catch (error) {
@@ -116,7 +114,7 @@ export class ValueReads {
     const { core } = this
     const { shared, generations } = core
     const { r } = core.propertiesOf(this.name)
-    if (shared === undefined || r === 1) return
+    if (shared === undefined) return
     this.changes = generations.changes
     this.next = 0
     for (const [at, key] of keys.entries()) {
@@ -145,17 +143,16 @@ export class ValueReads {
     const { core, keys } = this
     const { meter, shared, requests } = core
     const { n, r, w, exact } = core.propertiesOf(this.name)
-    // A single copy has no other that verifies it. With r + w <= n, the replicas may lack this thread's own last write.
-    if (shared === undefined || requests.refuses(undefined) || r === 1 || r + w <= n || exact === true) {
-      return undefined
-    }
+    if (shared === undefined || requests.refuses(undefined) || exact === true) return undefined
     const begunAt = meter.beginGets()
     const expected = this.takeExpected(key)
     if (expected === undefined) keys.prepare(key)
     // Since its memory was loaded, the GET may have waited for a write in front of it.
     else shared.checkView()
-    const found = shared.read(expected ?? keys.words, n, r, expected !== undefined)
-    if (found === undefined) return undefined
+    const words = expected ?? keys.words
+    const found = shared.read(words, n, r, expected !== undefined)
+    if (found === undefined || !shared.isEnough(words.hash, n, r, w)) return undefined
+    if (found !== absent && !shared.isVerified(words.hash, r)) return undefined
     const value = found === absent ? null : valueIn(shared.copy, this.place)
     if (value === undefined) return undefined
     meter.countSharedGet(keys.counts, value === null ? 0 : 1)
@@ -190,10 +187,8 @@ export function locate(
   const { n, r, w } = properties
   const keyWords = internalKeys.words
   const found = shared.read(keyWords, n, r)
-  if (found === undefined || (r + w <= n && !shared.hasOwnWrites(keyWords.hash))) return undefined
+  if (found === undefined || !shared.isEnough(keyWords.hash, n, r, w)) return undefined
   if (found === absent) return false
-  const { copy } = shared
-  const { bytes, data, valueStart, valueEnd } = copy
-  const isWhole = r > 1 || copy.isWhole || hasValidChecksumIn(data, keyWords.hash, valueStart, valueEnd)
-  return isWhole ? findLatest(bytes, valueStart, valueEnd, place) : undefined
+  const { bytes, valueStart, valueEnd } = shared.copy
+  return shared.isVerified(keyWords.hash, r) ? findLatest(bytes, valueStart, valueEnd, place) : undefined
 }

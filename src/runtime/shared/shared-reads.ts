@@ -19,7 +19,7 @@ import { preferenceList } from '../../ring/preference.js'
 import { partitionOf, type Ring } from '../../ring/ring.js'
 import { merge } from '../../versions/merge.js'
 import type { Conflicts, StoredObject } from '../../versions/object.js'
-import { decodeObject } from '../../versions/object-codec.js'
+import { decodeObject, hasValidChecksumIn } from '../../versions/object-codec.js'
 import { markOf, type ServingTable } from './serving-table.js'
 import type { StatusTable } from './status-table.js'
 
@@ -164,10 +164,17 @@ export class SharedReads {
     return serving.changes() === this.changes && status.fences() === this.fences
   }
 
-  /** Whether the last answer, for this hash, includes all writes of this thread, whatever r and w are (see `latest`). */
-  hasOwnWrites(hash: number): boolean {
+  /** Whether the last answer, for this hash, includes all writes of this thread. With r + w <= n its replicas may lack one (see `latest`). */
+  isEnough(hash: number, n: number, r: number, w: number): boolean {
+    if (r + w > n) return true
     const { unseenWrites } = this.gateway
     return this.includesFirst && (unseenWrites.isEmpty || !unseenWrites.has(hash, this.options.now()))
+  }
+
+  /** Whether `copy` is undamaged. Two equal copies verify each other; a single one needs the checksum of its words, or its own. */
+  isVerified(hash: number, r: number): boolean {
+    const { copy } = this
+    return r > 1 || copy.isWhole || hasValidChecksumIn(copy.data, hash, copy.valueStart, copy.valueEnd)
   }
 
   /**
