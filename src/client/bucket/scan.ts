@@ -244,6 +244,24 @@ export async function readPatiently(
   }
 }
 
+/** The pages of one partition in order, each read patiently. */
+export async function* patientPages(
+  core: ClusterCore,
+  timing: Timing,
+  question: Omit<Scan, 'type' | 'after' | 'limit'>,
+): AsyncGenerator<ScanAnswered> {
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const page = await readPatiently(core, timing, {
+      type: 'scan',
+      ...question,
+      after,
+      limit: limits.walkRowsMax,
+    })
+    yield page
+    after = page.next
+  }
+}
+
 function writeCursor(at: Required<PartitionCursor>): string {
   const after = Buffer.from(at.after.slice(at.after.indexOf('\0') + 1), 'latin1').toString('base64url')
   return `${at.partition}.${Math.ceil(at.begunAt)}.${after}.${at.density}`

@@ -19,7 +19,7 @@ import type { BucketOptions, BucketProperties } from '../api.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { mergeObject } from '../bucket/make-put.js'
 import { type FoundObject, readObject, readShared } from '../bucket/read-object.js'
-import { readPatiently } from '../bucket/scan.js'
+import { patientPages } from '../bucket/scan.js'
 import type { ClusterCore } from '../core.js'
 import { isCacheBucket } from '../keys.js'
 import { noOptions } from '../option-checks.js'
@@ -194,25 +194,10 @@ async function* keysSince(
 ): AsyncGenerator<HomedKey> {
   const { conflicts, n, r } = core.propertiesOf(bucket)
   const prefix = bucketPrefix(bucket, core.generations.of(bucket))
+  const question = { form: 'keys', prefix, conflicts, n, r, since: Math.max(1, since) } as const
   for (let partition = 0; partition < core.partitions; partition++) {
-    const begunAt = timing.now()
-    for (let after: string | undefined = ''; after !== undefined; ) {
-      const page = await readPatiently(core, timing, {
-        type: 'scan',
-        form: 'keys',
-        partition,
-        prefix,
-        after,
-        limit: limits.walkRowsMax,
-        begunAt,
-        conflicts,
-        n,
-        r,
-        since: Math.max(1, since),
-      })
+    for await (const page of patientPages(core, timing, { ...question, partition, begunAt: timing.now() }))
       for (const key of keysIn(page.keys)) yield `${bucket}\0${key.toString('latin1')}`
-      after = page.next
-    }
   }
 }
 

@@ -10,7 +10,7 @@ import { FrameWriter, type Summary } from '../../backup/frames.js'
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Key, Partition } from '../../base/units.js'
 import type { ScanAnswered } from '../../protocol/pages.js'
 import type { Ring } from '../../ring/ring.js'
 import { now, wall } from '../../runtime/threads/clock.js'
@@ -18,7 +18,7 @@ import { version } from '../../version.js'
 import { encodeObject } from '../../versions/object-codec.js'
 import { liveSiblings } from '../../versions/read.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../api.js'
-import { readPatiently } from '../bucket/scan.js'
+import { patientPages, readPatiently } from '../bucket/scan.js'
 import { partitionsFrom, tally } from '../bucket/tally.js'
 import type { ClusterCore } from '../core.js'
 import { firstPropertiesOf } from '../databases.js'
@@ -156,39 +156,19 @@ async function* pagesOf(cluster: BackedUp, name: string, generation: number): As
   const { partitions } = await livePartitions(cluster, name)
   const prefix = bucketPrefix(name, generation)
   const begunAt = now()
-  for (const partition of partitions) {
-    for (let after: string | undefined = ''; after !== undefined; ) {
-      const page = await readPage(cluster, quorumOf(cluster, name), { partition, prefix, after, begunAt })
-      yield page
-      after = page.next
-    }
-  }
+  for (const partition of partitions)
+    yield* patientPages(cluster.core, threadTiming, {
+      ...strictRead(cluster, name),
+      partition,
+      prefix,
+      begunAt,
+    })
 }
 
-interface Place {
-  readonly partition: Partition
-  readonly prefix: string
-  readonly after: string
-  readonly begunAt: Millis
-}
-
-function readPage(
-  { core }: BackedUp,
-  { n, r, conflicts }: BucketProperties,
-  place: Place,
-  limit: number = limits.walkRowsMax,
-): Promise<ScanAnswered> {
-  const question = {
-    type: 'scan',
-    form: 'objects',
-    ...place,
-    limit,
-    conflicts,
-    n,
-    r,
-    isStrict: true,
-  } as const
-  return readPatiently(core, threadTiming, question)
+/** What the requests for pages of this bucket have in common. */
+function strictRead(cluster: BackedUp, name: string) {
+  const { n, r, conflicts } = quorumOf(cluster, name)
+  return { form: 'objects', conflicts, n, r, isStrict: true } as const
 }
 
 /**
@@ -208,11 +188,16 @@ async function storedBuckets(cluster: BackedUp): Promise<string[]> {
 }
 
 async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerator<string> {
-  const begunAt = now()
-  const defaults = quorumOf(cluster, noBucket)
+  const question = {
+    type: 'scan',
+    ...strictRead(cluster, noBucket),
+    partition,
+    prefix: '',
+    begunAt: now(),
+  } as const
   let limit = 1
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const page = await readPage(cluster, defaults, { partition, prefix: '', after, begunAt }, limit)
+    const page = await readPatiently(cluster.core, threadTiming, { ...question, after, limit })
     const key: Key | undefined = page.rows[0]?.key
     if (key !== undefined) yield bucketOf(key)
     // Deleted keys may come first, and many of them.
