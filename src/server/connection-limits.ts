@@ -46,6 +46,33 @@ export const connectionLimits: ConnectionLimits = {
   loginMsMax: 60_000,
 }
 
+/** Expected bytes of a reply, before the first one. */
+const replyBytesGuess = 64 * 1024
+
+/** Bounds the commands that run at the same time: those of a pipeline, or those of one EXEC. */
+export class CommandWindow {
+  /** Of the open requests. */
+  requestBytes = 0
+  private readonly limits: ConnectionLimits
+  /** The largest recent reply, which counts less with time. */
+  private replyBytesExpected = replyBytesGuess
+
+  constructor(limits: ConnectionLimits) {
+    this.limits = limits
+  }
+
+  /** Whether one more command may join the `open` ones, while only this share of each bound may be used. */
+  hasRoom(open: number, share: number): boolean {
+    const { inFlightMax, inFlightBytesMax } = this.limits
+    const bytes = Math.max(open * this.replyBytesExpected, this.requestBytes)
+    return open < inFlightMax * share && bytes < inFlightBytesMax * share
+  }
+
+  noteReply(bytes: number): void {
+    this.replyBytesExpected = Math.max(bytes, this.replyBytesExpected - (this.replyBytesExpected >>> 3))
+  }
+}
+
 // The memory of requests that have come in part, and of transactions before EXEC, of all connections together. A connection takes room for
 // what its client has announced, and reads on once it has that. So clients that stop in the middle of a request are few at a time, and
 // smaller requests pass larger ones that wait.

@@ -15,7 +15,7 @@ import { notAuthenticated } from './commands/connection.js'
 import { failureReply, onlySubscriptions, printable, refusalOf } from './commands/errors.js'
 import { findCommand } from './commands/table.js'
 import { enqueue, refuseRequest } from './commands/transaction.js'
-import { type ConnectionLimits, type RequestRoom, smallBytes } from './connection-limits.js'
+import { CommandWindow, type ConnectionLimits, type RequestRoom, smallBytes } from './connection-limits.js'
 import { KeyOrder, laneOf } from './key-order.js'
 import { ProtocolError, RequestParser } from './resp/parser.js'
 import { error, type Reply, replyBytes } from './resp/reply.js'
@@ -25,9 +25,6 @@ import { type Slot, SlotQueue } from './slot.js'
 
 /** An argument that exceeds `valueBytesMax` by less is read and refused by its command. A longer one ends the connection. */
 const tooLargeBytes = 4 * 1024 * 1024
-
-/** Expected bytes of a reply, before the first one. */
-const replyBytesGuess = 64 * 1024
 
 export class Connection {
   private readonly socket: Socket
@@ -44,10 +41,8 @@ export class Connection {
   private readonly queue: SlotQueue
   /** The open command with `order: 'alone'`. */
   private alone: Slot | undefined
-  private requestBytes = 0
+  private readonly window: CommandWindow
   private waitingBytes = 0
-  /** Expected bytes of a reply: the largest recent one, which counts less with time. Bounds the number of open requests. */
-  private replyBytesExpected = replyBytesGuess
   /** A bound was reached: the connection reads again when half of it is free. */
   private stalled = false
   /** Bytes that the socket had not sent at the beginning of the turn. */
@@ -82,6 +77,7 @@ export class Connection {
     this.session = session
     this.writer = writer
     this.limits = limits
+    this.window = new CommandWindow(limits)
     this.room = room
     this.parser = new RequestParser({
       bulkBytesMax: session.server.settings.valueBytesMax + tooLargeBytes,
@@ -235,16 +231,11 @@ export class Connection {
 
   private mayTake(): boolean {
     if (this.session.closing || this.alone !== undefined) return false
-    const { inFlightMax, inFlightBytesMax, outputPauseBytes } = this.limits
     const open = this.queue.length
     if (open === 0) return true
     const share = this.stalled ? 0.5 : 1
-    return (
-      open < inFlightMax * share &&
-      open * this.replyBytesExpected < inFlightBytesMax * share &&
-      this.requestBytes < inFlightBytesMax * share &&
-      this.waitingBytes + this.socket.writableLength < outputPauseBytes * share
-    )
+    const waiting = this.waitingBytes + this.socket.writableLength
+    return this.window.hasRoom(open, share) && waiting < this.limits.outputPauseBytes * share
   }
 
   private dispatch(args: readonly Buffer[]): void {
@@ -254,7 +245,7 @@ export class Connection {
     const command = this.commandOf(args[0] as Buffer)
     if (command !== undefined && this.answerAtOnce(command, args)) return
     const slot = this.queue.push(args)
-    this.requestBytes += slot.requestBytes
+    this.window.requestBytes += slot.requestBytes
     if (session.replies !== 'on') slot.silent = isSilent(session)
     const refusal = refusalOf(command, args)
     if (command === undefined || refusal !== undefined) {
@@ -321,7 +312,7 @@ export class Connection {
       return true
     }
     const slot = queue.push(args)
-    this.requestBytes += slot.requestBytes
+    this.window.requestBytes += slot.requestBytes
     slot.command = command
     slot.started = true
     if (command.order === 'read') this.enterLanes(slot, command, args)
@@ -368,8 +359,7 @@ export class Connection {
     const bytes = replyBytes(reply)
     slot.replyBytes = bytes
     this.waitingBytes += bytes
-    const sinking = this.replyBytesExpected - (this.replyBytesExpected >>> 3)
-    this.replyBytesExpected = Math.max(bytes, sinking)
+    this.window.noteReply(bytes)
     if (slot.lane !== undefined) {
       const ready = this.queue.ready
       const from = ready.length
@@ -402,7 +392,7 @@ export class Connection {
       if (this.socket.writableLength + writer.bytes >= this.limits.outputPauseBytes) return
       if (!slot.silent || isMessage(slot.reply)) writer.write(slot.reply, session.protocol)
       this.waitingBytes -= slot.replyBytes
-      this.requestBytes -= slot.requestBytes
+      this.window.requestBytes -= slot.requestBytes
       if (slot === this.alone) {
         this.alone = undefined
         this.noteLogin()

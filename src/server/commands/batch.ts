@@ -6,6 +6,7 @@
 // refusal by the cluster ends the batch until then. Later errors take the place of their command's reply.
 
 import { RingspunError } from '../../base/errors.js'
+import { CommandWindow, connectionLimits } from '../connection-limits.js'
 import { KeyOrder, laneOf, type Ticket } from '../key-order.js'
 import { error, type Reply, replyBytes } from '../resp/reply.js'
 import type { QueuedCommand, Session } from './command.js'
@@ -15,13 +16,6 @@ const MiB = 1024 * 1024
 
 /** With more bytes of replies, the remaining commands fail. */
 const replyBytesMax = 256 * MiB
-
-/** Open commands, and their bytes and the estimated bytes of their replies: the same bounds as for a connection. */
-const openMax = 1024
-const openBytesMax = 8 * MiB
-
-/** Expected bytes of a reply, before the first one. */
-const replyBytesGuess = 64 * 1024
 
 export const abortedBy = (text: string): Reply => error(`EXECABORT Transaction discarded because of: ${text}`)
 
@@ -48,10 +42,8 @@ class Batch {
   /** Place of the next command to admit. */
   private next = 0
   private open = 0
-  private openBytes = 0
+  private readonly window = new CommandWindow(connectionLimits)
   private replyBytes = 0
-  /** The largest recent reply, which counts less with time. */
-  private replyBytesExpected = replyBytesGuess
   /** A bound was reached: no command is admitted until half of it is free. */
   private isFull = false
   /** The open command must run alone. */
@@ -87,11 +79,7 @@ class Batch {
     if (queued === undefined || this.refusal !== undefined) return false
     if (this.open === 0) return true
     if (this.isAlone || this.mustRunAlone(queued)) return false
-    const share = this.isFull ? 0.5 : 1
-    this.isFull =
-      this.open >= openMax * share ||
-      this.openBytes >= openBytesMax * share ||
-      this.open * this.replyBytesExpected >= openBytesMax * share
+    this.isFull = !this.window.hasRoom(this.open, this.isFull ? 0.5 : 1)
     return !this.isFull
   }
 
@@ -106,7 +94,7 @@ class Batch {
     const write = command.order === 'write'
     const running: Running = { queued, at, write, blockedOn: 0, lane: undefined, moreLanes: undefined }
     this.open++
-    this.openBytes += queued.requestBytes
+    this.window.requestBytes += queued.requestBytes
     this.isAlone = this.mustRunAlone(queued)
     if (!this.isAlone) this.keys.enter(running, laneOf(command, args, command.keys?.[0] as number))
     if (running.blockedOn === 0) this.run(running)
@@ -159,9 +147,9 @@ class Batch {
     const bytes = replyBytes(reply)
     this.replies[running.at] = reply
     this.replyBytes += bytes
-    this.replyBytesExpected = Math.max(bytes, this.replyBytesExpected - (this.replyBytesExpected >>> 3))
+    this.window.noteReply(bytes)
     this.open--
-    this.openBytes -= running.queued.requestBytes
+    this.window.requestBytes -= running.queued.requestBytes
     this.keys.leave(running, this.ready)
     this.advance()
   }
