@@ -7,7 +7,8 @@ import { pairsJson, textJson } from '../exchange/entries.js'
 import type { Json } from '../exchange/json-values.js'
 import type { SourceLine } from '../exchange/read-lines.js'
 import { nameOf, parseRedisUrl } from '../load/targets/redis/address.js'
-import { Pipe, type Reply, ReplyError } from '../load/targets/redis/pipe.js'
+import { Pipe } from '../load/targets/redis/pipe.js'
+import { type Reply, ReplyError } from '../server/resp/reply-reader.js'
 
 /** Values of about so many keys are in memory at a time. */
 const pageKeys = 100

@@ -4,6 +4,7 @@
 
 import { errorTable, isErrorCode, RingspunError } from '../base/errors.js'
 import { type ClientTls, type Destination, dial, failureOf, placeOf } from '../server/dial.js'
+import { ReplyError, ReplyReader } from '../server/resp/reply-reader.js'
 import { passwordsIn, textIn } from './access.js'
 import { type Arguments, integerOption, type Option, UsageError } from './arguments.js'
 
@@ -75,7 +76,7 @@ export async function sendCommand(server: Server, words: readonly string[]): Pro
   })
   return new Promise((resolve, reject) => {
     const { password } = server
-    let received = Buffer.alloc(0)
+    let receivedBytes = 0
     let isLoggedIn = password === ''
     const fail = (reason: string) => {
       socket.destroy()
@@ -84,26 +85,28 @@ export async function sendCommand(server: Server, words: readonly string[]): Pro
     socket.setTimeout(idleMsMax, () => fail('the server does not answer'))
     socket.on('error', (error) => fail(failureOf(error)))
     socket.on('end', () => fail('the server closed the connection'))
-    socket.on('data', (chunk) => {
-      received = Buffer.concat([received, chunk])
-      if (received.length > replyBytesMax) return fail(`the reply has more than ${replyBytesMax} bytes`)
-      let reply = parseReply(received)
-      if (reply !== undefined && !isLoggedIn && (reply.kind !== 'error' || noPassword.test(reply.text))) {
+    const reader = new ReplyReader((reply) => {
+      const isError = reply instanceof ReplyError
+      if (!isLoggedIn && (!isError || noPassword.test(reply.message))) {
         isLoggedIn = true
-        received = received.subarray(reply.length)
-        reply = parseReply(received)
+        return
       }
-      if (reply === undefined) return
       socket.removeAllListeners('end')
       socket.end()
-      if (reply.kind === 'error') reject(errorOf(reply.text))
-      else if (reply.kind === 'simple') resolve(reply.text)
-      else {
-        try {
-          resolve(JSON.parse(reply.text))
-        } catch {
-          fail('the server is not ringspun')
-        }
+      if (isError) reject(errorOf(reply.message))
+      else
+        resolve(
+          typeof reply === 'string' ? reply : JSON.parse(Buffer.isBuffer(reply) ? reply.toString() : ''),
+        )
+    })
+    socket.on('data', (chunk: Buffer) => {
+      receivedBytes += chunk.length
+      if (receivedBytes > replyBytesMax) return fail(`the reply has more than ${replyBytesMax} bytes`)
+      try {
+        reader.push(chunk)
+      } catch {
+        // The bytes are no reply, or the reply is no JSON.
+        fail('the server is not ringspun')
       }
     })
     socket.resume()
@@ -133,25 +136,4 @@ function nameOf(words: readonly string[]): string {
 
 function encode(words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`
-}
-
-interface ParsedReply {
-  readonly kind: 'bulk' | 'simple' | 'error'
-  readonly text: string
-  /** Bytes with the framing. */
-  readonly length: number
-}
-
-/** One bulk string, simple string or error of RESP; undefined while it is incomplete. */
-function parseReply(bytes: Buffer): ParsedReply | undefined {
-  const end = bytes.indexOf('\r\n')
-  if (end < 0) return undefined
-  const line = bytes.toString('utf8', 1, end)
-  const length = end + 2
-  if (bytes[0] === 0x2d) return { kind: 'error', text: line, length }
-  if (bytes[0] === 0x2b) return { kind: 'simple', text: line, length }
-  if (bytes[0] !== 0x24) return { kind: 'bulk', text: '', length }
-  const whole = length + Number(line) + 2
-  if (bytes.length < whole) return undefined
-  return { kind: 'bulk', text: bytes.toString('utf8', length, whole - 2), length: whole }
 }

@@ -3,7 +3,7 @@
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { RedisSource } from '../../src/cli/import-redis.js'
-import { ReplyReader } from '../../src/load/targets/redis/pipe.js'
+import { ReplyReader } from '../../src/server/resp/reply-reader.js'
 
 const replies: Readonly<Record<string, string>> = {
   PING: '+PONG\r\n',

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { runByTurns, runLoad } from '../../dist/load/index.js'
-import { ReplyReader } from '../../dist/load/targets/redis/pipe.js'
+import { ReplyReader } from '../../dist/server/resp/reply-reader.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from '../cli/helpers.js'
 import { keysLeft, openCluster } from '../threads/cluster-helpers.js'
 

@@ -4,9 +4,10 @@
 // Invariant: it touches only keys that begin with the prefix of the run.
 
 import type { BucketProperties } from '../../../client/api.js'
+import type { Reply } from '../../../server/resp/reply-reader.js'
 import type { Connection, Found } from '../connection.js'
 import type { RedisAddress } from './address.js'
-import { Pipe, type Reply } from './pipe.js'
+import { Pipe } from './pipe.js'
 
 const none: Found = { values: [] }
 const deletesAtOnce = 512
