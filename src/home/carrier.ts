@@ -55,7 +55,7 @@ export class Carrier {
     try {
       local.keepFrom(0)
       const { identity, hasAnswered } = await joinFirst(this.parts, record)
-      contact.isOpening = hasAnswered
+      if (hasAnswered) contact.phase = 'opening'
       this.following = local.follow(
         (key, stamp) => {
           const now = clock.now()
@@ -112,7 +112,7 @@ export class Carrier {
       if (pauses.isOver) return
       walls.note(clock.wall())
       // Before that, the home may have lost what this host knew of.
-      if (contact.isCaughtUp) hearing.position.settle(clock.now())
+      if (contact.phase === 'caught-up') hearing.position.settle(clock.now())
       await progress.saveIfDue()
       const { homeTime } = contact
       if (homeTime !== undefined) forgetting.look(homeTime)
@@ -180,7 +180,7 @@ export class Carrier {
     const isRecent = lastError !== undefined && (!contact.isOpen || now - lastError.at < errorMs)
     const [large] = sending.tooLarge
     return {
-      connected: contact.isOpen || contact.isOpening,
+      connected: contact.phase !== 'closed',
       owedKeys: owed.size,
       oldestOwedMs: owed.since === undefined ? 0 : now - owed.since,
       // Beats come back within two seconds or so.

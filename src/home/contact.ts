@@ -1,9 +1,10 @@
 // The contact of this host with its home. It begins by a meeting, and goes on with a watch and a beat every second. When beats do not come
 // back by the watch, the connection was lost, or the home was set back, the contact begins anew: watches are known to die without a word.
 //
-//     join --> meet --> open a watch --> beat each second --> own beat comes back --> beat each second
-//       ^      (judge)                   `isOpen`             `isCaughtUp`                    |
-//       '------------------ pause <-- `check` throws, or `isOver` is set <--------------------'
+//     phase:  closed or opening                  open                 caught-up
+//             join --> meet --> open a watch --> beat each second --> own beat comes back --> beat each second
+//               ^      (judge)                                                                       |
+//               '------------------ pause <-- `check` throws, or `ending` is set <-------------------'
 //
 // Owed keys are carried only while there is contact, and not while this host begins anew (walks.ts).
 
@@ -51,12 +52,14 @@ export interface ContactParts extends CarrierParts {
   readonly progress: Progress
 }
 
+/**
+ * opening: the home has answered just now, and the contact opens as long as nothing fails. caught-up: it is open, and this host has heard
+ * all that the home had when the contact began.
+ */
+type Phase = 'closed' | 'opening' | 'open' | 'caught-up'
+
 export class Contact {
-  isOpen = false
-  /** The home has answered just now, and the contact opens as long as nothing fails. */
-  isOpening = false
-  /** This host has heard all that the home had when the contact began. */
-  isCaughtUp = false
+  phase: Phase = 'closed'
   /** This host's clock minus the home's. */
   clockSkewMs: Millis = 0
   /** When the last beat was sent that came back: all that the home had then is heard. */
@@ -73,7 +76,8 @@ export class Contact {
   private refusals = 0
   /** The home gives numbers again that it has given before. */
   private isSetBack = false
-  private isOver = false
+  /** The phase that follows the open contact; undefined while that shall go on. */
+  private ending: 'closed' | 'opening' | undefined
   private twin: { readonly position: Revision; readonly heardAt: Millis } | undefined
 
   constructor(parts: ContactParts) {
@@ -81,10 +85,14 @@ export class Contact {
     this.heardUntil = parts.clock.now()
   }
 
+  get isOpen(): boolean {
+    return this.phase === 'open' || this.phase === 'caught-up'
+  }
+
   /** The home's clock now; undefined unless this host hears all. */
   get homeTime(): Millis | undefined {
     const { clock, progress } = this.parts
-    return this.isCaughtUp ? progress.beatAt + clock.now() - this.heardUntil : undefined
+    return this.phase === 'caught-up' ? progress.beatAt + clock.now() - this.heardUntil : undefined
   }
 
   /** Goes on until the carrier is closed. Never rejects. */
@@ -96,7 +104,7 @@ export class Contact {
         await this.talk()
         failures = 0
       } catch (error) {
-        this.isOpening = false
+        this.phase = 'closed'
         // The end of the carrier ends all calls.
         if (!pauses.isOver) failed(error)
         if (clock.now() - begunAt > steadyMs) failures = 0
@@ -125,8 +133,7 @@ export class Contact {
 
   /** The contact ends within a second, and another one begins. */
   beginAgain(): void {
-    this.isOpening ||= this.isOpen
-    this.isOver = true
+    this.ending = this.isOpen ? 'opening' : 'closed'
   }
 
   private async talk(): Promise<void> {
@@ -142,7 +149,7 @@ export class Contact {
     const isHearingAll = comparing?.stage === 'hearing'
     const after = isHearingAll ? comparing.told : position.settled
     for (const [key, revision] of known.later(after)) hearing.untold.set(key, revision)
-    this.isOver = false
+    this.ending = undefined
     this.refusals = 0
     this.begunAt = clock.now()
     this.toldAt = this.begunAt
@@ -152,21 +159,19 @@ export class Contact {
       after,
       (news) => this.hear(news),
       () => {
-        this.isOver = true
+        this.ending ??= 'closed'
       },
     )
-    this.isOpen = true
-    this.isOpening = false
+    this.phase = 'open'
     if (exchange.renewSince === undefined) sending.open()
     try {
-      while (!this.isOver && !pauses.isOver) {
+      while (this.ending === undefined && !pauses.isOver) {
         void this.beat()
         await pauses.for(beatEveryMs)
         this.check()
       }
     } finally {
-      this.isOpen = false
-      this.isCaughtUp = false
+      this.phase = this.ending ?? 'closed'
       sending.hold()
       watch.close()
     }
@@ -224,13 +229,13 @@ export class Contact {
     if (this.isSetBack) throw new Error('the home was set back')
     if (hearing.isFull) this.fullUntil = now
     // Beats of other hosts may still be told when the home refuses those of this host. Entries come before a later beat, and may be many.
-    const heardAt = this.isCaughtUp ? Math.max(this.heardUntil, this.entryAt) : this.toldAt
+    const heardAt = this.phase === 'caught-up' ? Math.max(this.heardUntil, this.entryAt) : this.toldAt
     if (now - Math.max(heardAt, this.fullUntil) > silentMsMax)
       throw new Error('the watch of the home is silent')
     if (this.refusals > refusalsMax) throw new Error('the home refuses the beats of this host')
     const { homeTime } = this
     if (homeTime !== undefined && hearing.comparing === undefined && this.isCompareDue(homeTime))
-      this.isOver = true
+      this.ending ??= 'closed'
   }
 
   private beatText(isAfterLoss = false): string {
@@ -292,10 +297,10 @@ export class Contact {
     progress.proven = beat.through
     this.heardUntil = beat.sent
     this.measureSkew(clock.wall() - (clock.now() - beat.sent), at)
-    if (beat.sent >= this.begunAt && !this.isCaughtUp) this.caughtUp()
+    if (beat.sent >= this.begunAt && this.phase === 'open') this.caughtUp()
     // The host may just have found that the home lacks more.
     const through = Math.min(beat.through, progress.through)
-    if (this.isCaughtUp) progress.proofs.add(Math.min(at, clock.wall()), through)
+    if (this.phase === 'caught-up') progress.proofs.add(Math.min(at, clock.wall()), through)
   }
 
   /** Another host has beaten under this host's name since their meeting with the home. */
@@ -323,7 +328,7 @@ export class Contact {
 
   private caughtUp(): void {
     const { clock, hearing, known, owed } = this.parts
-    this.isCaughtUp = true
+    this.phase = 'caught-up'
     // The home has lost what it has not told again.
     for (const key of hearing.untold.keys()) {
       known.delete(key)
