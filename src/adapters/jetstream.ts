@@ -8,7 +8,7 @@ import { Buffer } from 'node:buffer'
 import type { StreamConfig } from '@nats-io/jetstream'
 import type { Millis } from '../base/units.js'
 import type { Shape } from '../client/option-checks.js'
-import { callable, checkOptions, integer, onUse, such } from '../client/option-checks.js'
+import { callable, checkOptions, integer, onUse, shortName } from '../client/option-checks.js'
 import type { HomeSettings } from '../home/carrier.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../home/home.js'
 import { now, setTimeout } from '../runtime/threads/clock.js'
@@ -35,13 +35,9 @@ export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
 }
 
 /** Name and host become parts of subjects. */
-const token = such(
-  '1 to 32 characters of A-Z a-z 0-9 _ -',
-  (value) => typeof value === 'string' && /^[A-Za-z0-9_-]{1,32}$/.test(value),
-)
 const shape: Shape<JetstreamOptions> = {
-  name: token,
-  host: token,
+  name: shortName,
+  host: shortName,
   connect: callable('a function that opens a connection to NATS'),
   replicas: integer(1, 5),
   join: onUse,

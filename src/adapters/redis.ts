@@ -9,7 +9,7 @@ import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { Tier, TierChange, TierEntry, TierSetOptions } from '../client/cache/api.js'
-import { describe } from '../client/keys.js'
+import { checkInteger, invalidOption } from '../client/option-checks.js'
 import { encodeValue } from '../client/values/codec.js'
 import { now } from '../runtime/threads/clock.js'
 import { answerOf } from './redis-tier/answer-of.js'
@@ -34,14 +34,9 @@ export interface RedisTierOptions {
  */
 export function redisTier<T>(client: RedisClient, options: RedisTierOptions): Tier<T> {
   const { prefix, timeout = 1_000 } = options ?? {}
-  if (typeof prefix !== 'string' || prefix === '') {
-    const reason = `prefix must be text that all keys of this cache in Redis begin with, got ${describe(prefix)}`
-    throw new RingspunError('option-invalid', reason, { option: 'prefix' })
-  }
-  if (!Number.isInteger(timeout) || timeout < 1 || timeout > limits.timeoutMsMax) {
-    const reason = `timeout must be an integer from 1 to ${limits.timeoutMsMax}, got ${describe(timeout)}`
-    throw new RingspunError('option-invalid', reason, { option: 'timeout' })
-  }
+  if (typeof prefix !== 'string' || prefix === '')
+    throw invalidOption('prefix', 'text that all keys of this cache in Redis begin with', prefix)
+  checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
   return new RedisTier(commandsOf(client), prefix, timeout)
 }
 

@@ -130,6 +130,12 @@ export function oneOf(...choices: readonly string[]): Check {
   return (name, value) => checkOneOf(name, value, choices)
 }
 
+/** Of a host, or of a home in NATS. */
+export const shortName: Check = such(
+  '1 to 32 characters of A-Z a-z 0-9 _ -',
+  (value) => typeof value === 'string' && /^[A-Za-z0-9_-]{1,32}$/.test(value),
+)
+
 export function callable(rule = 'a function'): Check {
   return such(rule, (value) => typeof value === 'function')
 }

@@ -51,7 +51,7 @@ export const cacheShape: Shape<CacheOptions<never>> = {
 
 export const setShape: Shape<CacheSetOptions> = { ...lifetimeShape, tags: (_name, tags) => checkTags(tags) }
 export const keepShape: Shape<KeepOptions> = { ...setShape, store: checkFlag }
-const getShape: Shape<Omit<CacheGetOptions, 'explain'>> = {
+export const getShape: Shape<Omit<CacheGetOptions, 'explain'>> = {
   ...setShape,
   signal: abortSignal,
   mode: oneOf('normal', 'load', 'bypass'),

@@ -9,9 +9,16 @@ import type { Home } from '../../home/home.js'
 import { within } from '../../runtime/threads/within.js'
 import { describe } from '../keys.js'
 import type { Shape } from '../option-checks.js'
-import { checkFlag, checkOptions, integer, invalidOption, onUse, orNull } from '../option-checks.js'
+import {
+  checkFlag,
+  checkOptions,
+  integer,
+  invalidOption,
+  onUse,
+  orNull,
+  shortName,
+} from '../option-checks.js'
 
-const hostName = /^[A-Za-z0-9_-]{1,32}$/
 const methods = [
   'join',
   'put',
@@ -60,17 +67,11 @@ function checkHomeSettings(given: unknown): CheckedHomeSettings {
     const reason = `the settings of a home need a home with the method ${missing}, got ${describe(home)}`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
-  if (typeof host !== 'string' || !hostName.test(host)) {
-    const reason = `host, the name of this host, must be 1 to 32 characters of A-Z a-z 0-9 _ -, got ${describe(host)}`
-    throw new RingspunError('option-invalid', reason, { option: 'host' })
-  }
-  if (typeof name !== 'string') {
-    const reason = `the name of a home must be text, got ${describe(name)}`
-    throw new RingspunError('option-invalid', reason, { option: 'name' })
-  }
+  shortName('host', host)
+  if (typeof name !== 'string') throw invalidOption('name', 'text', name)
   return {
     home,
-    host,
+    host: host as string,
     name,
     join,
     forgetAfterMs: forgetAfterMs ?? forgetAfterMsDefault,
