@@ -5,34 +5,38 @@ import { expect, onTestFinished, test } from 'vitest'
 import { Connection, serve, temporary } from '../cli/helpers.js'
 import { request } from './harness.js'
 
-test('GET sees what the last command of the connection has left', async () => {
-  const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
-  const connection = await Connection.open(serving.port)
-  const say = (line: string) => connection.say(...line.split(' '))
-  const steps: readonly (readonly [line: string, value: unknown])[] = [
-    ['SET k first', 'first'],
-    ['SET k second EX 100', 'second'],
-    ['SET k third PX 1', null],
-    ['SET k fourth', 'fourth'],
-    ['PERSIST k', 'fourth'],
-    ['DEL k', null],
-    ['SET k fifth', 'fifth'],
-    ['FLUSHDB', null],
-    ['SELECT 3', null],
-    ['SET k sixth', 'sixth'],
-    ['SELECT 0', null],
-  ]
-  for (const [line, value] of steps) {
-    await say(line)
-    if (line.includes('PX')) await new Promise((resolve) => setTimeout(resolve, 5))
-    // Twice in one pipeline: the second is read while the first is open, if that needs messages.
-    expect([line, ...(await Promise.all([say('GET k'), say('GET k')]))]).toEqual([line, value, value])
-  }
-  await say('HSET h field value')
-  await expect(say('GET h')).rejects.toThrow('WRONGTYPE')
-  expect(await say('INFO stats')).toMatch(/keyspace_hits:13\r\nkeyspace_misses:10\r\n/)
-  expect((await serving.end('SIGTERM')).status).toBe(0)
-})
+test.each(['2', '1'])(
+  'GET sees what the last command of the connection has left, with r = w = %s',
+  async (quorum) => {
+    const sizes = ['--nodes', '3', '--partitions', '16', '--memory', '32']
+    const serving = await serve('--dir', temporary(), ...sizes, '--r', quorum, '--w', quorum)
+    const connection = await Connection.open(serving.port)
+    const say = (line: string) => connection.say(...line.split(' '))
+    const steps: readonly (readonly [line: string, value: unknown])[] = [
+      ['SET k first', 'first'],
+      ['SET k second EX 100', 'second'],
+      ['SET k third PX 1', null],
+      ['SET k fourth', 'fourth'],
+      ['PERSIST k', 'fourth'],
+      ['DEL k', null],
+      ['SET k fifth', 'fifth'],
+      ['FLUSHDB', null],
+      ['SELECT 3', null],
+      ['SET k sixth', 'sixth'],
+      ['SELECT 0', null],
+    ]
+    for (const [line, value] of steps) {
+      await say(line)
+      if (line.includes('PX')) await new Promise((resolve) => setTimeout(resolve, 5))
+      // Twice in one pipeline: the second is read while the first is open, if that needs messages.
+      expect([line, ...(await Promise.all([say('GET k'), say('GET k')]))]).toEqual([line, value, value])
+    }
+    await say('HSET h field value')
+    await expect(say('GET h')).rejects.toThrow('WRONGTYPE')
+    expect(await say('INFO stats')).toMatch(/keyspace_hits:13\r\nkeyspace_misses:10\r\n/)
+    expect((await serving.end('SIGTERM')).status).toBe(0)
+  },
+)
 
 test('in a pipeline that comes at once, each GET sees what the commands before it have left', async () => {
   const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')

@@ -15,7 +15,7 @@ import { handDriven } from '../hand-driven.js'
 
 /** A node with keys of a bucket that is cleared now. */
 function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
-  const { ports, storage, memory, clock } = handDriven({ memoryBytes })
+  const { ports, storage, store, memory, clock } = handDriven({ memoryBytes })
   const hashOf = (key: Key) => hashKey([1, 2], key.slice(-5))
   const put = (generation: number, index: number) => {
     const key = `${bucketPrefix('carts', generation)}${String(index).padStart(5, '0')}` as Key
@@ -44,7 +44,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
     }
     return memory.objects - 100
   }
-  return { run, drops, put, memory }
+  return { run, drops, put, memory, store, storage }
 }
 
 /** Slots of the index that a search may have to pass. */
@@ -62,6 +62,22 @@ describe('drops', () => {
   it('takes all old keys and no new one, and ends', () => {
     const { run, drops } = begin()
     expect(run(500, 0)).toBe(0)
+    expect(drops.nextDue()).toBeUndefined()
+  })
+
+  it('reads the store again after a minute when rows could not be read, and then ends', () => {
+    const { run, drops, memory, store, storage } = begin(undefined, 0)
+    memory.hasAllRows = false
+    storage.trees.isEmpty = (partition) => partition !== 3
+    run(500, 0)
+    expect(store.walks).toHaveLength(1)
+    store.walks.pop()?.end(new Error('unreadable'))
+    run(59_000, 0)
+    expect(store.walks).toHaveLength(0)
+    run(2_000, 0)
+    expect(store.walks).toHaveLength(1)
+    store.walks.pop()?.end()
+    run(500, 0)
     expect(drops.nextDue()).toBeUndefined()
   })
 
