@@ -21,10 +21,10 @@ const orders = {
       for (let seen = words[1]; Atomics.compareExchange(words, 1, seen, seen + 1) !== seen; ) seen = words[1]
     }
   },
-  /** Writes the same number to two words, one after the other, until the process is killed. */
+  /** Writes the same number to two words, one after the other, until the process is killed. It counts on from the last process. */
   write({ name }) {
     const words = wordsOf(name)
-    for (let i = 1; ; i = (i + 1) | 0) {
+    for (let i = Atomics.load(words, 1) + 1; ; i = (i + 1) | 0) {
       Atomics.store(words, 0, i)
       Atomics.store(words, 1, i)
     }
