@@ -351,10 +351,12 @@ describe('one word finds sender, type and handler', () => {
       expect(names.length, actor).toBeGreaterThan(0)
       const files = filesOf([`src/actors/${actor}`], ['.ts']).map(sourceOf)
       const handlers = new Set(files.flatMap(declaredFunctions))
+      // An answer may have an entry of its name in the record of each request that takes it.
+      const answers = files.find(({ path }) => path.endsWith('/answers.ts'))?.text ?? ''
       for (const name of names) {
         const type = messages.get(name)?.type ?? ''
         const wanted = camel(type)
-        if (!handlers.has(wanted))
+        if (!handlers.has(wanted) && !new RegExp(`[{\\n] +'?${type}'?[:(]`).test(answers))
           faults.push(
             `src/actors/${actor}/${actor}.ts:1 '${type}' has no handler: write the function ${wanted}`,
           )
