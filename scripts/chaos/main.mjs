@@ -28,6 +28,8 @@ const wanted = (positionals.length > 0 ? positionals : Object.keys(rounds)).map(
 })
 // One for each folder of a round.
 process.setMaxListeners(1_000)
+// Children and folders are removed on 'exit', which a signal without a listener would skip.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 let failed = 0
 for (const { name, round, cycles } of wanted) {
   const began = performance.now()
