@@ -319,6 +319,13 @@ describe('how things look', () => {
   })
 })
 
+it('a test on real threads that repeats is a long one', () => {
+  const repeating = everything.filter(
+    ({ path, text }) => path.includes('.system.') && text.includes('/runs.js'),
+  )
+  expectNone(repeating.map(({ path }) => `${path} never runs whole: make it a file *.long.test.ts`))
+})
+
 describe('one word finds sender, type and handler', () => {
   const messages = messagesOf(filesOf(['src/protocol'], ['.ts']).map(sourceOf))
   const understood = unionsOf(sourceOf('src/protocol/envelope.ts'))
