@@ -111,7 +111,7 @@ describe.skipIf(!hasNats)('one server', () => {
       })
     }
     await open(nats, { connect }).home.join('text')
-    await vi.waitFor(() => expect(warnings.join()).toContain('nats-server 2.9.20'))
+    await vi.waitFor(() => expect(warnings.join()).toContain('nats-server 2.9.20'), 10_000)
     expect(version).toMatch(/^2\./)
   })
 

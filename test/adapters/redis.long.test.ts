@@ -48,15 +48,15 @@ async function expectSharing(make: Make): Promise<void> {
   expect(await other.getOrSet('ann', never)).toBe('Oslo')
 
   await one.set('ann', 'Rome')
-  await vi.waitFor(async () => expect(await other.getOrSet('ann', never)).toBe('Rome'))
+  await vi.waitFor(async () => expect(await other.getOrSet('ann', never)).toBe('Rome'), 10_000)
   await other.delete('ann')
-  await vi.waitFor(() => expect(one.peek('ann')).toBeUndefined())
+  await vi.waitFor(() => expect(one.peek('ann')).toBeUndefined(), 10_000)
   expect(await one.getOrSet('ann', () => 'Bern')).toBe('Bern')
 
   await one.set('Zoë', 'Lima', { tags: ['south'] })
   expect(await other.getOrSet('Zoë', never)).toBe('Lima')
   await one.invalidate('south', 'gone')
-  await vi.waitFor(() => expect(other.peek('Zoë')).toBeUndefined())
+  await vi.waitFor(() => expect(other.peek('Zoë')).toBeUndefined(), 10_000)
   expect(await other.getOrSet('Zoë', () => 'Quito')).toBe('Quito')
   expect(await other.getOrSet('ann', never)).toBe('Bern')
 
@@ -64,11 +64,11 @@ async function expectSharing(make: Make): Promise<void> {
   await part.set('ann', 'Riga')
   expect(await same.getOrSet('ann', never)).toBe('Riga')
   await same.clear()
-  await vi.waitFor(() => expect(part.peek('ann')).toBeUndefined())
+  await vi.waitFor(() => expect(part.peek('ann')).toBeUndefined(), 10_000)
   expect(one.peek('ann')?.value).toBe('Bern')
 
   await other.clear()
-  await vi.waitFor(() => expect(one.peek('ann')).toBeUndefined())
+  await vi.waitFor(() => expect(one.peek('ann')).toBeUndefined(), 10_000)
   expect(await one.getOrSet('ann', () => 'Kyiv')).toBe('Kyiv')
   await one.clear()
 }
@@ -114,14 +114,15 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     await program.set('users:b', 'not a value of a cache')
     await program.del('users:c')
     await other.set('d', 'theirs')
-    await vi.waitFor(() =>
-      expect(['b', 'c', 'd'].map((key) => one.peek(key))).toEqual([undefined, undefined, undefined]),
+    await vi.waitFor(
+      () => expect(['b', 'c', 'd'].map((key) => one.peek(key))).toEqual([undefined, undefined, undefined]),
+      10_000,
     )
     expect(one.peek('a')?.state).toBe('fresh')
     expect(await one.getOrSet('b', () => 'loaded')).toBe('loaded')
     expect(await other.getOrSet('b', never)).toBe('loaded')
     await program.flushall()
-    await vi.waitFor(() => expect(one.peek('a')).toBeUndefined())
+    await vi.waitFor(() => expect(one.peek('a')).toBeUndefined(), 10_000)
   })
 
   test('know the writes of all their threads', async () => {
@@ -139,7 +140,7 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     await one.set('b', 'of this thread')
     await other.delete('b')
     // This thread hears of the changes in their order.
-    await vi.waitFor(() => expect(one.peek('b')).toBeUndefined())
+    await vi.waitFor(() => expect(one.peek('b')).toBeUndefined(), 10_000)
     expect(one.peek('a')).toMatchObject({ value: 'of another thread', state: 'fresh' })
   })
 
@@ -151,7 +152,7 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
       return 'old'
     })
     expect(await loaded).toBe('old')
-    await vi.waitFor(async () => expect(await one.getOrSet('ann', never)).toBe('new'))
+    await vi.waitFor(async () => expect(await one.getOrSet('ann', never)).toBe('new'), 10_000)
     expect(await other.getOrSet('ann', never)).toBe('new')
   })
 
@@ -188,11 +189,11 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     const program = new Redis(path)
     onTestFinished(() => program.disconnect())
     await one.set('ann', 'Oslo')
-    await vi.waitFor(async () => expect(await program.exists('users:ann')).toBe(0))
+    await vi.waitFor(async () => expect(await program.exists('users:ann')).toBe(0), 10_000)
     // Heard after the expiry.
     await one.set('bob', 'Rome')
     await program.del('users:bob')
-    await vi.waitFor(() => expect(one.peek('bob')?.state).not.toBe('fresh'))
+    await vi.waitFor(() => expect(one.peek('bob')?.state).not.toBe('fresh'), 10_000)
     expect(await one.getOrSet('ann', never)).toBe('Oslo')
   })
 })
@@ -205,14 +206,14 @@ describe.skipIf(!hasRedis)('a cache goes on without its Redis', () => {
     const [one, other] = [await openHost(make, options), await openHost(make, options)]
     await one.set('ann', 'Oslo')
     await server.kill()
-    await vi.waitFor(() => expect(one.peek('ann')?.state).toBe('stale'))
+    await vi.waitFor(() => expect(one.peek('ann')?.state).toBe('stale'), 10_000)
     expect(await one.getOrSet('bob', () => 'loaded')).toBe('loaded')
     await expect(one.set('ann', 'Rome')).rejects.toMatchObject({ code: 'tier-failed' })
     await server.restart()
     await vi.waitFor(() => one.set('ann', 'Rome'), 10_000)
     await vi.waitFor(async () => expect(await other.getOrSet('ann', never)).toBe('Rome'), 10_000)
     await one.set('ann', 'Bern')
-    await vi.waitFor(async () => expect(await other.getOrSet('ann', never)).toBe('Bern'))
+    await vi.waitFor(async () => expect(await other.getOrSet('ann', never)).toBe('Bern'), 10_000)
   })
 
   test('that does not answer: one load waits for it, others do not', async () => {

@@ -13,8 +13,6 @@ import { hunt } from './stale.js'
 import { lines } from './stale-plants.mjs'
 
 const timeout = 600_000
-/** These lines matter after the changes of a hunt, so few changes do. */
-const afterChanges = ['the cluster is closed', 'the link is cut', 'its deletion could not be stored']
 
 // RINGSPUN_RUNS=3 hunts with three seeds.
 test.each(seeds(1, 1))(
@@ -41,10 +39,7 @@ test.each(Object.keys(lines))(
     onTestFinished(() => rmSync(home, { recursive: true, force: true }))
     const copy = copyBuild(home)
     await plant(copy, new URL('./stale-plants.mjs', import.meta.url).href, line)
-    const { faults } = await hunt({
-      dist: `${pathToFileURL(copy).href}/`,
-      steps: afterChanges.includes(line) ? 50 : 1_000,
-    })
+    const { faults } = await hunt({ dist: `${pathToFileURL(copy).href}/`, steps: 1_000 })
     expect(faults).toBeGreaterThan(0)
   },
 )

@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import type { LocalCluster } from '../../../dist/client/cluster.js'
 import { homeText } from '../../../dist/home/record.js'
 import type { Cluster } from '../../../dist/index.js'
 import { metricsOf } from '../../../dist/monitor/monitor.js'
@@ -34,7 +35,8 @@ describe('three hosts', () => {
     const [here, there] = carts as [(typeof carts)[0], (typeof carts)[0]]
     await here.put('ann', 'tea')
     await untilIs(there, 'ann', 'tea')
-    // The third host has never named the bucket.
+    // The third host has never named the bucket. Used before it hears of it, the bucket would be one of its own.
+    await until('the third host has heard of it', () => (c as LocalCluster).hasBucket('carts'))
     const third = c.bucket<string>('carts')
     await untilIs(third, 'ann', 'tea')
     expect(third.properties).toMatchObject({ home: 'all', conflicts: 'siblings', clockEntries: 32 })

@@ -44,7 +44,7 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
     const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
     const away = (cluster.admin.ring().preferences[0] ?? []).slice(0, 2)
     expect(partitionsThatMiss(cluster, away)).toBeGreaterThan(0)
-    await stall(cluster, away, 4_000)
+    await stall(cluster, away, 8_000)
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`)
     await bucket.putMany(
       keys.map((key, i) => [key, i] as const),
