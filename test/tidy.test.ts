@@ -321,7 +321,7 @@ describe('how things look', () => {
 
 it('a test on real threads that repeats is a long one', () => {
   const repeating = everything.filter(
-    ({ path, text }) => path.includes('.system.') && text.includes('/runs.js'),
+    ({ path, text }) => path.includes('.system.') && /\/runs\.js/.test(text),
   )
   expectNone(repeating.map(({ path }) => `${path} never runs whole: make it a file *.long.test.ts`))
 })

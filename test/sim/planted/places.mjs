@@ -39,7 +39,7 @@ export const placeBugs = [
   },
   {
     name: 'a hint is deleted although it was written again on its way',
-    near: 171,
+    near: 192,
     file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'storeHint',
     plant: (storeHint) => (state, envelope, message, turn) => {
