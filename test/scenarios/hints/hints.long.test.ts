@@ -91,6 +91,10 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
       cluster.machine.kill(1 + ((death + 1) % 5))
       await Promise.all(begun)
       await until('all live', () => cluster.status().nodes.every(({ state }) => state === 'up'))
+      // The gateway asks no node of whose new life it has not heard.
+      await until('this thread was told so', () =>
+        Object.values(statesSeen(cluster)).every((state) => state === 'up'),
+      )
     }
     // Only a put whose coordinator died has an unknown outcome. None was refused for lack of replicas.
     expect([...failures.keys()].filter((code) => code !== 'coordinator-lost')).toEqual([])
