@@ -158,21 +158,23 @@ class RedisTier<T> implements Tier<T> {
   private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
     if (now() < this.pausedUntil)
       throw new RingspunError('tier-failed', 'Redis has just not answered in time')
-    const whenReady = async () => {
-      await this.watcher?.ready()
-      return work()
-    }
-    return answerOf(this.timeout, signal, whenReady, () => {
+    return this.ask(signal, work, () => {
       this.pausedUntil = now() + pauseMs
     })
   }
 
   /** For changes by the application, which fail with the tier. */
   private change(work: () => Promise<unknown>): Promise<unknown> {
-    return answerOf(this.timeout, undefined, async () => {
+    return this.ask(undefined, work)
+  }
+
+  /** The work begins when changes are heard. The timeout covers that wait too. */
+  private ask<R>(signal: AbortSignal | undefined, work: () => Promise<R>, onLate?: () => void): Promise<R> {
+    const whenReady = async () => {
       await this.watcher?.ready()
       return work()
-    })
+    }
+    return answerOf(this.timeout, signal, whenReady, onLate)
   }
 }
 
