@@ -21,7 +21,7 @@ import { InvariantChecker } from './invariant-checker.js'
 import type { Nemesis } from './nemesis.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 import type { SimOperation } from './plan.js'
-import { describe, Judge, wrongAccount, wrongList } from './recount.js'
+import { describe, heldBy, Judge, wrongAccount, wrongList } from './recount.js'
 import type { World } from './world.js'
 
 export interface Violation {
@@ -196,9 +196,10 @@ export class Checks {
     this.noteWall()
     for (const life of world.nodes.values()) {
       const { node, host, storage, alive } = life
-      const wrong = wrongAccount(life, world.ring)
+      const held = heldBy(life, world.ring)
+      const wrong = wrongAccount(life, world.ring, held)
       if (wrong !== undefined) this.fail('an account is wrong', wrong)
-      const list = wrongList(life, world.ring, world.wall(), this.nemesis.clockIsTrue)
+      const list = wrongList(life, world.ring, world.wall(), this.nemesis.clockIsTrue, held)
       if (list !== undefined) this.fail('a list is wrong', list)
       const seconds = alive ? 0 : (this.away.get(node) ?? 0) + 1
       this.away.set(node, seconds)

@@ -36,21 +36,38 @@ export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Ui
   return objects
 }
 
+interface Held {
+  readonly key: Key
+  readonly hash: number
+  readonly object: Uint8Array
+  /** When its last value expires. */
+  readonly ends: Millis
+}
+
+/** The objects of a running node, read once for its accounts and all its lists. */
+export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
+  const held: Held[] = []
+  if (node.host === undefined) return held
+  for (const [key, object] of objectsOf(node)) {
+    const ends = endOf(object, 0, object.length, Number.NEGATIVE_INFINITY)
+    held.push({ key, hash: hashOf(ring, key), object, ends })
+  }
+  return held
+}
+
 /** The first account of the node that is wrong. */
-export function wrongAccount(node: SimNode, ring: Ring): string | undefined {
+export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
   const accounts = node.host?.accounts
   if (accounts === undefined) return undefined
   accounts.advance(accounts.asOf)
   const counted = new Map<string, BucketAccounts>()
   const signature = { high: 0, low: 0 }
-  for (const [key, object] of objectsOf(node)) {
-    const hash = hashOf(ring, key)
+  for (const { key, hash, object, ends } of held) {
     const prefix = key.slice(0, key.indexOf('\0') + 1)
     const partition = partitionOf(ring, hash)
     const bucket = counted.get(prefix) ?? new BucketAccounts(prefix, ring.partitions)
     counted.set(prefix, bucket)
     sign(object, hash, signature)
-    const ends = endOf(object, 0, object.length, Number.NEGATIVE_INFINITY)
     bucket.at(partition).change(1, ends, accounts.asOf, key.length + object.length, signature)
   }
   for (const prefix of new Set([...counted.keys(), ...(accounts.prefixes() ?? [])])) {
@@ -70,31 +87,37 @@ export function wrongAccount(node: SimNode, ring: Ring): string | undefined {
 }
 
 /** The first list of the node that does not fit its objects. `isClockTrue`: no fault has moved a wall clock. */
-export function wrongList(node: SimNode, ring: Ring, wall: Millis, isClockTrue: boolean): string | undefined {
+export function wrongList(
+  node: SimNode,
+  ring: Ring,
+  wall: Millis,
+  isClockTrue: boolean,
+  held = heldBy(node, ring),
+): string | undefined {
   const { lists, accounts } = node.host ?? {}
   if (lists === undefined || accounts === undefined || lists.buckets.length === 0) return undefined
   accounts.advance(accounts.asOf)
-  const objects = objectsOf(node)
+  const placeOf = (key: Key) => `node ${node.node}, ${keyOf(key)}`
   for (const { prefix, lists: own } of lists.buckets) {
+    const whole = held.filter(
+      ({ key, hash, object }) => key.startsWith(prefix) && hasValidChecksum(object, hash),
+    )
     for (const { fields, sorted, state, expiredUntil } of own) {
       if (state !== 'ready') continue
       const { entries } = sorted.page({ from: '', to: '\u0100' }, sorted.count, Number.MAX_VALUE, false)
       const left = new Set(entries)
-      for (const [key, object] of objects) {
-        const hash = hashOf(ring, key)
-        if (!key.startsWith(prefix) || !hasValidChecksum(object, hash)) continue
+      for (const { key, hash, object, ends } of whole) {
         const entry =
           fields.length === 0
             ? keyEntry(key, prefix.length)
             : objectEntry(object, 0, object.length, fields, key, prefix.length)
         if (entry === undefined) continue
-        const ends = endOf(object, 0, object.length, Number.NEGATIVE_INFINITY)
-        const place = `node ${node.node}, ${keyOf(key)}`
         // After the clock was set back, the list is made again when a range asks for it.
-        if (ends > wall && wall >= expiredUntil && !left.has(entry)) return `${place} is missing`
+        if (ends > wall && wall >= expiredUntil && !left.has(entry)) return `${placeOf(key)} is missing`
         // Nothing tells the list of a second expiry, or of one in the store alone. The accounts do not know the latter either.
         const isTold = isClockTrue && accounts.of(prefix, partitionOf(ring, hash)) !== undefined
-        if (isTold && ends <= accounts.asOf && left.has(entry)) return `${place} is dead, and still there`
+        if (isTold && ends <= accounts.asOf && left.has(entry))
+          return `${placeOf(key)} is dead, and still there`
         left.delete(entry)
       }
       const [strange] = left
