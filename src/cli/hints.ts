@@ -2,7 +2,7 @@
 
 import type { HintReport } from '../client/api-reports.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from './arguments.js'
-import { sendCommand, serverOf, serverOptions } from './send-command.js'
+import { sendCommand, sendOrder, serverOf, serverOptions } from './send-command.js'
 import { bytes, duration, print, printJson, table } from './table.js'
 
 const options: readonly Option[] = [
@@ -31,7 +31,7 @@ async function showHints(args: readonly string[]): Promise<number> {
   const [what] = wanted
   if (what !== undefined) {
     const node = integerOption(given, what, 1, nodesMax) as number
-    await sendCommand(server, ['RS.HINTS', what.toUpperCase(), String(node)])
+    await sendOrder(server, ['RS.HINTS', what.toUpperCase(), String(node)])
   }
   const reports = (await sendCommand(server, ['RS.HINTS'])) as readonly HintReport[]
   if (given['json'] === true) printJson(reports)

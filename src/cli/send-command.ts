@@ -61,14 +61,32 @@ function tlsOf(given: Arguments): ClientTls | undefined {
   return given['tls'] === true || Object.values(files).some((file) => file !== undefined) ? files : undefined
 }
 
+const foreign = 'the server is not ringspun'
 const replyBytesMax = 16 * 1024 * 1024
 /** A comparison of all replicas takes long before the first byte of its reply. */
 const idleMsMax = 600_000
 /** The reply to AUTH of a server without a password. It goes on to answer. */
 const noPassword = /^ERR AUTH <password> called without any password/
 
-/** Resolves with the parsed JSON of a bulk string, or the text of a simple string. */
-export async function sendCommand(server: Server, words: readonly string[]): Promise<unknown> {
+/** Resolves with the report of the server: an object or an array. */
+export function sendCommand(server: Server, words: readonly string[]): Promise<unknown> {
+  return send(server, words, (reply) => {
+    const report: unknown = Buffer.isBuffer(reply) ? JSON.parse(reply.toString()) : undefined
+    return typeof report === 'object' && report !== null ? report : undefined
+  })
+}
+
+/** For a command that is answered with OK. */
+export async function sendOrder(server: Server, words: readonly string[]): Promise<void> {
+  await send(server, words, (reply) => (reply === 'OK' ? reply : undefined))
+}
+
+/** `read` returns undefined, or throws, for a reply that ringspun does not give. */
+async function send(
+  server: Server,
+  words: readonly string[],
+  read: (reply: unknown) => unknown,
+): Promise<unknown> {
   const unreachable = (reason: string) =>
     new RingspunError('server-unreachable', `cannot get ${nameOf(words)} from ${placeOf(server)}: ${reason}`)
   const socket = await dial(server).catch((error: Error) => {
@@ -93,11 +111,10 @@ export async function sendCommand(server: Server, words: readonly string[]): Pro
       }
       socket.removeAllListeners('end')
       socket.end()
-      if (isError) reject(errorOf(reply.message))
-      else
-        resolve(
-          typeof reply === 'string' ? reply : JSON.parse(Buffer.isBuffer(reply) ? reply.toString() : ''),
-        )
+      if (isError) return reject(errorOf(reply.message))
+      const answer = read(reply)
+      if (answer === undefined) fail(foreign)
+      else resolve(answer)
     })
     socket.on('data', (chunk: Buffer) => {
       receivedBytes += chunk.length
@@ -106,7 +123,7 @@ export async function sendCommand(server: Server, words: readonly string[]): Pro
         reader.push(chunk)
       } catch {
         // The bytes are no reply, or the reply is no JSON.
-        fail('the server is not ringspun')
+        fail(foreign)
       }
     })
     socket.resume()

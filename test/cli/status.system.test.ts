@@ -1,7 +1,8 @@
 // `ringspun status`: a table or JSON for a running server, and one sentence when there is none.
 
 import { createServer } from 'node:net'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { sendCommand } from '../../dist/cli/send-command.js'
 import type { ClusterStatus } from '../../dist/index.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
@@ -38,6 +39,22 @@ describe('status', () => {
     ])
     await serving.end('SIGTERM')
   })
+
+  test.each(['+OK', ':1', '$2\r\n42', '$4\r\nnull', '*0', 'HTTP/1.1 400'])(
+    'of another server, which answers %j',
+    async (reply) => {
+      const other = createServer((socket) => socket.once('data', () => socket.end(`${reply}\r\n`)))
+      await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
+      onTestFinished(() => void other.close())
+      const { port } = other.address() as { port: number }
+      await expect(
+        sendCommand({ host: '127.0.0.1', port, password: '' }, ['RS.STATUS']),
+      ).rejects.toMatchObject({
+        code: 'server-unreachable',
+        message: expect.stringContaining('the server is not ringspun'),
+      })
+    },
+  )
 
   test('without a server', async () => {
     const holder = createServer()
