@@ -6,7 +6,7 @@
 // look that begins later must not find an earlier version. `ends` has the time at which that version expires.
 
 import { fork } from 'node:child_process'
-import { once } from 'node:events'
+import { on, once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause, setImmediate } from 'node:timers/promises'
@@ -60,10 +60,19 @@ async function lookFromProcess() {
 }
 
 async function lookFromThread({ handle, floors, ends }) {
-  const cluster = await Cluster.attach(handle)
   const ready = () => parentPort.postMessage('ready')
   const stop = () => Atomics.store(floors, stopAt, 1)
-  parentPort.postMessage(await look({ cluster, floors, ends, ready, stop }))
+  // News of the nodes makes kept values void, and so can hide them from a close. There is less news before the changes than after them.
+  const closed = []
+  for (let tries = 0; tries < 5 && closed.length === 0; tries++) {
+    const cluster = await Cluster.attach(handle)
+    // A thread that has just attached finds nothing in shared memory until it has heard from the nodes.
+    await succeeds(open(cluster).cache.get(names[1]))
+    closed.push(...(await findClosed(cluster)))
+  }
+  if (closed.length > 0) stop()
+  const found = await look({ cluster: await Cluster.attach(handle), floors, ends, ready, stop })
+  parentPort.postMessage({ ...found, faults: [...closed, ...found.faults] })
 }
 
 async function look({ cluster, floors, ends, ready, stop = () => {} }) {
@@ -90,15 +99,23 @@ async function look({ cluster, floors, ends, ready, stop = () => {} }) {
     if (faults.length > 0) stop()
     await setImmediate()
   }
+  return { looks, hits, faults: [...faults, ...(await findClosed(cluster))] }
+}
+
+/** Closes the cluster, and names the keys that are still found. */
+async function findClosed(cluster) {
+  const { partOf } = open(cluster)
   // A value is kept decoded when it is read again. So some are kept when the cluster closes.
   for (let read = 0; read < 3; read++) for (const [key, name] of names.entries()) partOf(key).peek(name)
   await cluster.close()
-  for (const [key, name] of names.entries()) {
+  const isFound = (name, key) => {
     try {
-      if (partOf(key).peek(name) !== undefined) faults.push(`${name}: closed`)
-    } catch {}
+      return partOf(key).peek(name) !== undefined
+    } catch {
+      return false
+    }
   }
-  return { looks, hits, faults }
+  return names.filter(isFound).map((name) => `${name}: closed`)
 }
 
 /** The values are set when this thread goes on, and the other has found them. Only then the bucket gets its new generation. */
@@ -214,10 +231,6 @@ async function huntInThreads(random) {
   const cluster = await Cluster.open({ ...sizes, log: () => {} })
   const floors = new Int32Array(new SharedArrayBuffer(4 * (keys + 1)))
   const ends = new Float64Array(new SharedArrayBuffer(8 * keys))
-  const data = { dist, handle: cluster.handle(), floors, ends }
-  const looker = new Worker(new URL(import.meta.url), { workerData: data })
-  await once(looker, 'message')
-  const looked = once(looker, 'message')
   const isOver = () => Atomics.load(floors, stopAt) === 1
   const tell = (key, least, end) => {
     ends[key] = end
@@ -225,6 +238,10 @@ async function huntInThreads(random) {
   }
   const writer = openWriter(cluster, tell, random)
   await writer.setAll()
+  const data = { dist, handle: cluster.handle(), floors, ends }
+  const looker = new Worker(new URL(import.meta.url), { workerData: data })
+  const messages = on(looker, 'message')
+  await messages.next()
   const joinNode = async () => {
     cluster.admin.plan({ join: 1 })
     await cluster.admin.commit()
@@ -237,7 +254,7 @@ async function huntInThreads(random) {
   const cutOff = isOver() ? [] : await findCutOff(cluster, writer)
   if (!isOver()) await writer.setAll()
   tell(stopAt, 1)
-  const [{ looks, hits, faults }] = await looked
+  const [{ looks, hits, faults }] = (await messages.next()).value
   await cluster.close()
   return { looks, hits, faults: [...faults, ...cutOff.map((key) => `key ${key}: cut off`)] }
 }

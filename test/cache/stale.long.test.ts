@@ -13,6 +13,8 @@ import { hunt } from './stale.js'
 import { lines } from './stale-plants.mjs'
 
 const timeout = 600_000
+/** These lines matter when a thread closes or is cut off. So their hunts need no drawn changes. */
+const needNoChanges = ['the cluster is closed', 'the link is cut', 'its deletion could not be stored']
 
 // RINGSPUN_RUNS=3 hunts with three seeds.
 test.each(seeds(1, 1))(
@@ -39,7 +41,8 @@ test.each(Object.keys(lines))(
     onTestFinished(() => rmSync(home, { recursive: true, force: true }))
     const copy = copyBuild(home)
     await plant(copy, new URL('./stale-plants.mjs', import.meta.url).href, line)
-    const { faults } = await hunt({ dist: `${pathToFileURL(copy).href}/`, steps: 1_000 })
+    const steps = needNoChanges.includes(line) ? 0 : 1_000
+    const { faults } = await hunt({ dist: `${pathToFileURL(copy).href}/`, steps })
     expect(faults).toBeGreaterThan(0)
   },
 )
