@@ -228,8 +228,8 @@ async function unwritable() {
 }
 
 /**
- * Damages files of one node's store while no process has them open. The other replicas are intact. `each`: the number
- * of ways in which each kind of file is damaged; the next kind gets other ways.
+ * Damages files of one node's store while no process has them open. The other replicas are intact. Each damage is done to
+ * a copy of one directory. `each`: the number of ways in which each kind of file is damaged; the next kind gets other ways.
  */
 async function corrupt(each) {
   const tally = new Tally('a damaged store of one node')
@@ -243,14 +243,16 @@ async function corrupt(each) {
     emptied: () => Buffer.alloc(0),
   }
   const all = Object.entries(ways)
+  const intact = new Place(tally)
+  await intact.begin()
+  await intact.progress(20_000)
+  await intact.end('SIGTERM')
+  await intact.read()
   for (const [number, kind] of kinds.entries()) {
     const first = number % all.length
     for (const [way, damage] of [...all, ...all].slice(first, first + each)) {
       const place = new Place(tally)
-      await place.begin()
-      await place.progress(20_000)
-      await place.end('SIGTERM')
-      await place.read()
+      cpSync(intact.at, place.at, { recursive: true })
       const store = findStore(place.dir)
       const names = readdirSync(store, { recursive: true }).filter((name) => kind.test(name))
       for (const name of names) writeFileSync(join(store, name), damage(readFileSync(join(store, name))))
