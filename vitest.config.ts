@@ -13,9 +13,10 @@ const retry = process.env.CI === undefined ? 0 : 2
 const dist = fileURLToPath(new URL('dist/', import.meta.url))
 const alias = process.argv.includes('--coverage') ? [] : [{ find: /^(\.\.\/)+src\//, replacement: dist }]
 /** Tests that move the clock of ringspun/testing, which holds for a whole process: each file has one of its own. */
-const movesClock = readdirSync('test', { recursive: true, encoding: 'utf8' })
-  .map((file) => `test/${file.replaceAll('\\', '/')}`)
-  .filter((file) => file.endsWith('.system.test.ts') && readFileSync(file, 'utf8').includes('/testing.js'))
+const movesClock = (kind: string): string[] =>
+  readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .map((file) => `test/${file.replaceAll('\\', '/')}`)
+    .filter((file) => file.endsWith(`.${kind}.test.ts`) && readFileSync(file, 'utf8').includes('/testing.js'))
 const simulated = ['test/scenarios/**/*.test.ts', 'test/sim/**/*.test.ts']
 
 // The folder and the name of a file say when it runs (CONTRIBUTING.md).
@@ -45,10 +46,14 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'system', include: [system], exclude: movesClock, retry, isolate: false },
+        test: { name: 'system', include: [system], exclude: movesClock('system'), retry, isolate: false },
       },
-      { extends: true, test: { name: 'clock', include: movesClock, retry } },
-      { extends: true, test: { name: 'long', include: [long], retry } },
+      { extends: true, test: { name: 'clock', include: movesClock('system'), retry } },
+      {
+        extends: true,
+        test: { name: 'long', include: [long], exclude: movesClock('long'), retry, isolate: false },
+      },
+      { extends: true, test: { name: 'long-clock', include: movesClock('long'), retry } },
     ],
     testTimeout: 60_000,
     hookTimeout: 60_000,
