@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { fetchNode } from './fetch-node.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const packed = resolve(process.argv[2])
@@ -24,23 +25,22 @@ const manual = ['adapters', 'jobs']
 const programs = [...manual.matchAll(/^```js\n([\s\S]+?)^```$/gm)].map(([, text]) => text)
 const run = promisify(execFile)
 /** The newest libraries need a newer Node than ringspun does. */
-const runtime = `node-${process.platform}-${process.arch}`
-const nodeOf = (name, folder) =>
-  name === 'newest' ? join(folder, 'node_modules', runtime, 'bin/node') : process.execPath
+const runtimes = mkdtempSync(join(tmpdir(), 'ringspun-node-'))
+const nodes = { lowest: process.execPath, newest: fetchNode(24, runtimes) }
 
 async function install(name) {
   const folder = mkdtempSync(join(tmpdir(), `ringspun-${name}-`))
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }')
   // Next.js builds by its optional packages, which are large. Nothing is built here.
   const options = ['--no-audit', '--no-fund', '--omit=optional', '--legacy-peer-deps']
-  await run('npm', ['install', ...options, ...sets[name], ...others, `${runtime}@24`, packed], {
+  await run('npm', ['install', ...options, ...sets[name], ...others, packed], {
     cwd: folder,
   })
   return folder
 }
 
 async function check(name, folder) {
-  const node = nodeOf(name, folder)
+  const node = nodes[name]
   for (const text of programs) {
     writeFileSync(join(folder, 'program.mjs'), text)
     const { stdout } = await run(node, ['program.mjs'], { cwd: folder, timeout: 120_000 })
@@ -60,5 +60,5 @@ const folders = await Promise.all(names.map(install))
 try {
   await Promise.all(names.map((name, index) => check(name, folders[index])))
 } finally {
-  for (const folder of folders) rmSync(folder, { recursive: true, force: true })
+  for (const folder of [...folders, runtimes]) rmSync(folder, { recursive: true, force: true })
 }

@@ -1,10 +1,9 @@
 // Checks the package as others get it: packs it, lints it, and installs the packed file into an empty folder, and the
 // commit by its git URL into another. Both are used as a program and as a command; the adapters are tried with the lowest and the
 // newest versions of their libraries (scripts/check-adapters.mjs); then scripts/consumer.mjs runs on
-// each supported line of Node, and after it, but for the line that runs this script, the assumptions about Node and RocksDB
-// (test/assumptions) and the tests of how threads wake each other, the long ones on the last line alone. Runtimes come from
-// npm. Exits with 1 when anything fails. `node
-// scripts/check-package.mjs 22 24` tries those lines only.
+// each supported line of Node (scripts/fetch-node.mjs), and after it the assumptions about Node and RocksDB (test/assumptions) and the
+// tests of how threads wake each other, the long ones on the first and the last line. Exits with 1 when anything fails.
+// `node scripts/check-package.mjs 22 24` tries those lines only.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -19,6 +18,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { fetchNode } from './fetch-node.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const lines = process.argv.length > 2 ? process.argv.slice(2) : ['20', '22', '24', '26']
@@ -127,37 +127,22 @@ else {
 
 /** Fetches the newest runtime of a line, and runs the program and the command line with it. */
 function tryLine(line, home) {
-  const runtime = `node-${process.platform}-${process.arch}`
-  const prefix = join(temporary, `node-${line}`)
-  mkdirSync(prefix)
-  run('npm', ['install', '--no-audit', '--no-fund', '--prefix', prefix, `${runtime}@${line}`], {
-    cwd: prefix,
-  })
-  const node = join(prefix, 'node_modules', runtime, 'bin', 'node')
+  const node = fetchNode(line, temporary)
   const said = run(node, ['consumer.mjs'], { cwd: home, timeout: 120_000 })
   const dist = join(home, 'node_modules', 'ringspun', 'dist')
   run(node, [join(dist, 'cli', 'main.js'), '--version'], { cwd: home })
-  if (line === process.versions.node.split('.')[0]) {
-    rmSync(prefix, { recursive: true, force: true })
-    return `${said.trim()}; npm run test:long has the assumptions on this line`
-  }
   // Two lines of Node use the same memory there: this one, and the one that runs this script.
   const env = { ...process.env, OTHER_NODE: process.execPath }
   const assumed = run(node, [join(root, 'test', 'assumptions', 'run.mjs'), dist], { env })
-  // How threads find and wake each other differs most between lines.
+  // How threads find and wake each other differs most between lines. `npm test` has the short files on the line of this script.
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
-  const long = [
-    'test/scenarios/application/attached-threads.long.test.ts',
-    'test/threads/doorbell.long.test.ts',
-  ]
-  run(node, [
-    vitest,
-    'run',
-    'test/scenarios/application/attached-threads.system.test.ts',
-    'test/threads/doorbell.system.test.ts',
-    ...(line === lines.at(-1) ? long : []),
+  const isOwn = line === process.versions.node.split('.')[0]
+  const isOuter = line === lines[0] || line === lines.at(-1)
+  const files = [...(isOwn ? [] : ['system']), ...(isOuter ? ['long'] : [])].flatMap((kind) => [
+    `test/scenarios/application/attached-threads.${kind}.test.ts`,
+    `test/threads/doorbell.${kind}.test.ts`,
   ])
-  rmSync(prefix, { recursive: true, force: true })
+  if (files.length > 0) run(node, [vitest, 'run', ...files])
   return `${said.trim()}; ${assumed.trim()}`
 }
 
