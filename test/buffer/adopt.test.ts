@@ -2,6 +2,7 @@
 // and after each atomic store. Plain stores in between may be visible or not, in any order, so it makes copies with some of them
 // too: more states than a real processor shows. Each copy is adopted and compared with what puts had promised by then.
 
+import assert from 'node:assert/strict'
 import { afterEach, expect, test, vi } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../src/base/random.js'
 import { createObjectBuffer, headerWord } from '../../src/buffer/layout.js'
@@ -69,7 +70,7 @@ function checkAdopted(picture: SharedArrayBuffer, promised: Promised): ObjectBuf
       if (!mayBeGone) expect.fail(`lost ${number}: ${JSON.stringify(allowed)}`)
       // When a flushed object is missing, `complete` must be false.
       if (!allowed.some((known) => known?.state !== 'unflushed' && known?.state !== 'flushed')) {
-        expect(buffer.hasAllRows).toBe(false)
+        assert.equal(buffer.hasAllRows, false)
       }
       continue
     }
@@ -77,7 +78,7 @@ function checkAdopted(picture: SharedArrayBuffer, promised: Promised): ObjectBuf
     const version = versionOf(number, value)
     const match = allowed.find((known) => known?.version === version)
     if (match === undefined) expect.fail(`${number} has version ${version}, not ${JSON.stringify(allowed)}`)
-    if (allowed.every((known) => known?.state === 'unflushed')) expect(dirty.has(number)).toBe(true)
+    if (allowed.every((known) => known?.state === 'unflushed')) assert(dirty.has(number))
   }
   expect(found).toBe(objects)
   return buffer

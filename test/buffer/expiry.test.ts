@@ -1,5 +1,6 @@
 // Expired values and old tombstones make room in an object buffer before any live object is evicted.
 
+import assert from 'node:assert/strict'
 import { expect, test } from 'vitest'
 import { randomBelow, seededRandom } from '../../src/base/random.js'
 import type { Key } from '../../src/base/units.js'
@@ -58,7 +59,7 @@ test.each([100, 3_000, 90_000, 200_000])(
     for (let number = living; number < written; number++) {
       cache.wall++
       // At any time the live objects take a quarter of memory.
-      expect(cache.put(number, cache.wall + quarter / length, length)).toBe(true)
+      assert(cache.put(number, cache.wall + quarter / length, length))
     }
     expect(cache.count(0, living)).toBe(living)
     expect(cache.buffer.evictions).toBe(0)
@@ -77,7 +78,7 @@ test('with any mix of lifetimes, no live object is evicted while a third of memo
     const end = random() < 0.01 && bytes < MiB / 2 ? 0 : cache.wall + Math.ceil(2 ** (random() * 12))
     if (end === 0) bytes += 250
     ends.set(number, end)
-    expect(cache.put(number, end)).toBe(true)
+    assert(cache.put(number, end))
   }
   let lost = 0
   for (const [number, end] of ends)
@@ -173,7 +174,7 @@ test('random mixed loads stay within their memory, and no put is refused', () =>
       const end = [0, cache.wall + randomBelow(random, 2_000) + 1, -cache.wall][
         randomBelow(random, 3)
       ] as number
-      expect(cache.put(randomBelow(random, 900), end, 8 + randomBelow(random, 3_000), state)).toBe(true)
+      assert(cache.put(randomBelow(random, 900), end, 8 + randomBelow(random, 3_000), state))
     }
     expect(cache.buffer.objects).toBeGreaterThan(10)
   }

@@ -1,6 +1,7 @@
 // Buckets with a memory limit of their own, against a Map: whatever is put, flushed, removed or adopted after a death, a bucket keeps
 // to its limit, and takes nothing from another.
 
+import assert from 'node:assert/strict'
 import { expect, test } from 'vitest'
 import { bucketPrefix } from '../../src/base/internal-key.js'
 import { type Random, randomBelow, seededRandom } from '../../src/base/random.js'
@@ -284,8 +285,8 @@ class Drawn {
     const state = wasUnflushed || random() < 0.02 ? 'unflushed' : 'volatile'
     const length = random() < 0.01 ? randomBelow(random, 120 * KiB) : randomBelow(random, 900)
     const version = ++this.version
-    expect(node.put(bucket, number, length, state, version)).toBe(true)
-    expect(node.get(bucket, number)).toBe(version)
+    assert(node.put(bucket, number, length, state, version))
+    assert.equal(node.get(bucket, number), version)
     this.known.set(name, { version, state })
   }
 
@@ -317,11 +318,11 @@ class Drawn {
       const [bucket, number] = name.split(' ') as [string, string]
       const found = node.get(bucket, Number(number))
       if (found === undefined) {
-        expect(state, name).not.toBe('unflushed')
+        assert.notEqual(state, 'unflushed', name)
         known.delete(name)
         continue
       }
-      expect(found).toBe(version)
+      assert.equal(found, version)
       const sum = sums.get(bucket) as { objects: number; unflushed: number }
       sum.objects++
       if (state === 'unflushed') sum.unflushed += 1

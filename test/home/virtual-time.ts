@@ -6,25 +6,20 @@ interface Event {
   readonly at: number
   readonly number: number
   readonly run: () => void
+  isCancelled: boolean
 }
 
 export class VirtualTime {
   now = 0
-  count = 0
   private readonly events = new Heap<Event>((a, b) => a.at < b.at || (a.at === b.at && a.number < b.number))
   private lastNumber = 0
 
   after(ms: number, run: () => void): { cancel(): void } {
-    let isCancelled = false
-    const event = {
-      at: this.now + Math.max(0, ms),
-      number: ++this.lastNumber,
-      run: () => isCancelled || run(),
-    }
+    const event = { at: this.now + Math.max(0, ms), number: ++this.lastNumber, run, isCancelled: false }
     this.events.push(event)
     return {
       cancel() {
-        isCancelled = true
+        event.isCancelled = true
       },
     }
   }
@@ -36,8 +31,8 @@ export class VirtualTime {
       const next = this.events.peek()
       if (next === undefined || next.at > until) break
       this.events.pop()
+      if (next.isCancelled) continue
       this.now = next.at
-      this.count++
       next.run()
       await settled()
     }

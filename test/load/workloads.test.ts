@@ -1,5 +1,6 @@
 // The built-in workloads: what they draw, by seed and settings.
 
+import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -38,10 +39,8 @@ describe.each(Object.keys(workloads))('%s', (name) => {
     expect(once.map(keyOf)).toEqual(again.map(keyOf))
     for (const operation of once) {
       if (operation.type === 'scan') continue
-      expect(operation.key.length).toBeGreaterThan(0)
-      expect(operation.key.length).toBeLessThan(250)
-      if ('value' in operation)
-        expect(operation.value.length).toBeLessThanOrEqual(limits.valueBytesMaxDefault)
+      assert(operation.key.length > 0 && operation.key.length < 250, operation.key)
+      if ('value' in operation) assert(operation.value.length <= limits.valueBytesMaxDefault, operation.key)
     }
   })
 

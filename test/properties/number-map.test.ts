@@ -2,6 +2,7 @@
 // removed value. The model is a Map. The numbers are few and close, so that they collide, and the largest possible
 // ones. An iteration visits the entries that existed when it began.
 
+import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { NumberMap } from '../../src/base/number-map.js'
@@ -38,7 +39,7 @@ test('ever higher requests that are added and removed leave no memory behind', (
   const open = 100
   for (let request = 1; request < 20_000; request++) {
     map.set(request, { request })
-    if (request > open) expect(map.delete(request - open)).toBe(true)
+    if (request > open) assert(map.delete(request - open))
   }
   for (const [request, value] of map) expect(value.request).toBe(request)
   expect([...map].map(([request]) => request).sort((a, b) => a - b)).toEqual(

@@ -1,6 +1,7 @@
 // Dynamo 6.2, strategy 3: the plan of owners against an exhaustive search for better ones. Dynamo 4.2: the nodes that take over
 // from a dead node, by a walk of every preference list.
 
+import assert from 'node:assert/strict'
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../src/ring/placement.js'
 import { runs, some } from '../runs.js'
@@ -147,7 +148,7 @@ describe('the plans of real rings', () => {
       const owners = placeOwners(1000, nodesOf(nodeCount), nodeCount)
       for (let start = 0; start + nodeCount <= 1000; start++) {
         const row = owners.subarray(start, start + nodeCount)
-        expect(new Set(row).size, `S=${nodeCount}, row ${start}`).toBe(nodeCount)
+        assert.equal(new Set(row).size, nodeCount, `S=${nodeCount}, row ${start}`)
       }
     }
   })

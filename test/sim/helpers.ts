@@ -1,6 +1,7 @@
 // Helpers of scenarios in the simulated world: send requests and wait, read each replica directly (without a quorum),
 // and read the disks. The tests decide what is right.
 
+import { inspect } from 'node:util'
 import { expect } from 'vitest'
 import type { NodeId } from '../../src/base/units.js'
 import { absent } from '../../src/buffer/reader.js'
@@ -40,7 +41,7 @@ export function startLedWorld(options: WorldOptions): World {
 /** Waits for the answer; a request that never gets one fails the test. */
 export function answerOf(world: World, request: SimRequest): ClientMessage {
   const answered = world.runUntil(() => request.answer !== undefined, 120_000)
-  expect(answered, `request ${request.id} of seed ${world.seed} was never answered`).toBe(true)
+  if (!answered) expect.fail(`request ${request.id} of seed ${world.seed} was never answered`)
   return request.answer as ClientMessage
 }
 
@@ -60,7 +61,7 @@ export function mustPut(
   options: SimWrite = {},
 ): PutAnswered {
   const answer = put(world, key, value, options)
-  expect(answer, `put ${key} in seed ${world.seed}`).toMatchObject({ type: 'put-answered' })
+  if (answer.type !== 'put-answered') expect.fail(`put ${key} in seed ${world.seed}: ${inspect(answer)}`)
   return answer as PutAnswered
 }
 
@@ -70,7 +71,7 @@ export function get(world: World, key: string, options: SimRead = {}): ClientMes
 
 export function mustGet(world: World, key: string, options: SimRead = {}): GetAnswered {
   const answer = get(world, key, options)
-  expect(answer, `get ${key} in seed ${world.seed}`).toMatchObject({ type: 'get-answered' })
+  if (answer.type !== 'get-answered') expect.fail(`get ${key} in seed ${world.seed}: ${inspect(answer)}`)
   return answer as GetAnswered
 }
 
@@ -133,7 +134,7 @@ export function ask(world: World, to: Address, message: Message): Message {
   })
   const answered = world.runUntil(() => answer !== undefined, 60_000)
   client.answer = forward
-  expect(answered, `node ${to.node} did not answer ${message.type}`).toBe(true)
+  if (!answered) expect.fail(`node ${to.node} did not answer ${message.type}`)
   return answer as unknown as Message
 }
 

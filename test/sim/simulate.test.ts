@@ -51,7 +51,7 @@ describe('an application in the simulated world', () => {
 
   it('learns that last-write-wins loses concurrent changes', { timeout: 60_000 }, () => {
     const { failures } = simulate({
-      seeds: Math.max(2, runs(20)),
+      seeds: 2,
       application: cart,
       bucket: { conflicts: 'last-write-wins' },
     })

@@ -179,14 +179,16 @@ export class Workload {
   /** Checks that every value was written to this key, and that none has replaced another. */
   private check(key: string, found: readonly string[]): void {
     const { seed } = this.world
-    expect(new Set(found).size, `seed ${seed}: a value twice in ${found}`).toBe(found.length)
+    if (new Set(found).size !== found.length) expect.fail(`seed ${seed}: a value twice in ${found}`)
     for (const value of found) {
       this.everRead.add(value)
-      expect(this.written.get(value)?.key, `seed ${seed}: ${value} was never written to ${key}`).toBe(key)
+      if (this.written.get(value)?.key !== key)
+        expect.fail(`seed ${seed}: ${value} was never written to ${key}`)
       for (const other of found) {
         if (other === value || this.ledAgain.has(value)) continue
         const replaced = this.written.get(other)?.history.has(value)
-        expect(replaced, `seed ${seed}: ${value} stands beside ${other}, which had seen it`).toBe(false)
+        if (replaced !== false)
+          expect.fail(`seed ${seed}: ${value} stands beside ${other}, which had seen it`)
       }
     }
   }

@@ -1,10 +1,10 @@
 // The calls of a store as promises, and directories for stores. Checks that each callback runs once, and after its call
 // has returned.
 
+import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect } from 'vitest'
 import { openRocksStore, type RocksOptions } from '../../src/storage/rocksdb/rocksdb-store.js'
 import type { CommitLevel, Row, RowKey, Store, Write } from '../../src/storage/store.js'
 
@@ -16,8 +16,8 @@ function settled<T>(call: (done: Answer<T>) => void): Promise<T> {
     let returned = false
     let answers = 0
     call((error, result) => {
-      expect(returned, 'a callback within the call').toBe(true)
-      expect(++answers, 'answers to one call').toBe(1)
+      assert(returned, 'a callback within the call')
+      assert.equal(++answers, 1, 'answers to one call')
       if (error === undefined) resolve(result)
       else reject(error)
     })
