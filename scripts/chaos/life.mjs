@@ -3,7 +3,7 @@
 // the process. Arguments: directory, notes, settings as JSON.
 
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { Cluster } from '../../dist/index.js'
+import { Cluster } from '../../dist/ringspun.js'
 import { Load, whole } from './load.mjs'
 import { say } from './tools.mjs'
 

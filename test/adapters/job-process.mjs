@@ -3,7 +3,7 @@
 import { appendFileSync } from 'node:fs'
 import { FlowProducer, Queue, Worker } from 'bullmq'
 import { bullmq } from '../../dist/adapters/bullmq.js'
-import { Cluster } from '../../dist/index.js'
+import { Cluster } from '../../dist/ringspun.js'
 
 const [role, dir, file, isShared] = process.argv.slice(2)
 const note = (...words) => appendFileSync(file, `${words.join(' ')}\n`)
