@@ -1,8 +1,9 @@
 // Runs before each file of tests.
 
 import fc from 'fast-check'
-import { expect, inject } from 'vitest'
+import { afterAll, expect, inject } from 'vitest'
 import { setCodeFolder } from '../src/runtime/threads/ready-threads.js'
+import { endFile } from './end-of-file.js'
 
 // Tests by properties draw the same cases in each run, so a commit is green or red on every machine. `RINGSPUN_RUNS=50` draws further
 // cases (runs.ts).
@@ -10,6 +11,8 @@ fc.configureGlobal({ seed: 1 })
 
 // Nodes begin with the code that V8 has made for earlier ones, as those of a holder do. That saves a fifth of the cost of a cluster.
 setCodeFolder(inject('codeFolder'))
+
+afterAll(endFile)
 
 const bytesOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView) =>
   Buffer.from(buffer, byteOffset, byteLength)

@@ -7,17 +7,18 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
-import { afterAll, vi } from 'vitest'
+import { vi } from 'vitest'
+import { afterEachFile } from '../end-of-file.js'
 
 export const hasNats = spawnSync('nats-server', ['--version']).status === 0
 
 const children = new Set<ChildProcess>()
 const folders: string[] = []
-afterAll(async () => {
+afterEachFile(async () => {
   const ended = [...children].map((child) => new Promise((resolve) => child.once('exit', resolve)))
   for (const child of children) child.kill('SIGKILL')
   await Promise.all(ended)
-  for (const folder of folders) rmSync(folder, { recursive: true, force: true })
+  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true })
 })
 
 export interface TestNats {

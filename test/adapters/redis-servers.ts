@@ -6,15 +6,15 @@ import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
-import { afterAll } from 'vitest'
+import { afterEachFile } from '../end-of-file.js'
 
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0
 
 const children = new Set<ChildProcess>()
 const folders: string[] = []
-afterAll(() => {
+afterEachFile(() => {
   for (const child of children) child.kill('SIGKILL')
-  for (const folder of folders) rmSync(folder, { recursive: true, force: true })
+  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true })
 })
 
 export interface TestRedis {

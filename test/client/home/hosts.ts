@@ -3,9 +3,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll } from 'vitest'
 import { type Bucket, Cluster, type ClusterOptions, type HomeSettings } from '../../../dist/index.js'
 import { SimulatedHome } from '../../../dist/sim/home/simulated-home.js'
+import { afterEachFile } from '../../end-of-file.js'
 import { quick, until } from '../../threads/cluster-helpers.js'
 
 const clock = {
@@ -27,9 +27,9 @@ export function settingsOf(home: SimulatedHome, host: string): HomeSettings {
 
 const clusters: Cluster[] = []
 const dirs: string[] = []
-afterAll(async () => {
-  await Promise.all(clusters.map((cluster) => cluster.close()))
-  for (const dir of dirs) rmSync(dir, { recursive: true, force: true })
+afterEachFile(async () => {
+  await Promise.all(clusters.splice(0).map((cluster) => cluster.close()))
+  for (const dir of dirs.splice(0)) rmSync(dir, { recursive: true, force: true })
 })
 
 export function directory(): string {
