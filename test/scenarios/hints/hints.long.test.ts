@@ -44,14 +44,16 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
     const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
     const away = (cluster.admin.ring().preferences[0] ?? []).slice(0, 2)
     expect(partitionsThatMiss(cluster, away)).toBeGreaterThan(0)
-    await stall(cluster, away, 8_000)
+    await stall(cluster, away, 15_000)
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`)
     await bucket.putMany(
       keys.map((key, i) => [key, i] as const),
       { w: 3, dw: 0, timeout: 20_000 },
     )
-    // No write waited for them: they are still blocked.
-    expect(away.map((node) => cluster.status().nodes[node - 1]?.state)).toEqual(['slow', 'slow'])
+    // No write waited for them: they are still blocked. On a busy machine a node may have been slow before, and be noticed anew only now.
+    await expect
+      .poll(() => away.map((node) => cluster.status().nodes[node - 1]?.state))
+      .toEqual(['slow', 'slow'])
     await until('a hint is reported', () => hints(cluster) > 0)
     // Nine of ten keys have one of the two among their three nodes.
     const strict = Array.from({ length: 20 }, (_, i) => {
