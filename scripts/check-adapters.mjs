@@ -24,12 +24,13 @@ const manual = ['adapters', 'jobs']
   .join('\n')
 const programs = [...manual.matchAll(/^```js\n([\s\S]+?)^```$/gm)].map(([, text]) => text)
 const run = promisify(execFile)
+const temporary = mkdtempSync(join(tmpdir(), 'ringspun-adapters-'))
+process.once('exit', () => rmSync(temporary, { recursive: true, force: true }))
 /** The newest libraries need a newer Node than ringspun does. */
-const runtimes = mkdtempSync(join(tmpdir(), 'ringspun-node-'))
-const nodes = { lowest: process.execPath, newest: fetchNode(24, runtimes) }
+const nodes = { lowest: process.execPath, newest: fetchNode(24, temporary) }
 
 async function install(name) {
-  const folder = mkdtempSync(join(tmpdir(), `ringspun-${name}-`))
+  const folder = mkdtempSync(join(temporary, `${name}-`))
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }')
   // Next.js builds by its optional packages, which are large. Nothing is built here.
   const options = ['--no-audit', '--no-fund', '--omit=optional', '--legacy-peer-deps']
@@ -57,8 +58,4 @@ async function check(name, folder) {
 
 const names = Object.keys(sets)
 const folders = await Promise.all(names.map(install))
-try {
-  await Promise.all(names.map((name, index) => check(name, folders[index])))
-} finally {
-  for (const folder of [...folders, runtimes]) rmSync(folder, { recursive: true, force: true })
-}
+await Promise.all(names.map((name, index) => check(name, folders[index])))

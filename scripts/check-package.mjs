@@ -131,7 +131,7 @@ function tryLine(line, home) {
   const said = run(node, ['consumer.mjs'], { cwd: home, timeout: 120_000 })
   const dist = join(home, 'node_modules', 'ringspun', 'dist')
   run(node, [join(dist, 'cli', 'main.js'), '--version'], { cwd: home })
-  // Two lines of Node use the same memory there: this one, and the one that runs this script.
+  // One assumption shares memory between this Node and the one that runs this script.
   const env = { ...process.env, OTHER_NODE: process.execPath }
   const assumed = run(node, [join(root, 'test', 'assumptions', 'run.mjs'), dist], { env })
   // How threads find and wake each other differs most between lines. `npm test` has the short files on the line of this script.

@@ -3,18 +3,18 @@
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /** Returns the path of the program. */
 export function fetchNode(line, folder) {
   const options = { stdio: ['ignore', 'ignore', 'pipe'], timeout: 300_000 }
-  const conda = join(folder, `conda-${line}`)
+  const conda = resolve(folder, `conda-${line}`)
   const create = ['create', '--yes', '--prefix', conda, '--override-channels', '--channel', 'conda-forge']
   if (spawnSync('micromamba', [...create, `nodejs=${line}`], options).status === 0)
     return join(conda, 'bin', 'node')
   const runtime = `node-${process.platform}-${process.arch}`
-  const prefix = join(folder, `npm-${line}`)
+  const prefix = resolve(folder, `npm-${line}`)
   mkdirSync(prefix, { recursive: true })
   execFileSync('npm', ['install', '--no-audit', '--no-fund', '--prefix', prefix, `${runtime}@${line}`], {
     ...options,
