@@ -1,25 +1,15 @@
 // Servers of NATS for a test: one, or a cluster, on loopback and in folders of their own. They end with the test file, by their process ids.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
 import { vi } from 'vitest'
-import { afterEachFile } from '../end-of-file.js'
+import { atEndOfFile, endProcess, folderOfFile } from '../end-of-file.js'
 
 export const hasNats = spawnSync('nats-server', ['--version']).status === 0
-
-const children = new Set<ChildProcess>()
-const folders: string[] = []
-afterEachFile(async () => {
-  const ended = [...children].map((child) => new Promise((resolve) => child.once('exit', resolve)))
-  for (const child of children) child.kill('SIGKILL')
-  await Promise.all(ended)
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true })
-})
 
 export interface TestNats {
   /** Their addresses. */
@@ -32,8 +22,7 @@ export interface TestNats {
 
 /** With more than one server JetStream keeps streams on several of them. `settings`: further lines of their configuration. */
 export async function startNats(count = 1, settings: readonly string[] = []): Promise<TestNats> {
-  const folder = mkdtempSync(join(tmpdir(), 'ringspun-nats-'))
-  folders.push(folder)
+  const folder = folderOfFile('ringspun-nats-')
   const ports = await freePorts(2 * count)
   const [clients, routes] = [ports.slice(0, count), ports.slice(count)]
   const files = clients.map((port, server) => {
@@ -62,7 +51,7 @@ export async function startNats(count = 1, settings: readonly string[] = []): Pr
   return {
     servers,
     connect: open,
-    kill: (server) => end(running[server] as ChildProcess),
+    kill: (server) => endProcess(running[server] as ChildProcess),
     async restart(server) {
       running[server] = await start(files[server] as string)
     },
@@ -71,8 +60,7 @@ export async function startNats(count = 1, settings: readonly string[] = []): Pr
 
 function start(file: string): Promise<ChildProcess> {
   const child = spawn('nats-server', ['-c', file], { stdio: ['ignore', 'ignore', 'pipe'] })
-  children.add(child)
-  child.once('exit', () => children.delete(child))
+  atEndOfFile(() => endProcess(child))
   return new Promise((resolve, reject) => {
     let log = ''
     child.once('exit', () => reject(new Error(`nats-server has ended: ${log}`)))
@@ -81,13 +69,6 @@ function start(file: string): Promise<ChildProcess> {
       log += text.toString()
       if (log.includes('Server is ready')) resolve(child)
     })
-  })
-}
-
-function end(child: ChildProcess): Promise<void> {
-  return new Promise((resolve) => {
-    child.once('exit', () => resolve())
-    child.kill('SIGKILL')
   })
 }
 

@@ -1,21 +1,12 @@
 // Redis servers of a test: on a Unix socket, or as a cluster on loopback, in a folder of their own. They end with the test file.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
-import { afterEachFile } from '../end-of-file.js'
+import { atEndOfFile, endProcess, folderOfFile } from '../end-of-file.js'
 
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0
-
-const children = new Set<ChildProcess>()
-const folders: string[] = []
-afterEachFile(() => {
-  for (const child of children) child.kill('SIGKILL')
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true })
-})
 
 export interface TestRedis {
   readonly path: string
@@ -28,8 +19,7 @@ async function start(args: readonly string[], folder: string): Promise<ChildProc
   const child = spawn('redis-server', [...args, '--save', '', '--dir', folder], {
     stdio: ['ignore', 'pipe', 'ignore'],
   })
-  children.add(child)
-  child.once('exit', () => children.delete(child))
+  atEndOfFile(() => endProcess(child))
   await new Promise<void>((resolve, reject) => {
     child.once('exit', () => reject(new Error('redis-server has ended')))
     child.stdout.on('data', (text: Buffer) => {
@@ -40,19 +30,14 @@ async function start(args: readonly string[], folder: string): Promise<ChildProc
 }
 
 export async function startRedis(...more: readonly string[]): Promise<TestRedis> {
-  const folder = mkdtempSync(join(tmpdir(), 'ringspun-redis-'))
-  folders.push(folder)
+  const folder = folderOfFile('ringspun-redis-')
   const path = join(folder, 'socket')
   const args = ['--port', '0', '--unixsocket', path, ...more]
   let child = await start(args, folder)
   return {
     path,
     signal: (name) => child.kill(name),
-    kill: () =>
-      new Promise((resolve) => {
-        child.once('exit', () => resolve())
-        child.kill('SIGKILL')
-      }),
+    kill: () => endProcess(child),
     async restart() {
       child = await start(args, folder)
     },
@@ -77,8 +62,7 @@ export async function startRedisCluster(): Promise<readonly number[]> {
     [0, 8191],
     [8192, 16383],
   ]) {
-    const folder = mkdtempSync(join(tmpdir(), 'ringspun-redis-'))
-    folders.push(folder)
+    const folder = folderOfFile('ringspun-redis-')
     const [port, bus] = [await freePort(), await freePort()]
     const bound = ['--port', String(port), '--bind', '127.0.0.1', '--cluster-port', String(bus)]
     await start([...bound, '--cluster-enabled', 'yes'], folder)

@@ -1,11 +1,8 @@
 // Hosts that share buckets by one home in the memory of the test. Each is a cluster with a data directory of its own.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { type Bucket, Cluster, type ClusterOptions, type HomeSettings } from '../../../dist/index.js'
 import { SimulatedHome } from '../../../dist/sim/home/simulated-home.js'
-import { afterEachFile } from '../../end-of-file.js'
+import { atEndOfFile, folderOfFile } from '../../end-of-file.js'
 import { quick, until } from '../../threads/cluster-helpers.js'
 
 const clock = {
@@ -25,18 +22,7 @@ export function settingsOf(home: SimulatedHome, host: string): HomeSettings {
   return { host, home: home.connect(host) }
 }
 
-const clusters: Cluster[] = []
-const dirs: string[] = []
-afterEachFile(async () => {
-  await Promise.all(clusters.splice(0).map((cluster) => cluster.close()))
-  for (const dir of dirs.splice(0)) rmSync(dir, { recursive: true, force: true })
-})
-
-export function directory(): string {
-  const dir = mkdtempSync(join(tmpdir(), 'ringspun-hosts-'))
-  dirs.push(dir)
-  return dir
-}
+export const directory = (): string => folderOfFile('ringspun-hosts-')
 
 /** Closed at the end of the file, if the test has not closed it. */
 export async function openHost(
@@ -45,7 +31,7 @@ export async function openHost(
   options: ClusterOptions = {},
 ): Promise<Cluster> {
   const cluster = await Cluster.open({ ...quick, dir: directory(), home: settingsOf(home, host), ...options })
-  clusters.push(cluster)
+  atEndOfFile(() => cluster.close())
   return cluster
 }
 
