@@ -1,5 +1,5 @@
 // Checks `ringspun/next` by a real application: installs Next.js and the packed package into an empty folder, adds the files of
-// docs/adapters.md as they stand and a few routes, builds, and drives the server on loopback. It takes some minutes, most of them to
+// docs/guides/adapters.md as they stand and a few routes, builds, and drives the server on loopback. It takes some minutes, most of them to
 // install and build. `node scripts/check-next.mjs 15` takes the newest version of that line.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -65,21 +65,22 @@ const files = {
     }`,
 }
 
-const manual = readFileSync(join(root, 'docs/adapters.md'), 'utf8')
+const manual = readFileSync(join(root, 'docs/guides/adapters.md'), 'utf8')
 
 function writeFiles() {
   const shown = [...manual.matchAll(/^```mjs\n\/\/ (\S+)\n([\s\S]+?)^```$/gm)].map(([, name, text]) => [
     name,
     text,
   ])
-  if (shown.length !== 4) throw new Error(`docs/adapters.md shows ${shown.length} files for Next.js, not 4`)
+  if (shown.length !== 4)
+    throw new Error(`docs/guides/adapters.md shows ${shown.length} files for Next.js, not 4`)
   for (const [name, text] of [...Object.entries(files), ...shown]) {
     mkdirSync(dirname(join(home, name)), { recursive: true })
     writeFileSync(join(home, name), isNewest ? text : olderConfiguration(text))
   }
 }
 
-/** As docs/adapters.md says for Next.js 15. */
+/** As docs/guides/adapters.md says for Next.js 15. */
 function olderConfiguration(text) {
   return text
     .replace('  cacheComponents: true,\n', '')
@@ -141,7 +142,7 @@ async function start() {
 /** The file by which several servers share one cache. */
 function shareCache() {
   const [, text] = /^```mjs\n(import [^`]+ shared: true [\s\S]+?)^```$/m.exec(manual) ?? []
-  if (text === undefined) throw new Error('docs/adapters.md does not show how servers share a cache')
+  if (text === undefined) throw new Error('docs/guides/adapters.md does not show how servers share a cache')
   writeFileSync(join(home, 'cache-bucket.mjs'), text)
 }
 

@@ -1,9 +1,9 @@
 // Prints a table: what frameworks do with their own store and with that of ringspun, option by option. Exits with 1 when they differ and
-// docs/adapters.md does not say so. `node scripts/compare-stores.mjs express-session` makes the rows of one framework.
+// docs/guides/adapters.md does not say so. `node scripts/compare-stores.mjs express-session` makes the rows of one framework.
 //
 // It installs the newest version of each framework and the built package into an empty folder, and copies scripts/compare/ there: each file
 // is a program of a user, and imports both by name. It exports `name` and `rows()`, which returns `{ option, own, ours, documented }`:
-// texts that say what was seen, and the words of docs/adapters.md that tell of the difference, if there is one.
+// texts that say what was seen, and the words of docs/guides/adapters.md that tell of the difference, if there is one.
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,7 +26,7 @@ const names = wanted.filter((name) => existsSync(join(root, 'scripts/compare', `
 if (names.length < wanted.length) throw new Error(`scripts/compare/ has only ${names.join(', ')}`)
 
 const words = (text) => text.replaceAll(/\s+/g, ' ')
-const manual = words(readFileSync(join(root, 'docs/adapters.md'), 'utf8'))
+const manual = words(readFileSync(join(root, 'docs/guides/adapters.md'), 'utf8'))
 const cell = (text) => words(String(text)).replaceAll('|', '\\|')
 const home = mkdtempSync(join(tmpdir(), 'ringspun-compare-'))
 let undocumented = 0
@@ -60,5 +60,5 @@ try {
 } finally {
   rmSync(home, { recursive: true, force: true })
 }
-process.stdout.write(`\n${undocumented} differences that docs/adapters.md does not tell of\n`)
+process.stdout.write(`\n${undocumented} differences that docs/guides/adapters.md does not tell of\n`)
 process.exit(undocumented === 0 ? 0 : 1)

@@ -1,4 +1,4 @@
-// The first steps of a user of the adapters that docs/adapters.md shows in no program of one file: sessions of fastify, Next.js, and the
+// The first steps of a user of the adapters that docs/guides/adapters.md shows in no program of one file: sessions of fastify, Next.js, and the
 // servers behind caches and buckets, if they are installed. scripts/check-adapters.mjs runs it with the oldest and newest libraries.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -46,7 +46,10 @@ describe('the packed files', () => {
 
   it('are the build, its documents and the examples, nothing else', () => {
     const others = files
-      .filter((path) => !/^dist\/|^docs\/.*\.md$|^docs\/figures\/|^examples\/.*\.(mjs|md|py)$/.test(path))
+      .filter(
+        (path) =>
+          !/^dist\/|^docs\/.*\.md$|^docs\/internals\/figures\/|^examples\/.*\.(mjs|md|py)$/.test(path),
+      )
       .sort()
     const papers = ['ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'README.md']
     expect(others).toEqual([...papers, 'package.json', 'src/client/api-listings.ts', 'src/client/api.ts'])

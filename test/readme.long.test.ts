@@ -1,4 +1,4 @@
-// The programs of the documentation run as they stand against the built package. docs/operations.md names the commands and
+// The programs of the documentation run as they stand against the built package. docs/operations/running.md names the commands and
 // options that the command line has.
 
 import { execFile } from 'node:child_process'
@@ -35,30 +35,30 @@ describe('the programs', () => {
   it('are these', () => {
     expect(programs.map(({ name }) => name)).toEqual([
       'README.md 1',
-      'docs/adapters.md 1',
-      'docs/adapters.md 2',
-      'docs/adapters.md 3',
-      'docs/adapters.md 4',
-      'docs/adapters.md 5',
-      'docs/adapters.md 6',
-      'docs/buckets.md 1',
-      'docs/buckets.md 2',
-      'docs/cache.md 1',
-      'docs/cache.md 2',
-      'docs/cache.md 3',
-      'docs/cache.md 4',
-      'docs/data-types.md 1',
-      'docs/events.md 1',
-      'docs/jobs.md 1',
-      'docs/load.md 1',
-      'docs/monitoring.md 1',
-      'docs/ranges.md 1',
-      'docs/ranges.md 2',
-      'docs/testing.md 1',
-      'docs/testing.md 2',
-      'docs/testing.md 3',
-      'docs/values.md 1',
-      'docs/values.md 2',
+      'docs/guides/adapters.md 1',
+      'docs/guides/adapters.md 2',
+      'docs/guides/adapters.md 3',
+      'docs/guides/adapters.md 4',
+      'docs/guides/adapters.md 5',
+      'docs/guides/adapters.md 6',
+      'docs/guides/buckets.md 1',
+      'docs/guides/buckets.md 2',
+      'docs/guides/cache.md 1',
+      'docs/guides/cache.md 2',
+      'docs/guides/cache.md 3',
+      'docs/guides/cache.md 4',
+      'docs/guides/data-types.md 1',
+      'docs/guides/events.md 1',
+      'docs/guides/jobs.md 1',
+      'docs/guides/load.md 1',
+      'docs/guides/ranges.md 1',
+      'docs/guides/ranges.md 2',
+      'docs/guides/testing.md 1',
+      'docs/guides/testing.md 2',
+      'docs/guides/testing.md 3',
+      'docs/guides/values.md 1',
+      'docs/guides/values.md 2',
+      'docs/operations/monitoring.md 1',
     ])
   })
 
@@ -89,26 +89,27 @@ describe('the command line', () => {
   }
 
   it.each(['serve', 'status'])(
-    'every option of %s is in docs/operations.md, and no other',
+    'every option of %s is in docs/operations/running.md, and no other',
     async (command) => {
       const real = [...(await help(command)).matchAll(/^ {2}(--[a-z-]+)/gm)].map(([, name]) => name as string)
       const block = new RegExp(`^ {4}ringspun ${command} .+\\n(?: {8}.+\\n)*`, 'm')
-      const named = [...(block.exec(textOf('docs/operations.md'))?.[0] ?? '').matchAll(/--[a-z-]+/g)]
+      const named = [...(block.exec(textOf('docs/operations/running.md'))?.[0] ?? '').matchAll(/--[a-z-]+/g)]
       expect(named.map(([name]) => name).sort()).toEqual(real.filter((name) => name !== '--help').sort())
     },
   )
 
-  it('every command is in docs/operations.md, and no other', async () => {
+  it('every command is in docs/operations/running.md, and no other', async () => {
     const list = (await help()).split('Commands:\n')[1]?.split('\n\n')[0] ?? ''
     const real = [...list.matchAll(/^ {2}(\w+)/gm)].map(([, name]) => name)
-    const table = textOf('docs/operations.md').split('| command | does |\n')[1]?.split('\n\n')[0] ?? ''
+    const table =
+      textOf('docs/operations/running.md').split('| command | does |\n')[1]?.split('\n\n')[0] ?? ''
     expect([...table.matchAll(/^\| `(\w+)/gm)].map(([, name]) => name)).toEqual(real)
     expect(real.length).toBeGreaterThan(5)
   })
 
-  it('what the server says when it is ready is what docs/operations.md says', async () => {
+  it('what the server says when it is ready is what docs/operations/running.md says', async () => {
     const line = 'ringspun ready resp=HOST:PORT nodes=K pid=PID'
     expect(await help('serve')).toContain(line)
-    expect(textOf('docs/operations.md')).toContain(line)
+    expect(textOf('docs/operations/running.md')).toContain(line)
   })
 })

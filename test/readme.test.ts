@@ -29,7 +29,7 @@ describe('the tables', () => {
       const body = new RegExp(`^export interface ${name}\\b.+\\n([\\s\\S]+?)^}`, 'm').exec(types)?.[1] ?? ''
       return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, option]) => option)
     })
-    const section = textOf('docs/cache.md').split('\n## Options\n')[1]?.split('\n## ')[0] ?? ''
+    const section = textOf('docs/guides/cache.md').split('\n## Options\n')[1]?.split('\n## ')[0] ?? ''
     const cells = [...section.matchAll(/^\| (`[^|]+`) \|/gm)].flatMap(([, cell]) => [
       ...(cell as string).matchAll(/`(\w+)`/g),
     ])
@@ -37,8 +37,8 @@ describe('the tables', () => {
   })
 
   const tables = [
-    { page: 'docs/limits.md', name: 'limits', table: limitsTable },
-    { page: 'docs/errors.md', name: 'errors', table: errorsTable },
+    { page: 'docs/reference/limits.md', name: 'limits', table: limitsTable },
+    { page: 'docs/reference/errors.md', name: 'errors', table: errorsTable },
   ]
 
   it.each(tables)('$page equals the source (UPDATE_README=1 writes it)', ({ page, name, table }) => {
@@ -53,12 +53,12 @@ describe('the tables', () => {
   })
 
   it('say of every limit what it is of', () => {
-    expect(textOf('docs/limits.md')).not.toMatch(/\|\s*\|$/m)
+    expect(textOf('docs/reference/limits.md')).not.toMatch(/\|\s*\|$/m)
   })
 
   it('name every error code once', () => {
     const rows = [
-      ...textOf('docs/errors.md').matchAll(/^\| `([a-z-]+)` \| (refused|indeterminate) \|/gm),
+      ...textOf('docs/reference/errors.md').matchAll(/^\| `([a-z-]+)` \| (refused|indeterminate) \|/gm),
     ].map(([, code]) => code)
     expect(new Set(rows).size).toBe(rows.length)
     expect(rows.length).toBeGreaterThan(20)
@@ -87,7 +87,7 @@ describe('the tables', () => {
       const body = new RegExp(`^export interface ${name}\\b.+\\n([\\s\\S]+?)^}`, 'm').exec(types)?.[1] ?? ''
       return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, option]) => option as string)
     })
-    const text = textOf('docs/options.md').split(`\n## ${section}\n`)[1]?.split('\n## ')[0] ?? ''
+    const text = textOf('docs/reference/options.md').split(`\n## ${section}\n`)[1]?.split('\n## ')[0] ?? ''
     const cells = [...text.matchAll(/^\| (`[^|]+`) \|/gm)].map(([, cell]) => cell as string)
     const named = cells.flatMap((cell) =>
       [...cell.matchAll(/`(\w+)`/g)].map(([, option]) => option as string),

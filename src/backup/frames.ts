@@ -1,4 +1,4 @@
-// The frames of a backup: the stream that backup and restore have in common. docs/backup.md describes it for other programs.
+// The frames of a backup: the stream that backup and restore have in common. docs/operations/backup.md describes it for other programs.
 //
 //     ringspun backup 1 LF          the number is the version of this format
 //     for each frame:               u32 length of its contents, u8 kind, u32 objects in it, u32 crc32 of the contents,

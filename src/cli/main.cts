@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // The command `ringspun`. It sets the size of libuv's thread pool before anything else can start it: all stores of the process
-// share it (docs/decisions/durability.md). CommonJS, because Node 20 reads ES modules through that pool.
+// share it (docs/internals/durability.md). CommonJS, because Node 20 reads ES modules through that pool.
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 

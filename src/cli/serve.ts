@@ -93,7 +93,7 @@ with --http also http=HOST:PORT
 Options:
 ${optionLines(options)}
 
-What a write survives depends on n, w, dw and durability: docs/guarantees.md has a table. Common choices:
+What a write survives depends on n, w, dw and durability: docs/reference/guarantees.md has a table. Common choices:
   a safe store    the defaults: 3 copies, and one of them is on disk before the answer
   a fast store    --dw 0: writes do not wait for the disk
   a cache         --durability memory --dw 0: nothing is written to disk

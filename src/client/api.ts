@@ -170,7 +170,7 @@ export interface WriteResult<T> {
   readonly dw: number
   /** The bucket's durability. */
   readonly level: Durability
-  /** Whether the key had a live value before this write. docs/guarantees.md says how certain that is. */
+  /** Whether the key had a live value before this write. docs/reference/guarantees.md says how certain that is. */
   readonly existed: boolean
   /** The live values before this write. Empty unless the write asked with `returnPrevious`. */
   readonly previous: readonly T[]

@@ -1,4 +1,4 @@
-// A key with its values as one line of JSON, for people and other programs (docs/export.md), and back.
+// A key with its values as one line of JSON, for people and other programs (docs/operations/export.md), and back.
 //
 // Invariant: a line has all that a write can make again: siblings, types, expiry, and which text is bytes. Clocks and contexts are not in it:
 // an import writes new versions.

@@ -1,7 +1,7 @@
 // The carrier brings what this host writes to the home of its buckets, and what the home has to this host. One for each host.
 //
 // Invariant: no user's request fails or waits because the home is away, unless it asks for the home (`carried`, `refresh`). What the home
-// lacks stays owed, also over the death of the process. docs/decisions/homes.md says why it is built so.
+// lacks stays owed, also over the death of the process. docs/internals/homes.md says why it is built so.
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'

@@ -113,7 +113,7 @@ function launch(program: string, args: readonly string[], log: number): Promise<
 /** What is meant for this process alone would trouble the other one: an inspector's port, modules to load first. */
 function environment(): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _options, ...others } = process.env
-  // All stores share libuv's threads (docs/decisions/durability.md). Electron runs a program as Node.js when it is told so.
+  // All stores share libuv's threads (docs/internals/durability.md). Electron runs a program as Node.js when it is told so.
   return { UV_THREADPOOL_SIZE: '16', ...others, ELECTRON_RUN_AS_NODE: '1' }
 }
 

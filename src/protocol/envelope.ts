@@ -305,7 +305,7 @@ export interface Envelope<M = Message> {
 
 /**
  * For envelopes of which thousands are open at once. V8 comes to allocate such an object literal in the old generation, with
- * everything that it refers to; it does not do so for a constructor (docs/decisions/hot-path.md).
+ * everything that it refers to; it does not do so for a constructor (docs/internals/hot-path.md).
  */
 export class PlainEnvelope<M = Message> implements Envelope<M> {
   readonly to: Address

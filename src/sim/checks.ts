@@ -34,7 +34,7 @@ export interface Violation {
 const answerMarginMs = 1_000
 const violationsMax = 20
 /**
- * After ten seconds a replica that lost a row no longer waits for peers that are down (docs/decisions/anti-entropy.md); one
+ * After ten seconds a replica that lost a row no longer waits for peers that are down (docs/internals/anti-entropy.md); one
  * second less, to be safe.
  */
 const awaySecondsMax = 9

@@ -44,7 +44,7 @@ export class Oracle {
   readonly keys = new Set<string>()
   /**
    * Writes that were sent to a second coordinator. A reader that replaced the first coordinator's version may find the value
-   * again as a sibling of its own (docs/decisions/versions.md).
+   * again as a sibling of its own (docs/internals/versions.md).
    */
   readonly ledAgain = new Set<string>()
   /** The latest time that the wall clock has shown. */

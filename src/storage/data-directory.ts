@@ -1,5 +1,5 @@
 // The directory of a cluster. An opening checks everything before it writes anything, so a refusal leaves the directory as it was.
-// docs/decisions/data-directory.md has all formats.
+// docs/internals/data-directory.md has all formats.
 //
 //     DIR/ringspun.json   identity of the cluster: format, needs, id, partitions, nodes, hash, seed
 //     DIR/ring.json       which node owns what; written before the first node begins

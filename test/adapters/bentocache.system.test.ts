@@ -9,7 +9,7 @@ import { japa } from './suite-under-vitest.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 afterAll(() => cluster.close())
-/** As docs/adapters.md recommends it. */
+/** As docs/guides/adapters.md recommends it. */
 const cache = { durability: 'memory', memory: 8 * 1024 * 1024, n: 1, r: 1, w: 1 } as const
 
 registerCacheDriverTestSuite({

@@ -9,7 +9,7 @@ import { small } from '../client/helpers.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 vitest.afterAll(() => cluster.close())
-/** As docs/adapters.md recommends it. */
+/** As docs/guides/adapters.md recommends it. */
 const cache = { durability: 'memory', memory: 8 * 1024 * 1024, n: 1, r: 1, w: 1 } as const
 
 const store = () => keyvStore(cluster.bucket('keyv', cache))

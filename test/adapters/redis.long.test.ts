@@ -75,7 +75,7 @@ async function expectSharing(make: Make): Promise<void> {
 
 describe.skipIf(!hasRedis)('caches of several hosts', () => {
   test('share what one of them has loaded, and hear its changes, through ioredis', async () => {
-    const manual = readFileSync(new URL('../../docs/hosts.md', import.meta.url), 'utf8')
+    const manual = readFileSync(new URL('../../docs/guides/hosts.md', import.meta.url), 'utf8')
     const [, commands = '', channel = ''] =
       /needs\s+`(\+get [^`]+)`,\s+the channel `([^`]+)`/.exec(manual) ?? []
     const permissions = [...commands.split(' '), channel, '~app:users:*']

@@ -116,7 +116,7 @@ const survival = [
           const worker = thread(source, data)
           awaitWord(words, 0, 50 * life)
           // Ends the thread as nodes are ended. A thread that ends while it fills a batch would commit half of it
-          // (docs/decisions/correctness.md).
+          // (docs/internals/correctness.md).
           await new NativeGate(gate).shut()
           await worker.terminate()
           const answered = Atomics.load(words, 0)

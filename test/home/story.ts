@@ -45,7 +45,7 @@ export class Story {
   private readonly random: () => number
   private readonly fates = new Map<string, Fate>()
   private readonly kinds: ReadonlySet<Trouble>
-  /** What a host may still have owed when it left for too long: it may bring this back (docs/decisions/homes.md). */
+  /** What a host may still have owed when it left for too long: it may bring this back (docs/internals/homes.md). */
   private readonly mayReturn = new Set<string>()
   private readonly keys = new Set<HomedKey>()
   private values = 0

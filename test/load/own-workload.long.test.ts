@@ -25,7 +25,7 @@ test('values of JSON are stored as they are', async () => {
 test('the example of the documentation runs', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
   onTestFinished(() => rmSync(dir, { recursive: true }))
-  const page = readFileSync(new URL('../../docs/load.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../docs/guides/load.md', import.meta.url), 'utf8')
   const [example] = /^ {4}const bytes = [\s\S]*?\n {4}}\n/m.exec(page)
   const file = join(dir, 'visits.mjs')
   writeFileSync(file, example)

@@ -70,7 +70,7 @@ it('a seed gives the same operations however late answers are, except where user
   for (const name of Object.keys(workloads)) {
     if ((await drawnWith(name, 0)) !== (await drawnWith(name, 60))) differing.push(name)
   }
-  // docs/load.md names them.
+  // docs/guides/load.md names them.
   expect(differing.sort()).toEqual(['cart', 'ycsb-d'])
 })
 

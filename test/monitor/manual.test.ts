@@ -1,4 +1,4 @@
-// The configurations in docs/monitoring.md are accepted by Prometheus' own tool, and name metrics that exist.
+// The configurations in docs/operations/monitoring.md are accepted by Prometheus' own tool, and name metrics that exist.
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { clusterMetrics } from '../../src/monitor/cluster-metrics.js'
 import { textOf } from '../readme/pages.js'
 
-const [scrape, rules] = [...textOf('docs/monitoring.md').matchAll(/```yaml\n([\s\S]+?)```/g)].map(
+const [scrape, rules] = [...textOf('docs/operations/monitoring.md').matchAll(/```yaml\n([\s\S]+?)```/g)].map(
   ([, text]) => text,
 )
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0

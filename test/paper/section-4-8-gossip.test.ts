@@ -53,7 +53,7 @@ describe('4.8.1: a change that is issued at one node reaches all', () => {
     const rounds = roundsToAll(0, 0, seeds)
     expect(at(rounds, 0.5)).toBeLessThan(boundRounds)
     expect(at(rounds, 0.99)).toBeLessThan(boundRounds)
-    // docs/decisions/membership.md says 3.2 and 5.2.
+    // docs/internals/membership.md says 3.2 and 5.2.
     expect(at(rounds, 0.5)).toBeLessThan(4)
     expect(rounds.at(-1)).toBeLessThan(7)
   })

@@ -12,12 +12,15 @@ const pagesOf = (folder: string) =>
     .map((name) => `${folder}/${name}`)
 
 /** What a user reads. */
-export const manual = ['README.md', ...pagesOf('docs')]
+export const manual = [
+  'README.md',
+  ...['docs', 'docs/guides', 'docs/operations', 'docs/reference'].flatMap(pagesOf),
+]
 export const pages = [
   ...manual,
   'ARCHITECTURE.md',
   'CHANGELOG.md',
   'CONTRIBUTING.md',
-  ...pagesOf('docs/decisions'),
+  ...pagesOf('docs/internals'),
 ]
 export const textOf = (page: string) => readFileSync(join(root, page), 'utf8')

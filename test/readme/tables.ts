@@ -12,7 +12,9 @@ const limitsSource = new URL('../../src/base/limits.ts', import.meta.url)
 export function limitsTable(): string {
   const comments = limitComments()
   const values: Readonly<Record<string, number>> = limits
-  const named = [...textOf('docs/limits.md').matchAll(/^\| `(\w+)` \|/gm)].map(([, name]) => name as string)
+  const named = [...textOf('docs/reference/limits.md').matchAll(/^\| `(\w+)` \|/gm)].map(
+    ([, name]) => name as string,
+  )
   const rows = named.map((name) => {
     return `| \`${name}\` | ${quantity(name, values[name] as number)} | ${comments.get(name) ?? ''} |`
   })

@@ -1,5 +1,5 @@
 // The gate before native code: a thread is never ended within a native call. From the moment `terminate` is called the
-// binding of RocksDB works with pointers that were never set (docs/decisions/correctness.md); `npm run chaos -- native` ends
+// binding of RocksDB works with pointers that were never set (docs/internals/correctness.md); `npm run chaos -- native` ends
 // threads by the thousand.
 
 import { once } from 'node:events'

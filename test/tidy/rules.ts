@@ -1,5 +1,5 @@
 // The tables behind test/tidy.test.ts: which folder may import which, and what the pure folders must not
-// touch. To change a rule, change it here and say why in docs/decisions/.
+// touch. To change a rule, change it here and say why in docs/internals/.
 
 /** A folder may import itself and what stands before it. The longest match names a file's folder. */
 export const layers = [

@@ -3,7 +3,7 @@
 //
 // It goes to the replica that answered the client's last read first, or to the first healthy node. When that coordinator is silent
 // or dies, another gets the put too. These attempts have numbers, and a version of a later attempt replaces those of earlier ones:
-// the put makes one version (docs/decisions/coordination.md). Puts with a condition come here only while no primary is up: a
+// the put makes one version (docs/internals/coordination.md). Puts with a condition come here only while no primary is up: a
 // fallback then decides alone.
 
 import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'

@@ -1,7 +1,7 @@
 // Which replicas of a direct put write to their log before they answer: dw of them, chosen by the gateway (Dynamo 6.1 asks one
 // of n). The same nodes serve many puts in a row. A busy log gathers the puts that arrive during an fsync, and the next fsync
 // covers them all. Spread over the logs of all nodes the same puts need more batches, fsyncs and wake-ups
-// (docs/decisions/hot-path.md has the figures).
+// (docs/internals/hot-path.md has the figures).
 //
 // Then the shift of the next node begins, so that logs grow alike. A shift ends early when the node has logged nothing for a while,
 // so that new puts do not wait for a log that is stuck.

@@ -1,6 +1,6 @@
 // Keys that this gateway has written and whose first replica may lack the write: another replica coordinated it, or answered
 // sooner. Where r + w <= n a read from shared memory mostly looks at the first replica alone. For these keys it asks by message
-// instead, so that a thread sees its own writes (docs/decisions/shared-reads.md).
+// instead, so that a thread sees its own writes (docs/internals/shared-reads.md).
 //
 // Invariant: from its answer on, a write to such a bucket is at the first replica, or its key is noted here. A note lasts until
 // the replica has shown the write, or until the copy cannot be under way any more. Then only a hint or a sync can bring it.

@@ -134,7 +134,7 @@ function deliver(
     vnodeAddress(targetOf(state, ring, owner, partition), partition),
     { type: 'replicate', key, hash, object, level: 'disk' },
     request,
-    // A copy must not arrive long after it was read (docs/decisions/reaping.md). It was read at `askedAt` or later.
+    // A copy must not arrive long after it was read (docs/internals/reaping.md). It was read at `askedAt` or later.
     round.walk.askedAt + pageMsMax,
   )
 }

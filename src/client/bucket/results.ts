@@ -100,7 +100,7 @@ export class ObjectResult<T> implements GetResult<T> {
   }
 }
 
-/** Not an array literal: V8 would allocate those in old space after a getMany with many results (docs/decisions/hot-path.md). */
+/** Not an array literal: V8 would allocate those in old space after a getMany with many results (docs/internals/hot-path.md). */
 function listOf<T>(...values: T[]): T[] {
   return values
 }

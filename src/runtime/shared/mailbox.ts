@@ -5,7 +5,7 @@
 //
 // Invariant: tail and head are all that one end knows of the other, so either thread may die at any instruction, and its next
 // life goes on from there. `from` and `to` are the lives of the sender and of the addressee: the reader drops a frame when
-// either has ended (the fence). See docs/decisions/threads.md.
+// either has ended (the fence). See docs/internals/threads.md.
 
 import { assert } from '../../base/assert.js'
 import { createSharedMemory } from '../../system/shared-memory.js'

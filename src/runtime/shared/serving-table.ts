@@ -1,6 +1,6 @@
 // Says which replicas any thread may read from shared memory, without a message. Two things must hold: the node holds the partition
 // as a complete replica, in its present life and by the reader's ring; and no node keeps a hint for it (Dynamo 4.6). The nodes
-// write the table. docs/decisions/shared-reads.md has the argument.
+// write the table. docs/internals/shared-reads.md has the argument.
 //
 //   epoch, changes | by owner: the nodes that keep hints for it, one bit each | by node: a mark for each partition
 //

@@ -2,7 +2,7 @@
 // only in the plain case: r complete replicas have the key in memory, no node keeps a hint for them, and their objects are equal
 // to the byte. Otherwise the gateway reads by messages.
 //
-// Invariant: a read by messages between the same two instants could have given the same answer (docs/decisions/shared-reads.md).
+// Invariant: a read by messages between the same two instants could have given the same answer (docs/internals/shared-reads.md).
 // Only the first object is copied; the others are compared in place.
 
 import { isReadable } from '../../actors/active-preference.js'

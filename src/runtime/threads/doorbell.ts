@@ -181,7 +181,7 @@ export class Bell {
 }
 
 // A second way to wake a sleeping thread: a MessagePort, which costs the waking thread less than a wake-up through the word of
-// its bell (docs/decisions/threads.md). A thread opens a port to each life that it wakes often. The port travels there by the
+// its bell (docs/internals/threads.md). A thread opens a port to each life that it wakes often. The port travels there by the
 // exchange, and is in use once that life has answered.
 
 /** After so many wake-ups without a port, a thread gets one. */

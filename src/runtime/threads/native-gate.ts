@@ -1,5 +1,5 @@
 // Keeps a thread from being ended within a native call or a walk over rows: RocksDB's binding would crash the process, or commit
-// a batch that was never written (docs/decisions/correctness.md). Each life has one word of shared memory:
+// a batch that was never written (docs/internals/correctness.md). Each life has one word of shared memory:
 //
 //     open --> inside --> open        the node's thread, around each native call
 //       |         |

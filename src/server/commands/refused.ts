@@ -113,7 +113,7 @@ export const scriptingCommands: readonly Command[] = [
   ),
 ]
 
-// Eviction and durability of a connection's database in terms of Redis, for INFO and CONFIG. docs/guarantees.md has the exact guarantees.
+// Eviction and durability of a connection's database in terms of Redis, for INFO and CONFIG. docs/reference/guarantees.md has the exact guarantees.
 
 interface Promises {
   /** `maxmemory-policy`. */

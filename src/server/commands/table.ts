@@ -22,7 +22,7 @@ import { stringCommands } from './strings.js'
 import { transactionCommands } from './transaction.js'
 
 // COMMAND: lists the commands of this server for Redis clients and redis-cli. Commands that are always refused are not listed.
-// DOCS is empty: docs/redis-protocol.md has the documentation.
+// DOCS is empty: docs/reference/redis-protocol.md has the documentation.
 
 function describe(command: Command): Reply {
   const [first, last, step] = command.keys ?? [0, 0, 0]

@@ -1,5 +1,5 @@
 // The store of a node: RocksDB with the redo log's files in front of it. Nearly every batch is one record and the meta row. Such a batch
-// is appended to the log and never reaches RocksDB (docs/decisions/durability.md). Every other batch goes to RocksDB.
+// is appended to the log and never reaches RocksDB (docs/internals/durability.md). Every other batch goes to RocksDB.
 //
 //     commit --> only a record and the meta row?   yes: append an entry to the log;  first fsync RocksDB, if it has unsynced batches
 //                                                  no:  write to RocksDB;            first fsync the log, if it has unsynced entries

@@ -1,5 +1,5 @@
 // The part of the native binding that is used here, with types; the package brings none. It is rocksdb-native under the name `rocksdb`
-// (docs/decisions/dependencies.md). A thread loads it when it opens its first store.
+// (docs/internals/dependencies.md). A thread loads it when it opens its first store.
 
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'

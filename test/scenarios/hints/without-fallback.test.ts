@@ -1,5 +1,5 @@
 // An owner that is up but does not answer (slow, or suspected), and no fallback for it. The coordinator keeps the hint
-// beside its own copy (docs/decisions/hints.md). The hint fills no slot, but the primary gets the write as soon as it
+// beside its own copy (docs/internals/hints.md). The hint fills no slot, but the primary gets the write as soon as it
 // is back.
 
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,4 @@
-// Reads without messages on real threads (docs/decisions/shared-reads.md): they see acknowledged writes at once,
+// Reads without messages on real threads (docs/internals/shared-reads.md): they see acknowledged writes at once,
 // `getSync` too, while writers race, buffers evict and nodes die. They do not block the event loop.
 
 import { expect, test } from 'vitest'

@@ -1,4 +1,4 @@
-// Reads without messages (Dynamo 4.5; docs/decisions/shared-reads.md): a read of shared memory answers when r replicas
+// Reads without messages (Dynamo 4.5; docs/internals/shared-reads.md): a read of shared memory answers when r replicas
 // have the key in memory and nothing forbids it; otherwise the read goes on by messages. Each test has one such
 // obstacle. The races at the end check that no such read misses a write that was acknowledged before it.
 

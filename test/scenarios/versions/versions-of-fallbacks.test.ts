@@ -100,7 +100,7 @@ describe('while all three primaries are down', () => {
     const key = keyLedBy(world, 1)
     const options = { n: 1, w: 1, dw: 1, conflicts: 'last-write-wins' } as const
     mustPut(world, key, 'first', options)
-    // The stamps of a new life are later than all that the last one stored (docs/decisions/versions.md).
+    // The stamps of a new life are later than all that the last one stored (docs/internals/versions.md).
     world.kill(1)
     world.pass(1_000)
     mustPut(world, key, 'second', options)

@@ -1,5 +1,5 @@
 // Planted bugs in recovery: memory, store and log at the start of a life, and repair (see bugs.mjs). Bugs of the redo
-// log that these runs miss are found by test/runtime/restart/redo-story.test.ts (docs/decisions/correctness.md).
+// log that these runs miss are found by test/runtime/restart/redo-story.test.ts (docs/internals/correctness.md).
 
 import { entryState } from '../../../dist/buffer/layout.js'
 import { differ, lost } from './checks.mjs'
