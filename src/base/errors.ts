@@ -1,8 +1,9 @@
-// Every error that a user can see: its code, its outcome and the remedy.
+// Every error that a user can see, with its code, outcome and remedy.
 //
-// Invariant: an operation that is *refused* had no effect. One that is *indeterminate* may have happened, or may yet happen.
-// Codes are part of the public interface; texts are not.
+// Invariant: a *refused* operation had no effect. An *indeterminate* one may have taken effect, or may still
+// do so. Codes are part of the public interface; messages and remedies are not.
 
+/** `'refused'`: the operation had no effect. `'indeterminate'`: it may have taken effect, or may still do so. */
 export type Outcome = 'refused' | 'indeterminate'
 
 interface Entry {
@@ -14,158 +15,175 @@ const refused = (remedy: string): Entry => ({ outcome: 'refused', remedy })
 const indeterminate = (remedy: string): Entry => ({ outcome: 'indeterminate', remedy })
 
 export const errorTable = {
-  // Wrong arguments.
-  'key-empty': refused('use a key of 1 byte or more'),
-  'key-too-large': refused('use a key of at most 65,536 bytes, for instance a hash of it'),
+  // Invalid arguments.
+  'key-empty': refused('use a key of at least 1 byte'),
+  'key-too-large': refused('use a key of at most 65,536 bytes, for example a hash of the long key'),
   'key-invalid': refused('pass a string or a Uint8Array as the key'),
   'bucket-invalid': refused(
-    'use characters of A-Z a-z 0-9 _ . : - for the name: 1 to 64 for a bucket, 1 to 48 for a cache',
+    'use only the characters A-Z a-z 0-9 _ . : - in the name: 1 to 64 of them for a bucket, 1 to 48 for a cache',
   ),
   'value-too-large': refused(
-    'store a smaller value, split it, or raise the limits: valueBytesMax of the cluster (at most 64 MiB), and max_payload of a home in NATS',
+    "store a smaller value, split it, or raise the limit: the cluster's `valueBytesMax` (at most 64 MiB) and, if the home is a NATS server, its `max_payload`",
   ),
   'value-invalid': refused(
-    'pass bytes, a string or plain data: objects, arrays, numbers, dates (no Map or Set, functions or cycles)',
+    'pass bytes, a string or plain data such as objects, arrays, numbers and dates; Map, Set, functions and circular references cannot be stored',
   ),
   'value-undecodable': refused(
-    "read the key through a bucket with codec 'bytes': the codec of this bucket did not write its value",
+    "read the key with codec 'bytes': the value was not written with this bucket's codec",
   ),
   'option-unknown': refused('correct the name of the option, or remove it'),
-  'option-invalid': refused('use a value of the type and range that the message names'),
+  'option-invalid': refused('use a value of the type and range given in the message'),
   'quorum-invalid': refused('use 1 <= r <= n, 1 <= w <= n, 0 <= dw <= w and n <= nodes'),
   'expiry-invalid': refused(
-    'use a ttl above 0, or an instant in milliseconds since 1970, up to the year 9999',
+    'use a `ttl` greater than 0, or an `expiresAt` in milliseconds since 1970, no later than the year 9999',
   ),
-  'context-invalid': refused('pass the context of a get or put unchanged, or leave it out'),
-  'context-mismatch': refused('use a context only for the bucket and key that it came from'),
-  'context-too-large': refused('pass the context of a get or put unchanged'),
+  'context-invalid': refused('pass the context exactly as a get or put returned it, or omit it'),
+  'context-mismatch': refused('use a context only with the bucket and key that it came from'),
+  'context-too-large': refused('pass the context exactly as a get or put returned it'),
   'too-many-siblings': refused(
-    "read the key, merge its values and put the result with the context of that read; or give the bucket conflicts 'last-write-wins'",
+    "read the key, merge its values and put the result with the context of that read, or set the bucket's `conflicts` to 'last-write-wins'",
   ),
-  'batch-too-large': refused('split the batch'),
-  'cursor-invalid': refused('begin the scan or range again, without a cursor'),
+  'batch-too-large': refused('split the batch into smaller batches'),
+  'cursor-invalid': refused('restart the scan or range without a cursor'),
   'type-mismatch': refused(
-    'use the methods of the type that the key or field holds, or delete it first: a counter, map, set or plain value',
+    'use the methods for the type that the key or field holds (counter, map, set or plain value), or delete it first',
   ),
   'number-invalid': refused(
-    'use whole numbers that fit 64 bits, and add only to numbers; read the key to see what it holds',
+    'use integers that fit in 64 bits, and increment only numeric values; read the key to see its current value',
   ),
   'merge-invalid': refused(
     'make the merge function synchronous, commutative, associative and idempotent, and test it with checkMerge',
   ),
-  'membership-invalid': refused('look up the members of the cluster, and plan a change that fits them'),
-  // Loaders of caches.
-  'loader-timeout': refused(
-    'give the loader more time (`timeout`), and pass its `signal` to what it waits for; the cache tries again after `retryAfter`',
+  'membership-invalid': refused(
+    "check the cluster's current members, and plan a change that is valid for them",
   ),
-  'loader-empty': refused('return null for a value that does not exist: undefined is no value'),
+  // Cache loaders.
+  'loader-timeout': refused(
+    "raise the cache's `timeout`, and pass the loader's `signal` to the calls that it awaits; the cache retries after `retryAfter`",
+  ),
+  'loader-empty': refused(
+    'return null from the loader if the value does not exist; undefined cannot be cached',
+  ),
   // The state of the cluster.
   'condition-failed': refused(
-    "the key has a value ('absent', NX), has none ('present', XX), has changed ('unchanged'), or its number would leave `min` or `max`: read it and decide again",
+    "read the key and decide again: it already has a value ('absent', NX), has no value ('present', XX), has changed ('unchanged'), or the result would be outside `min` and `max`",
   ),
   unavailable: refused(
-    'wait until enough replicas are up, free space where a disk is full, or use a smaller quorum; if it is the home that does not answer, check its server',
+    'wait until enough replicas are up, free space if a disk is full, or use a smaller quorum; if the home is unreachable, check its server',
   ),
-  overloaded: refused('send fewer requests at a time, and try again'),
+  overloaded: refused('reduce the number of concurrent requests, and retry'),
   'index-too-large': refused(
-    'index fewer or shorter fields, or fewer keys: the sorted lists of a node have a limit; it tries again after a minute',
+    "index fewer fields, shorter fields or fewer keys: each node's indexes have a memory limit, and the node retries after a minute",
   ),
   recovering: refused(
-    'try again in a moment: the replica is catching up, or the partition is passing to another node',
+    'retry shortly: the replica is catching up, or the partition is moving to another node',
   ),
-  'decider-changed': refused(
-    'try again in a moment: the decisions about this key are passing from one node to another',
-  ),
+  'decider-changed': refused("retry shortly: leadership of this key's partition is moving to another node"),
   unreadable: refused(
-    'compare and repair the replicas (ringspun repair --deep): a stored copy has a wrong checksum',
+    'run `ringspun repair --deep` to compare and repair the replicas: a stored copy is corrupt (checksum mismatch)',
   ),
   aborted: refused('send the request again if you still need it: it was aborted before it was sent'),
   expired: refused(
-    'allow more time, or send fewer requests at a time: the deadline passed before work began',
+    'raise the `timeout`, or reduce the number of concurrent requests: the deadline passed before processing started',
   ),
-  'handle-invalid': refused('pass what cluster.handle() returned, from the same version of ringspun'),
-  'too-many-clients': refused('close an attached cluster that is not used, or share one within a thread'),
-  draining: refused('the cluster is shutting down: open it again'),
-  closed: refused('open the cluster again, or close it later'),
-  // Unknown results.
-  deadline: indeterminate('try again; before you repeat a write, read the key to see whether it happened'),
-  'coordinator-lost': indeterminate('read the key to see whether the write happened'),
-  'quorum-lost': indeterminate('read the key to see whether the write happened'),
-  'storage-failed': indeterminate('check the disk; read the key to see whether the write happened'),
-  'aborted-in-flight': indeterminate('read the key to see whether the write happened'),
+  'handle-invalid': refused('pass the value returned by cluster.handle(), from the same version of ringspun'),
+  'too-many-clients': refused(
+    'close an attached cluster that is no longer used, or reuse one cluster object per thread',
+  ),
+  draining: refused('reopen the cluster: it is shutting down'),
+  closed: refused('reopen the cluster, or close it only after its last use'),
+  // Indeterminate outcomes.
+  deadline: indeterminate(
+    'retry; before you repeat a write, read the key to see whether the write took effect',
+  ),
+  'coordinator-lost': indeterminate('read the key to see whether the write took effect'),
+  'quorum-lost': indeterminate('read the key to see whether the write took effect'),
+  'storage-failed': indeterminate('check the disk, then read the key to see whether the write took effect'),
+  'aborted-in-flight': indeterminate('read the key to see whether the write took effect'),
   'batch-incomplete': indeterminate(
-    'read the keys to see which were written, or put the whole batch again if that does no harm',
+    'read the keys to see which ones were written, or repeat the whole batch if that is safe',
   ),
   'tier-failed': indeterminate(
-    'check the server behind the cache, and repeat the change; loads go on without it',
+    "check the server behind the cache's shared tier, then repeat the change; loaders keep working without that server",
   ),
   'home-pending': indeterminate(
-    'do not repeat the write: this host has it, and brings it to the home as soon as that answers (status().home says why it waits)',
+    'do not repeat the write: it is stored on this host and will be replicated as soon as the home responds (status().home shows the cause of the delay)',
   ),
   // The data directory and the process.
   'data-dir-locked': refused(
-    'open the directory with `shared: true` in all processes, or with `ringspun serve` in one of them; or use another directory',
+    'open the directory with `shared: true` in every process (one of them can be `ringspun serve`), or use another directory',
   ),
   'holder-version': refused(
-    'use one version of ringspun in all processes that share a directory: end those with the other one, and open it again',
+    'use the same version of ringspun in all processes that share a directory: stop the processes that run the other version, then reopen the directory',
   ),
   'holder-silent': refused(
-    'end the process that stands still (kill -KILL), or let it go on (kill -CONT), and open the directory again',
+    'terminate the unresponsive holder process (kill -KILL) or resume it (kill -CONT), then reopen the directory',
   ),
-  'holder-failed': refused('read the log that the message names, and correct the cause'),
+  'holder-failed': refused('read the log file given in the message, and fix the cause'),
   'data-dir-format': refused(
-    'open the directory with the version of ringspun that used it last, or a later one',
+    'open the directory with the version of ringspun that last used it, or a later version',
   ),
-  'data-dir-layout': refused('open the directory with the settings that it was made with, or leave them out'),
+  'data-dir-layout': refused(
+    'open the directory with the settings that it was created with, or omit those settings',
+  ),
   'data-dir-invalid': refused(
-    'correct what the message names, and delete no folder of a node: it has data; or use the path of a new directory',
+    "fix the problem described in the message, or use a new directory; do not delete a node's folder, because it holds data",
   ),
   'backup-invalid': refused(
-    'use another backup, or the version of ringspun that made this one: nothing was restored from it',
+    'use another backup, or the version of ringspun that created this one; nothing was restored',
   ),
   'import-invalid': refused(
-    'correct the lines that the message names, or name the columns and the encoding of the file',
+    "correct the lines listed in the message, or specify the file's columns and encoding",
   ),
   'home-mismatch': refused(
-    'use the home that the directory belongs to, and a name that no other host has; or set `join: true` in the settings of the home, to make one of the data of both',
+    "connect to the home that this directory belongs to, and give each host a unique name; to merge this directory's data into a different home, set `join: true` in the home's settings",
   ),
-  'home-invalid': refused('correct what the message names: a home must keep all that it is given'),
+  'home-invalid': refused(
+    'fix the problem described in the message: a home must retain everything that is written to it',
+  ),
   'storage-unavailable': refused(
-    'install what the message names, or check the disk (free space, permissions, open files, hardware), and that the data directory is in its place',
+    'install the missing component if the message names one; otherwise check the disk (free space, permissions, open file limit, hardware) and that the data directory has not been moved or deleted',
   ),
   bundled: refused(
-    "leave ringspun out of the bundle: `--packages=external` for esbuild, `external: ['ringspun']` for others",
+    "exclude ringspun from the bundle: `--packages=external` for esbuild, `external: ['ringspun']` for other bundlers",
   ),
-  'node-failed': refused('read the cause in the log of the node, correct it, and restart the cluster'),
+  'node-failed': refused("find the cause in the node's log, fix it, and restart the cluster"),
   'server-unreachable': refused(
-    'name a data directory that an application or a server has open (`--dir`), or the address of a server that runs (`--host` and `--port`; `--target` for `ringspun load`)',
+    'pass a data directory that a running application or server has open (`--dir`), or the address of a running server (`--host` and `--port`; `--target` for `ringspun load`)',
   ),
-  'address-in-use': refused('use another port, or 0 for any free one'),
-  'trace-invalid': refused('correct the line that the message names, or name its columns and encoding'),
-  'load-failed': refused('read the cause, and correct the workload or the target'),
+  'address-in-use': refused('use another port, or port 0 to pick a free one'),
+  'trace-invalid': refused(
+    "correct the line given in the message, or specify the trace's columns and encoding",
+  ),
+  'load-failed': refused('fix the workload or the target, as described by the cause of this error'),
 } as const satisfies Record<string, Entry>
 
+/** The stable identifier of an error. `docs/reference/errors.md` lists every code. */
 export type ErrorCode = keyof typeof errorTable
 
-/** The same in all copies of this file, also in those of other realms. */
+/** Identical in every copy of this module, including copies in other realms. */
 const brand = Symbol.for('ringspun.error')
 
+/** The values mentioned in an error message, such as the key or the limit, by name. */
 export interface ErrorDetails {
   readonly [name: string]: string | number | boolean | undefined
 }
 
 /**
- * Every failure of ringspun. `code` is stable. `outcome` 'refused': the operation had no effect; 'indeterminate': it may have
- * happened, or may yet happen. `remedy` says what to do, `details` has the values that the message names.
+ * The error type of every ringspun failure. Test `code` or `outcome` rather than the message, which may
+ * change between versions.
  *
  * @example
  * try { await bucket.put('k', 'v', { w: 3 }) }
  * catch (error) { if (error instanceof RingspunError && error.code === 'unavailable') … }
  */
 export class RingspunError extends Error {
-  /** An application that imports one part of the package and requires another has two copies of this class: each knows the errors of both. */
+  /**
+   * Recognizes errors from every copy of this class. An application that loads the package with both `import`
+   * and `require` has two copies.
+   */
   static override [Symbol.hasInstance](value: unknown): boolean {
-    // biome-ignore lint/complexity/noThisInStatic: a class that extends this one knows only its own.
+    // biome-ignore lint/complexity/noThisInStatic: a subclass must match only its own instances.
     const isOwn = Function.prototype[Symbol.hasInstance].call(this, value)
     // biome-ignore lint/complexity/noThisInStatic: as above.
     return isOwn || (this === RingspunError && Object(value)[brand] === true)
@@ -175,9 +193,13 @@ export class RingspunError extends Error {
     return true
   }
 
+  /** Identifies the kind of failure. Codes are stable across versions. */
   readonly code: ErrorCode
+  /** `'refused'` if the operation had no effect; `'indeterminate'` if it may have taken effect. */
   readonly outcome: Outcome
+  /** What to do about the error, written for a person to read. */
   readonly remedy: string
+  /** The values mentioned in the message, such as the key or the limit. */
   readonly details: ErrorDetails
 
   constructor(code: ErrorCode, reason: string, details: ErrorDetails = {}, cause?: unknown) {
@@ -190,7 +212,7 @@ export class RingspunError extends Error {
   }
 }
 
-/** Checks a code that came over the network. */
+/** Validates a code that was received over the network. */
 export function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(errorTable, code)
 }

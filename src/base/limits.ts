@@ -1,4 +1,5 @@
-// Every limit. An operation that exceeds one fails with a typed error that names it. A few have an option; the others are fixed.
+// Every limit of the product. An operation that exceeds a limit fails with a typed error that names it. A few
+// limits have an option; the others are fixed.
 
 import type { Millis } from './units.js'
 
@@ -6,131 +7,164 @@ const KiB = 1024
 const MiB = 1024 * KiB
 
 export const limits = {
-  /** Bytes of a key. */
+  /** Maximum size of a key. */
   keyBytesMax: 64 * KiB,
-  /** Bytes of a value, unless the option `valueBytesMax` says otherwise. */
+  /** Maximum size of a value, unless the `valueBytesMax` option changes it. */
   valueBytesMaxDefault: MiB,
-  /** The largest `valueBytesMax`. During a write, up to n + 2 copies of a value are in memory. */
+  /** Highest allowed `valueBytesMax`. During a write, up to n + 2 copies of a value are in memory. */
   valueBytesMaxCeiling: 64 * MiB,
-  /** Siblings of one key. A put that would make more is refused; replicas that are merged may have more. */
+  /**
+   * Maximum number of siblings of one key. A put that would add more is refused, but merging replicas can
+   * exceed the limit.
+   */
   siblingsMax: 100,
-  /** Bytes of an encoded context. */
+  /** Maximum size of an encoded context. */
   contextBytesMax: 4 * KiB,
   /**
-   * Entries of a version clock, unless the option `clockEntries` says otherwise (Dynamo 4.4: "say 10"). Entries of the last
-   * minute stay.
+   * Number of entries at which a version clock is pruned, unless the `clockEntries` option changes it. Dynamo
+   * 4.4 suggests 10. Entries from the last minute are never pruned.
    */
   clockEntriesMax: 10,
-  /** The same in a bucket with a home: the nodes of all hosts write its keys. */
+  /** Default `clockEntries` of a bucket with a home, whose keys are written by the nodes of every host. */
   clockEntriesMaxHomed: 32,
-  /** The largest `clockEntries`. That many and `siblingsMax` more fit a context. */
+  /** Highest allowed `clockEntries`. A context has room for this many entries plus `siblingsMax`. */
   clockEntriesCeiling: 40,
-  /** Nodes of a cluster. */
+  /** Maximum number of nodes in a cluster. */
   nodesMax: 64,
-  /** Bytes of the name of a host or zone. */
+  /** Maximum size of a host or zone name. */
   hostNameBytesMax: 64,
-  /** Changes of members in the life of a cluster. Gossip sends the whole history in one message. */
+  /**
+   * Maximum number of membership changes over the lifetime of a cluster. Gossip sends the whole history in
+   * one message.
+   */
   membershipChangesMax: 4096,
-  /** Buckets that `clear` can clear at once. In further ones it deletes the keys one by one. */
+  /**
+   * Maximum number of buckets that `clear` can empty in a single step. Any further bucket is cleared key by
+   * key.
+   */
   clearedBucketsMax: 4096,
-  /** Buckets that have a home. */
+  /** Maximum number of buckets that are replicated through a home. */
   homedBucketsMax: 1024,
-  /** Threads that are attached to a cluster at the same time. */
+  /** Maximum number of threads attached to a cluster at the same time. */
   clientsMax: 128,
-  /** Partitions of a ring. */
+  /** Maximum number of partitions in the ring. */
   partitionsMax: 65_536,
-  /** Copies of a key (`n`). */
+  /** Maximum number of replicas of a key (`n`). */
   copiesMax: 16,
-  /** Open requests of one client. */
+  /** Maximum number of in-flight requests per client thread. */
   requestsInFlightMax: 65_536,
-  /** Bytes that wait for room in one mailbox, beside the message that is being sent. Further requests are refused. */
+  /**
+   * Maximum bytes queued for one full mailbox, not counting the message being sent. Further requests are
+   * refused.
+   */
   outboxBytesMax: 8 * MiB,
-  /** Bytes of a mailbox. Each pair of threads has two; the system provides pages when they are first used. */
+  /**
+   * Size of a mailbox. Each pair of threads has two, and the operating system allocates pages on first use.
+   */
   mailboxBytes: 2 * MiB,
-  /** Messages that a node handles in one turn, before it sends their results. */
+  /** Maximum number of messages that a node handles in one turn before it sends the results. */
   turnMessagesMax: 128,
-  /** Messages that a node takes out of its mailboxes at once, for one or more turns. */
+  /** Maximum number of messages that a node takes from its mailboxes at once, for one or more turns. */
   gatherMessagesMax: 1024,
-  /** Operations of one RocksDB batch. */
+  /** Maximum number of operations in one RocksDB batch. */
   batchOperationsMax: 4096,
-  /** Bytes of one RocksDB batch. */
+  /** Maximum size of one RocksDB batch. */
   batchBytesMax: 4 * MiB,
-  /** Unflushed bytes on one node, or half of its `memory` if that is less. Further puts are refused. */
+  /**
+   * Maximum unflushed data on one node, or half of the node's `memory` if that is less. Further puts are
+   * refused.
+   */
   dirtyBytesMax: 256 * MiB,
-  /** Partitions that one message of a count asks for. */
+  /** Maximum number of partitions covered by one message of a `count`. */
   tallyPartitionsMax: 4096,
-  /** Rows of one page of a scan or repair. */
+  /** Maximum number of rows in one page of a scan or repair. */
   walkRowsMax: 512,
-  /** Keys of one page of a listing without values. */
+  /** Maximum number of keys in one page of a listing without values. */
   listedKeysMax: 16_384,
-  /** Rows that a replica takes from another at once. Requests wait until they are stored. */
+  /**
+   * Maximum number of rows that a replica copies from another at once. Requests wait until they are stored.
+   */
   repairRowsMax: 128,
-  /** Bytes of one page of a scan or repair. A page has at least one row. */
+  /** Maximum size of one page of a scan or repair. A page always has at least one row. */
   walkBytesMax: 512 * KiB,
-  /** Bytes of hints that one node keeps for another. Beyond, it keeps a write only when the write's w depends on it. */
+  /**
+   * Maximum size of the hints that one node stores for another. Beyond it, a hint is stored only if the write
+   * needs it to reach `w`.
+   */
   hintBytesMax: 256 * MiB,
-  /** How long one node takes new hints for another that stays down. The same exception holds. */
+  /**
+   * How long a node accepts new hints for another node that stays down. After that, a hint is stored only if
+   * the write needs it to reach `w`.
+   */
   hintAgeMsMax: 10_800_000 as Millis,
-  /** Hints that one node has on their way to another at the same time. */
+  /** Maximum number of hints in flight from one node to another. */
   hintsInFlightMax: 128,
-  /** How long a copy may travel from one store to another. A later one is refused. */
+  /** How long a copy may be in transit between two stores. A copy that arrives later is refused. */
   travelMsMax: 60_000 as Millis,
-  /** How long tombstones and expired values are kept, unless the option `reapAfterMs` says otherwise. */
+  /** How long tombstones and expired values are kept, unless the `reapAfterMs` option changes it. */
   reapAfterMsDefault: 600_000 as Millis,
-  /** The largest `reapAfterMs`. */
+  /** Highest allowed `reapAfterMs`. */
   reapAfterMsMax: 31_536_000_000 as Millis,
-  /** Tombstones and expired values that one node removes at the same time. */
+  /** Maximum number of tombstones and expired values that one node removes at the same time. */
   reapsMax: 65_536,
-  /** The longest stall that `cluster.faults` causes. */
+  /** Longest stall that `cluster.faults` can inject. */
   stallMsMax: 600_000 as Millis,
-  /** The largest `ttl` of a bucket. */
+  /** Highest allowed `ttl` of a bucket. */
   bucketTtlMsMax: 3_153_600_000_000 as Millis,
-  /** Keys of one getMany or deleteMany, entries of one putMany. */
+  /** Maximum number of keys in one `getMany`, `putMany` or `deleteMany` call. */
   batchKeysMax: 100_000,
-  /** Indexes of one bucket. */
+  /** Maximum number of indexes per bucket. */
   indexesMax: 16,
-  /** Fields of one index. */
+  /** Maximum number of fields per index. */
   indexFieldsMax: 8,
-  /** Bytes of a text by which an index sorts; longer ones are in the order of their keys from there on. */
+  /** Length of the string prefix that an index sorts by. Strings with the same prefix are ordered by key. */
   indexedTextBytesMax: KiB,
-  /** Bytes of the sorted lists of one node, for ranges. Ranges over a list that does not fit fail; writes go on. */
+  /**
+   * Maximum memory for the sorted lists that serve ranges on one node. A range over a list that does not fit
+   * fails, but writes continue.
+   */
   sortedBytesMax: 512 * MiB,
-  /** Events of a watch or a subscription that wait for the loop of the application. */
+  /** Maximum number of events queued for one watch or subscription until the application consumes them. */
   eventsWaitingMax: 16_384,
-  /** Tries of one update, unless its option `tries` says otherwise. */
+  /** Maximum number of attempts of one `update`, unless its `tries` option changes it. */
   updateTriesDefault: 1_000,
-  /** Loads of caches that are under way. The value of a further one is not shared with other threads, and not kept. */
+  /**
+   * Maximum number of cache loader calls in flight. The result of any further call is neither shared with
+   * other threads nor cached.
+   */
   loadsMax: 65_536,
-  /** Caches of one cluster. Each may have any number of namespaces. */
+  /** Maximum number of caches in a cluster. Each cache can have any number of namespaces. */
   cachesMax: 4096,
-  /** Heap that a thread gives to decoded values of its caches, unless the option `decodedBytesMax` says otherwise. */
+  /** Heap that each thread uses for decoded cache values, unless the `decodedBytesMax` option changes it. */
   decodedBytesDefault: 16 * MiB,
-  /** The largest `decodedBytesMax`. */
+  /** Highest allowed `decodedBytesMax`. */
   decodedBytesCeiling: 4096 * MiB,
-  /** Tags of one entry of a cache. */
+  /** Maximum number of tags on one cache entry. */
   tagsMax: 64,
-  /** Commands between MULTI and EXEC of the Redis protocol. */
+  /** Maximum number of Redis commands between MULTI and EXEC. */
   transactionCommandsMax: 100_000,
-  /** Bytes of the commands between MULTI and EXEC. */
+  /** Maximum total size of the Redis commands between MULTI and EXEC. */
   transactionBytesMax: 64 * MiB,
-  /** How long the process with the nodes stays when no other process uses them (`lingerMs`). */
+  /** Highest allowed `lingerMs`: how long the holder process keeps running after its last client has left. */
   lingerMsMax: 86_400_000 as Millis,
-  /** Levels of nesting in a value, and of arrays in the Redis protocol. */
+  /** Maximum nesting depth of a value, and of arrays in the Redis protocol. */
   nestingMax: 32,
-  /** The longest `timeout` of a request. */
+  /** Highest allowed request `timeout`. */
   timeoutMsMax: 3_600_000 as Millis,
-  /** Live pages of one server that are open at the same time. */
+  /** Maximum number of dashboards connected to one server at the same time. */
   livePagesMax: 32,
-  /** The smallest `memory` of a bucket, in bytes. */
+  /** Lowest allowed `memory` of a bucket. */
   bucketMemoryMin: MiB,
-  /** Buckets that have a `memory` of their own. */
+  /** Maximum number of buckets with their own `memory` budget. */
   bucketsWithMemoryMax: 64,
-  /** Buckets that metrics show by name. Further ones share one label. */
+  /** Maximum number of buckets that metrics label by name. Further buckets share one label. */
   bucketsNamedMax: 32,
-  /** Restarts of one node within `restartWindowMs`. After more it counts as failed. */
+  /**
+   * Maximum number of restarts of one node within `restartWindowMs`. After that, the node counts as failed.
+   */
   restartsMax: 10,
-  /** The time in which restarts of a node are counted. */
+  /** Length of the window in which a node's restarts are counted. */
   restartWindowMs: 60_000 as Millis,
-  /** Time between two restarts of a failed node. */
+  /** Delay between attempts to restart a failed node. */
   retryMs: 15_000 as Millis,
 } as const

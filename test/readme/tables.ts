@@ -18,7 +18,7 @@ export function limitsTable(): string {
   const rows = named.map((name) => {
     return `| \`${name}\` | ${quantity(name, values[name] as number)} | ${comments.get(name) ?? ''} |`
   })
-  return ['| limit | value | of what |', '|---|---|---|', ...rows].join('\n')
+  return ['| Limit | Value | Meaning |', '|---|---|---|', ...rows].join('\n')
 }
 
 /** The comment above each limit, its first sentence. */
@@ -50,5 +50,5 @@ export function errorsTable(): string {
   const rows = Object.entries(errorTable).map(
     ([code, { outcome, remedy }]) => `| \`${code}\` | ${outcome} | ${remedy} |`,
   )
-  return ['| code | outcome | what to do |', '|---|---|---|', ...rows].join('\n')
+  return ['| Code | Outcome | Remedy |', '|---|---|---|', ...rows].join('\n')
 }

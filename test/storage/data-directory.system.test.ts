@@ -279,7 +279,7 @@ describe('a required feature', () => {
     directory.close()
     const error = refusal()
     expect(error).toMatchObject({ code: 'data-dir-format', details: { needs: 'homes, tomorrow' } })
-    expect(error.remedy).toMatch(/open the directory with the version of ringspun that used it last/)
+    expect(error.remedy).toMatch(/open the directory with the version of ringspun that last used it/)
     expect(() => openLater(['homes'])).toThrow(/needs tomorrow, which ringspun 8\.0\.0 does not know/)
     openLater().close()
   })

@@ -227,7 +227,7 @@ export const ours: Readonly<Record<string, readonly Line[]>> = {
     ['CLIENT GETNAME', nil],
   ],
   limits: [
-    ['SET "" v', '-ERR key-empty: the key has no bytes (use a key of 1 byte or more)\r\n'],
+    ['SET "" v', '-ERR key-empty: the key has no bytes (use a key of at least 1 byte)\r\n'],
     ['SCAN 77', '-ERR invalid cursor\r\n'],
     ['CLIENT SETINFO LIB-NAME mine', '+OK\r\n'],
     ['CLIENT SETINFO LIB-VER 1.2', '+OK\r\n'],
@@ -271,12 +271,12 @@ export const ours: Readonly<Record<string, readonly Line[]>> = {
     ['RS.PUT carts k v CONTEXT', syntax],
     [
       'RS.PUT carts k v CONTEXT !',
-      '-ERR context-invalid: not a context (pass the context of a get or put unchanged, or leave it out)\r\n',
+      '-ERR context-invalid: not a context (pass the context exactly as a get or put returned it, or omit it)\r\n',
     ],
     ['RS.PUT carts k', arity('rs.put')],
     [
       'RS.GET b@d k',
-      "-ERR bucket-invalid: bucket 'b@d' (use characters of A-Z a-z 0-9 _ . : - for the name: 1 to 64 for a bucket, 1 to 48 for a cache)\r\n",
+      "-ERR bucket-invalid: bucket 'b@d' (use only the characters A-Z a-z 0-9 _ . : - in the name: 1 to 64 of them for a bucket, 1 to 48 for a cache)\r\n",
     ],
     [
       'RS.BUCKET carts',
