@@ -20,7 +20,7 @@ import { fenceLastHolder } from '../system/lives-file.js'
 import { hasName, makeDirectory, stillHasName } from './directories.js'
 import { lockFile, unlockFile } from './file-lock.js'
 import { createHighWater, highWaterFile } from './high-water.js'
-import { mendJson, readJson as readFile, replaceJson, writeJson } from './json-files.js'
+import { mendJson, notWritten, readJson as readFile, replaceJson, writeJson } from './json-files.js'
 
 /**
  * 2: stores have a redo log. 3: the log has files of its own. 4: objects have lines, attempts and types;
@@ -308,7 +308,11 @@ function checkOwner(dir: string, { id }: ClusterIdentity, node: NodeId): void {
 /** `hasBegun`: the nodes of this cluster have been started, so a missing store may have held data. */
 function makeNodeDirectory(dir: string, { id }: ClusterIdentity, node: NodeId, hasBegun: boolean): void {
   const path = nodePath(dir, node)
-  makeDirectory(path)
+  try {
+    makeDirectory(path)
+  } catch (error) {
+    throw notWritten(path, error)
+  }
   if (!hasBegun) createHighWater(join(path, highWaterFile))
   if (!existsSync(join(path, ownerFile))) writeJson(join(path, ownerFile), { cluster: id, node }, true)
 }
@@ -328,10 +332,21 @@ function concernsOf(dir: string): string[] {
 }
 
 /**
- * Files that an empty directory may have: traces of an opening that was cut short, and what a new disk
- * contains.
+ * Files that a directory may hold and still count as empty: traces of an interrupted first opening, and
+ * files that file systems, file managers and Git repositories put into new directories.
  */
-const ignored: readonly string[] = [lockFileName, `${identityFile}.new`, processesFolder, 'lost+found']
+const ignored: readonly string[] = [
+  lockFileName,
+  `${identityFile}.new`,
+  processesFolder,
+  'lost+found',
+  '.gitkeep',
+  '.keep',
+  '.gitignore',
+  '.DS_Store',
+  'Thumbs.db',
+  'desktop.ini',
+]
 
 /** Creates a missing directory. True if there is no cluster in it. */
 function prepareDirectory(dir: string): boolean {

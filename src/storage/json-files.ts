@@ -89,7 +89,7 @@ function replace(path: string, bytes: Buffer): void {
     renameSync(fresh, path)
     syncDirectory(dirname(path))
   } catch (error) {
-    rmSync(fresh, { force: true })
+    discard(fresh)
     throw notWritten(path, error)
   }
 }
@@ -99,13 +99,23 @@ function writeCopy(path: string, bytes: Buffer): void {
     writeFileSync(copyOf(path), Buffer.concat([Buffer.from(sumOf(bytes)), bytes]), { mode: 0o600 })
   } catch {
     // The disk is full. The next opening makes the copy.
-    rmSync(copyOf(path), { force: true })
+    discard(copyOf(path))
+  }
+}
+
+/** Cleans up after a failed write. A second failure must not hide the first one. */
+function discard(path: string): void {
+  try {
+    rmSync(path, { force: true })
+  } catch {
+    // Readers ignore a file without a valid checksum.
   }
 }
 
 const textOf = (value: unknown) => `${JSON.stringify(value, null, 2)}\n`
 
-function notWritten(path: string, error: unknown): RingspunError {
+/** The typed error for a file or directory that could not be written. */
+export function notWritten(path: string, error: unknown): RingspunError {
   const reason = `${path} cannot be written: ${(error as Error).message}`
   return new RingspunError('storage-unavailable', reason, { path }, error)
 }

@@ -372,3 +372,12 @@ describe('a JSON file of the directory', () => {
     directory.close()
   })
 })
+
+it('treats a directory with only placeholder files as empty, and keeps those files', () => {
+  const placeholders = ['.gitkeep', '.keep', '.gitignore', '.DS_Store', 'Thumbs.db', 'desktop.ini']
+  mkdirSync(dir)
+  for (const name of placeholders) writeFileSync(join(dir, name), '')
+  expect(make().created).toBe(true)
+  expect(make().created).toBe(false)
+  expect(readdirSync(dir)).toEqual(expect.arrayContaining(placeholders))
+})
