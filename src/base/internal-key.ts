@@ -39,3 +39,6 @@ export function generationOfPrefix(prefix: string): number {
   const at = prefix.indexOf(mark)
   return at < 0 ? 0 : Number.parseInt(prefix.slice(at + 2), base)
 }
+
+/** The name of every bucket that holds the entries of a cache starts with this prefix. */
+export const cacheBucketPrefix = '@cache:'

@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer'
 import { latin1Slice } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
-import { bucketOf } from '../base/internal-key.js'
+import { bucketOf, cacheBucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key } from '../base/units.js'
 import type { KeyInput } from './api.js'
@@ -50,7 +50,7 @@ const cacheBucketName = /^@cache:[A-Za-z0-9_.:-]{1,48}$/
 
 /** The bucket of a cache. Users cannot name it, because `@` is reserved. */
 export function cacheBucket(name: unknown): string {
-  if (typeof name === 'string' && cacheName.test(name)) return `@cache:${name}`
+  if (typeof name === 'string' && cacheName.test(name)) return cacheBucketPrefix + name
   throw new RingspunError(
     'bucket-invalid',
     `the name of a cache must be 1 to 48 characters of A-Z a-z 0-9 _ . : -, got ${describe(name)}`,

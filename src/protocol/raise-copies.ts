@@ -11,7 +11,7 @@ export interface CopiesChanged {
   readonly type: 'copies-changed'
   /** Of every bucket that is not in `nByBucket`. */
   readonly defaultN: number
-  /** Buckets by their stored name. */
+  /** Buckets by their stored name. Caches are not listed: they always have one copy. */
   readonly nByBucket: readonly (readonly [string, number])[]
 }
 

@@ -5,7 +5,7 @@
 // Progress is not stored: the hash trees tell which numbers of copies a partition holds, so a new life reads only partitions with
 // objects left to raise.
 
-import { bucketOf } from '../../base/internal-key.js'
+import { bucketOf, cacheBucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import { vnodeAddress } from '../../protocol/address.js'
@@ -127,5 +127,5 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
 
 /** The n of the key's bucket. */
 function copiesOf({ defaultN = 1, nByBucket }: Raising, key: Key): number {
-  return nByBucket.get(bucketOf(key)) ?? defaultN
+  return key.startsWith(cacheBucketPrefix) ? 1 : (nByBucket.get(bucketOf(key)) ?? defaultN)
 }
