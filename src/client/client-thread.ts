@@ -123,6 +123,7 @@ export class ClientThread {
       diskless: settings.diskless,
       partitions: ring.partitions,
       observed: this.observed(),
+      atClose: (end) => this.events.atClose(end),
       hash: (key) => hashOf(ring, key),
       hashKey: (words, key) => packAndHash(ring, words, key),
       propertiesOf: options.propertiesOf,

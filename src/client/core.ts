@@ -49,6 +49,8 @@ export interface ClusterCore {
     readonly decisions: Decisions
     gateway(): GatewayState
   }
+  /** Calls `end` when the cluster is closed, or this handle of it. Returns a function that unsubscribes. */
+  atClose(end: () => void): () => void
   hash(key: string): number
   /** Packs and hashes a key (`packAndHash` in ring/ring.ts). */
   hashKey(words: KeyWords, key: string): number

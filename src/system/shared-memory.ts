@@ -310,7 +310,7 @@ function noteMemory(descriptor: number, { from, bytes }: MemoryName, keeping: Ke
     // Without a note the memory ends with its holder.
   }
   return () => {
-    own.delete(path)
+    if (own.delete(path) && own.size === 0) nodeProcess.off('exit', removeOwn)
     remove(path)
   }
 }

@@ -246,7 +246,7 @@ async function untilEntry<T, K extends keyof KeyTypes>(
     wake()
   }
   const watch = { bucket: name, prefix: '', isBegun: false, tell }
-  const forget = core.events.atClose(tell)
+  const forget = core.atClose(tell)
   // Its first event says that all later ones come.
   void core.events.watch([watch])
   try {

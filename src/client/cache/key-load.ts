@@ -4,6 +4,7 @@
 // Invariant: the number of the last invalidation is taken before the loader begins. So a value whose origin changed during the load is
 // void from the start.
 
+import { onAbort } from '../../base/abort.js'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { cacheWall, clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
@@ -93,9 +94,9 @@ export class KeyLoad<T> implements OpenLoad {
       const timer = isPatient ? undefined : setTimeout(late, Math.min(patienceMs, timerMsMax))
       const end = () => {
         clearTimeout(timer)
-        signal?.removeEventListener('abort', aborted)
+        unsubscribe()
       }
-      signal?.addEventListener('abort', aborted, { once: true })
+      const unsubscribe = onAbort(signal, aborted)
       void this.ended.then((outcome) => {
         end()
         resolve(outcome)

@@ -28,7 +28,7 @@ async function* framesOf(
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
   const cluster = await attach(handle)
   // The reader may have stopped, and never ask for more.
-  const forget = cluster.core.events.atClose(() => port.close())
+  const forget = cluster.core.atClose(() => port.close())
   try {
     return yield* backupOf(cluster, only)
   } finally {

@@ -3,6 +3,7 @@
 // Invariant: each request ends once: by the gateway's answer, by an abort, or at the latest shortly after its deadline.
 
 import { randomBytes } from 'node:crypto'
+import { onAbort } from '../../base/abort.js'
 import { type ErrorCode, type ErrorDetails, errorTable, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { NumberMap } from '../../base/number-map.js'
@@ -80,7 +81,7 @@ const unchanged: ReadAnswer<unknown, Answer> = (answer) => answer
 /** One listener per signal, however many requests share it: a batch has a thousand. */
 interface Aborts {
   readonly requests: Set<RequestId>
-  readonly listener: () => void
+  readonly unsubscribe: () => void
 }
 
 interface RequestPath {
@@ -297,6 +298,20 @@ export class Requests {
     this.deliver(new OpenRequest(resolve, reject, read, own, signal, begunAt))
   }
 
+  /** Returns a function that tells whether all requests that are in flight now have ended. */
+  snapshot(): () => boolean {
+    const ids: RequestId[] = []
+    for (const [request] of this.open) ids.push(request)
+    return () => !ids.some((request) => this.open.has(request))
+  }
+
+  /** A stand-in that refuses every request, for a closed handle whose thread is still attached. */
+  closedCopy(): Requests {
+    const copy = new Requests(this.self.node, this.meter, this.path)
+    copy.refuseNew()
+    return copy
+  }
+
   /** Refuses new requests. Open ones go on. */
   refuseNew(reason = error('closed', 'the cluster is closed')): RingspunError {
     this.closed ??= reason
@@ -351,9 +366,8 @@ export class Requests {
       const listener = () => {
         for (const each of [...requests]) this.abort(each)
       }
-      aborts = { requests, listener }
+      aborts = { requests, unsubscribe: onAbort(signal, listener) }
       this.aborts.set(signal, aborts)
-      signal.addEventListener('abort', listener, { once: true })
     }
     aborts.requests.add(request)
   }
@@ -363,7 +377,7 @@ export class Requests {
     if (aborts === undefined) return
     aborts.requests.delete(request)
     if (aborts.requests.size > 0) return
-    signal.removeEventListener('abort', aborts.listener)
+    aborts.unsubscribe()
     this.aborts.delete(signal)
   }
 

@@ -1,5 +1,6 @@
 // `cluster.publish`, `cluster.subscribe` and `bucket.watch`. Channels are text here, and binary strings in the messages of the nodes.
 
+import { onAbort } from '../../base/abort.js'
 import { copyBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -123,11 +124,11 @@ function endWithSignal(
   release: () => void,
 ): void {
   const end = () => queue.end()
-  const forget = core.events.atClose(end)
-  signal?.addEventListener('abort', end, { once: true })
+  const forget = core.atClose(end)
+  const unsubscribe = onAbort(signal, end)
   queue.endWith(() => {
     forget()
-    signal?.removeEventListener('abort', end)
+    unsubscribe()
     release()
   })
   if (signal?.aborted) end()

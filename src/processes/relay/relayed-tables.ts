@@ -1,6 +1,7 @@
 // Copies of the tables of caches, for a client without the cluster's memory. A change goes to the holder, and comes back from there with
 // the next answer.
 
+import { onAbort } from '../../base/abort.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type CacheField, CacheOptionsTable } from '../../runtime/shared/cache-options.js'
 import type { Counters } from '../../runtime/shared/counters.js'
@@ -135,11 +136,11 @@ export class RelayedLeases {
     await new Promise<void>((resolve) => {
       const end = () => {
         this.waits.delete(end)
-        signal?.removeEventListener('abort', end)
+        unsubscribe()
         resolve()
       }
       this.waits.add(end)
-      signal?.addEventListener('abort', end)
+      const unsubscribe = onAbort(signal, end)
       void this.ask({ type: 'wait', lease }).then(end)
     })
   }

@@ -6,6 +6,7 @@
 //
 // Invariant: a key has at most one slot. After a lease was taken over, its former holder can neither store nor release.
 
+import { onAbort } from '../../base/abort.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { threadsMax } from '../../protocol/address.js'
@@ -198,7 +199,7 @@ export class Leases {
         giveUp?.()
         clearTimeout(timer)
         this.ends.delete(closed)
-        signal?.removeEventListener('abort', closed)
+        unsubscribe()
         resolve(true)
       }
       const closed = () => {
@@ -207,7 +208,7 @@ export class Leases {
       }
       const timer = setTimeout(end, msMax)
       this.ends.add(closed)
-      signal?.addEventListener('abort', closed)
+      const unsubscribe = onAbort(signal, closed)
       giveUp = this.waits.whenWoken(at, word, end)
       if (giveUp === undefined) end()
     })

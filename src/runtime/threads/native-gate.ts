@@ -24,7 +24,6 @@ const shutMsMax = 2_000
 
 /** The gates of threads that this thread has started and not ended. Node ends them all when the process exits. */
 const gatesToShut = new Set<NativeGate>()
-let isListening = false
 
 export function createNativeGate(): SharedArrayBuffer {
   return createSharedMemory('native gate', 4)
@@ -65,15 +64,13 @@ export class NativeGate implements NativeGuard {
 
   /** Shuts the gate before this process exits. */
   shutAtExit(): void {
+    if (gatesToShut.size === 0) nodeProcess.on('exit', shutAll)
     gatesToShut.add(this)
-    if (isListening) return
-    isListening = true
-    nodeProcess.on('exit', shutAll)
   }
 
   /** Shuts the gate, and resolves when the thread may be ended. */
   async shut(): Promise<void> {
-    gatesToShut.delete(this)
+    if (gatesToShut.delete(this) && gatesToShut.size === 0) nodeProcess.off('exit', shutAll)
     Atomics.or(this.word, 0, shut)
     for (const until = now() + shutMsMax; this.isInside && now() < until; ) {
       await new Promise((resolve) => setTimeout(resolve, 1))

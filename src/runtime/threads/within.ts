@@ -1,5 +1,6 @@
 // Waits for a promise no longer than a time limit and a signal allow. What was waited for goes on, and its result is ignored.
 
+import { onAbort } from '../../base/abort.js'
 import type { Millis } from '../../base/units.js'
 import { clearTimeout, setTimeout } from './clock.js'
 
@@ -28,13 +29,13 @@ export function within<R>(
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => {
       clearTimeout(timer)
-      signal?.removeEventListener('abort', abort)
+      unsubscribe()
       settle()
     }
     const abort = () => end(() => reject(aborted === undefined ? signal?.reason : aborted()))
     const expire = () => end(() => (late === undefined ? resolve(undefined) : reject(late())))
     const timer = ms === undefined ? undefined : setTimeout(expire, ms)
-    signal?.addEventListener('abort', abort, { once: true })
+    const unsubscribe = onAbort(signal, abort)
     work.then(
       (result) => end(() => resolve(result)),
       (error: unknown) => end(() => reject(error)),
