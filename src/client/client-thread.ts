@@ -58,6 +58,8 @@ interface ClientThreadOptions {
   readonly home: HomeLink | undefined
   /** Receives envelopes for actors outside of the host, except the client. */
   readonly outside?: (envelope: Envelope) => void
+  /** Sees every request before it is sent. If it returns true, it has taken the request over. */
+  readonly intercept?: (envelope: Envelope) => boolean
   readonly more?: Partial<HostPorts>
   /** Of the opener's thread, which watches the nodes by it. */
   readonly pulse?: Pulse
@@ -87,11 +89,7 @@ export class ClientThread {
       relay?.transport(generation, messageBytesMax) ??
       new Transport(shared, thread, generation, messageBytesMax, exchange)
     const meter = new Meter(this.status.counters, thread)
-    const requests = new Requests(thread, meter, {
-      deliver: (envelope) => this.deliver(envelope),
-      gateway: () => this.gateway(),
-      ended: (gateway, isInTime) => this.gateways.ended(this.host.gateway, gateway, isInTime, now()),
-    })
+    const requests = this.makeRequests(meter)
     const generations = new Generations(shared.generations)
     this.events = new ClientEvents({
       thread,
@@ -147,6 +145,17 @@ export class ClientThread {
     }
     this.tellActors({ type: 'ring-changed', ring })
     if (options.isSupervisor) this.endLog = logDecisions(this.decisions, settings.log)
+  }
+
+  private makeRequests(meter: Meter): Requests {
+    const { thread, intercept } = this.options
+    return new Requests(thread, meter, {
+      deliver: (envelope) => {
+        if (intercept?.(envelope) !== true) this.deliver(envelope)
+      },
+      gateway: () => this.gateway(),
+      ended: (gateway, isInTime) => this.gateways.ended(this.host.gateway, gateway, isInTime, now()),
+    })
   }
 
   private observed(): ClusterCore['observed'] {
@@ -213,7 +222,8 @@ export class ClientThread {
     this.loop.wake()
   }
 
-  private deliver(envelope: Envelope): void {
+  /** Sends an envelope to an actor of this thread or of a node. */
+  deliver(envelope: Envelope): void {
     this.transport.endRest()
     if (envelope.to.node === this.options.thread) this.host.receive(envelope)
     else this.host.send(envelope)
