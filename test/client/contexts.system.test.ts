@@ -135,7 +135,7 @@ describe('siblings', () => {
     expect(crowd.values).toHaveLength(100)
     expect(crowd.values).not.toContain('one too many')
     const { message } = await expectRefused(() => crowd.value, 'too-many-siblings')
-    expect(message).toContain('of concurrent writes or of puts without a context')
+    expect(message).toContain('from concurrent writes or from puts without a context')
     const context = crowd.context as string
     await bucket.put('crowd', 'all of them', { context })
     expect((await bucket.get('crowd')).value).toBe('all of them')

@@ -67,8 +67,8 @@ test('keys come back as text on request, as bytes otherwise', async () => {
   await bucket.put('grün', 1)
   const options = { keyType: 'text' } as const
   expect(await all(bucket.keys(options))).toEqual(['grün'])
-  expect(await all(bucket.entries(options))).toEqual([{ key: 'grün', values: [1] }])
-  expect((await bucket.scan(options)).entries).toEqual([{ key: 'grün', values: [1] }])
+  expect(await all(bucket.entries(options))).toEqual([{ key: 'grün', values: [1], value: 1 }])
+  expect((await bucket.scan(options)).entries).toEqual([{ key: 'grün', values: [1], value: 1 }])
   expect(await all(bucket.keys())).toEqual([Buffer.from('grün')])
   await expectRefused(() => bucket.scan({ keyType: 'utf8' as 'text' }), 'option-invalid')
   await expectRefused(() => bucket.count({ prefix: 5 as never }), 'key-invalid')

@@ -145,7 +145,7 @@ test('a result is the same plain data, wherever it comes from', async () => {
     await bucket.put('k', 'v', { w: 3 })
     await until('it can be read', () => bucket.getSync('k') !== undefined)
     for (const result of [bucket.getSync('k'), await bucket.get('k'), await bucket.get('k', { pr: 1 })]) {
-      expect(structuredClone(result)).toEqual({ values: ['v'], expiresAt: 0 })
+      expect(structuredClone(result)).toEqual({ values: ['v'], value: 'v', expiresAt: 0 })
       expect(result?.value).toBe('v')
     }
   }

@@ -1,5 +1,9 @@
-// The results of gets, listings and writes. A context and previous values are decoded only when the application reads them. Other fields
-// are private, so that results are printed, compared and serialised as plain data, without the bucket and its cluster.
+// The results of gets, listings and writes, and the context tokens that they carry.
+//
+// Invariant: a result is plain data. Its public fields are own enumerable properties, so they survive a
+// spread, JSON.stringify and structuredClone, and everything else is private. There are two exceptions. The
+// `value` of conflicting siblings throws, so it is not enumerable. The `context` of a get costs an HMAC, which
+// takes longer than the get itself, so it is an inherited getter.
 
 import { isDeepStrictEqual } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
@@ -15,35 +19,33 @@ import { contextOf, earliestExpiry } from '../../versions/read.js'
 import type { ContextToken, GetResult, KeyTypes, ListedEntry, WriteResult } from '../api.js'
 import { describe } from '../keys.js'
 
-/** The bucket of a result. */
+/** Decodes values and signs contexts on behalf of a result. */
 export interface ResultSource<T> {
   valuesOf(object: StoredObject | undefined, owned?: boolean): T[]
   token(context: Context, hash: number, coordinator: NodeId): ContextToken
 }
 
-/** `console.log` calls the method of this name. */
+/** `console.log` calls the method with this name. */
 export const printed = Symbol.for('nodejs.util.inspect.custom')
 
-export function plainGetResult<T>({ values, expiresAt, context }: GetResult<T>): object {
-  return { values, expiresAt, context }
+/** Siblings with equal values do not conflict. */
+function areInConflict(values: readonly unknown[]): boolean {
+  return values.length > 1 && values.some((value, at) => at > 0 && !isDeepStrictEqual(value, values[0]))
 }
 
-export function plainWriteResult<T>({ w, dw, level, existed, context, previous }: WriteResult<T>): object {
-  return { w, dw, level, existed, context, ...(previous.length > 0 && { previous }) }
+function conflictError({ length }: readonly unknown[]): RingspunError {
+  const reason = `the key has ${length} values, from concurrent writes or from puts without a context: read them with .values, or give the bucket a merge function`
+  return new RingspunError('too-many-siblings', reason, { siblings: length })
 }
 
-/** Siblings with equal values count as one. Undefined for none. */
-function onlyValue<T>(values: readonly T[]): T | undefined {
-  const [first] = values
-  if (values.length > 1 && values.some((value) => !isDeepStrictEqual(value, first))) {
-    const reason = `the key has ${values.length} values, of concurrent writes or of puts without a context: read them with .values, or give the bucket a merge function`
-    throw new RingspunError('too-many-siblings', reason, { siblings: values.length })
-  }
-  return first
+/** The value of a key, or undefined if it has none. Throws if its siblings conflict. */
+export function onlyValue<T>(values: readonly T[]): T | undefined {
+  if (areInConflict(values)) throw conflictError(values)
+  return values[0]
 }
 
-/** Not enumerable, so that an entry is printed, compared and serialised as its key and values. */
-const valueOfEntry = {
+/** Not enumerable, so that a result with conflicting siblings can still be copied and printed. */
+const conflictingValue = {
   configurable: true,
   get(this: { readonly values: readonly unknown[] }): unknown {
     return onlyValue(this.values)
@@ -55,19 +57,25 @@ export function listedEntry<T, K extends keyof KeyTypes>(
   key: KeyTypes[K],
   values: readonly T[],
 ): ListedEntry<T, K> {
-  return Object.defineProperty({ key, values }, 'value', valueOfEntry) as ListedEntry<T, K>
+  if (!areInConflict(values)) return { key, values, value: values[0] }
+  return Object.defineProperty({ key, values }, 'value', conflictingValue) as ListedEntry<T, K>
 }
 
-/** The result of a get, of any object: absent, or with one sibling or several. */
+function withContext<T>(result: GetResult<T>): object {
+  return { ...result, context: result.context }
+}
+
+/** The result of a get for any stored object: absent, or with one or more siblings. */
 export class ObjectResult<T> implements GetResult<T> {
   readonly values: readonly T[]
   readonly expiresAt: Millis
+  declare readonly value: T | undefined
   readonly #bucket: ResultSource<T>
   readonly #object: StoredObject | undefined
   readonly #hash: number
   readonly #fastest: NodeId
 
-  /** `owned`: no other object uses the same bytes. */
+  /** `owned` means that no other object uses the same bytes. */
   constructor(
     bucket: ResultSource<T>,
     object: StoredObject | undefined,
@@ -81,10 +89,8 @@ export class ObjectResult<T> implements GetResult<T> {
     this.#fastest = fastest
     this.values = bucket.valuesOf(object, owned)
     this.expiresAt = object === undefined ? 0 : earliestExpiry(object, wall())
-  }
-
-  get value(): T | undefined {
-    return onlyValue(this.values)
+    if (areInConflict(this.values)) Object.defineProperty(this, 'value', conflictingValue)
+    else this.value = this.values[0]
   }
 
   get context(): ContextToken | undefined {
@@ -92,25 +98,30 @@ export class ObjectResult<T> implements GetResult<T> {
   }
 
   toJSON(): object {
-    return plainGetResult(this)
+    return withContext(this)
   }
 
   [printed](): object {
-    return plainGetResult(this)
+    return withContext(this)
   }
 }
 
-/** Not an array literal: V8 would allocate those in old space after a getMany with many results (docs/internals/hot-path.md). */
+/**
+ * Avoids an array literal, which V8 would allocate in old space after a getMany with many results
+ * (docs/internals/hot-path.md).
+ */
 function listOf<T>(...values: T[]): T[] {
   return values
 }
 
 /**
- * The result of a get from shared memory, of an object with one value and no expiry. The object is decoded only for its context.
+ * The result of a get from shared memory, for an object with one value and no expiry. The object is decoded
+ * only if the application reads the context.
  */
 export class SingleValueResult<T> implements GetResult<T> {
   readonly values: readonly T[]
   readonly expiresAt: Millis
+  readonly value: T
   readonly #bucket: ResultSource<T>
   readonly #hash: number
   readonly #first: NodeId
@@ -122,6 +133,7 @@ export class SingleValueResult<T> implements GetResult<T> {
     this.#bucket = bucket
     this.values = listOf(value)
     this.expiresAt = 0
+    this.value = value
     this.#hash = hash
     this.#first = first
     this.#bytes = copy.bytes
@@ -129,33 +141,47 @@ export class SingleValueResult<T> implements GetResult<T> {
     this.#end = copy.valueEnd
   }
 
-  get value(): T {
-    return this.values[0] as T
-  }
-
   get context(): ContextToken {
-    // `decodeVerified` skips the checksum: the caller may have changed the value, which is a part of these bytes.
+    // The checksum is skipped because the caller may have changed the value, which is part of these bytes.
     const object = decodeVerified(this.#bytes.subarray(this.#start, this.#end))
     return this.#bucket.token(contextOf(object), this.#hash, this.#first)
   }
 
   toJSON(): object {
-    return plainGetResult(this)
+    return withContext(this)
   }
 
   [printed](): object {
-    return plainGetResult(this)
+    return withContext(this)
   }
 }
 
+/** The result of a write. Its context and previous values are computed when they are read or copied. */
 export class PutResult<T> implements WriteResult<T> {
   readonly w: number
   readonly dw: number
   readonly level: PutAnswered['level']
   readonly existed: boolean
+  declare readonly context: ContextToken
+  declare readonly previous: readonly T[]
   readonly #bucket: ResultSource<T>
   readonly #answer: PutAnswered
   readonly #hash: number
+
+  // All results share these getters, and therefore one hidden class.
+  static readonly #context = {
+    enumerable: true,
+    get(this: PutResult<unknown>): ContextToken {
+      return this.#bucket.token(this.#answer.context, this.#hash, 0)
+    },
+  }
+
+  static readonly #previous = {
+    enumerable: true,
+    get(this: PutResult<unknown>): readonly unknown[] {
+      return this.#bucket.valuesOf(decodeObject(this.#answer.previous as Uint8Array, this.#hash))
+    },
+  }
 
   constructor(bucket: ResultSource<T>, answer: PutAnswered, hash: number) {
     this.#bucket = bucket
@@ -165,33 +191,23 @@ export class PutResult<T> implements WriteResult<T> {
     this.dw = answer.durable
     this.level = answer.level
     this.existed = answer.existed
+    Object.defineProperty(this, 'context', PutResult.#context)
+    if (answer.previous === undefined) this.previous = []
+    else Object.defineProperty(this, 'previous', PutResult.#previous)
   }
 
-  get context(): ContextToken {
-    return this.#bucket.token(this.#answer.context, this.#hash, 0)
-  }
-
-  /** Of the new version, for the Redis server. */
+  /** The timestamp of the new version, for the Redis server. */
   get stamp(): Stamp {
     return this.#answer.context.stamp
   }
 
-  get previous(): readonly T[] {
-    const { previous } = this.#answer
-    return previous === undefined ? [] : this.#bucket.valuesOf(decodeObject(previous, this.#hash))
-  }
-
-  toJSON(): object {
-    return plainWriteResult(this)
-  }
-
   [printed](): object {
-    return plainWriteResult(this)
+    return { ...this }
   }
 }
 
-// The context token: an encoded context (versions/context-codec.ts), a dot, and the node that answered the read first. The next
-// write prefers that node as its coordinator (Dynamo 5). The node may be wrong.
+// A context token consists of an encoded context (versions/context-codec.ts), a dot, and the node that answered
+// the read first. The next write prefers that node as its coordinator (Dynamo 5). The node is only a hint.
 
 export type Secret = readonly [number, number]
 
@@ -206,13 +222,13 @@ export function readToken(
 ): { readonly context: Context | undefined; readonly coordinator: NodeId } {
   if (token === undefined) return { context: undefined, coordinator: 0 }
   if (typeof token !== 'string')
-    throw new RingspunError('context-invalid', `a context must be text, got ${describe(token)}`)
+    throw new RingspunError('context-invalid', `a context must be a string, got ${describe(token)}`)
   const dot = token.lastIndexOf('.')
   if (dot < 0) return { context: decodeContext(token, hash, secret), coordinator: 0 }
   const text = token.slice(dot + 1)
   const coordinator = Number.parseInt(text, 36)
-  // parseInt ignores characters behind a number, so the text is compared.
+  // parseInt ignores trailing characters, so the string is compared as well.
   const isKnown = coordinator > 0 && coordinator <= limits.nodesMax && coordinator.toString(36) === text
-  if (!isKnown) throw new RingspunError('context-invalid', 'this text is not a context')
+  if (!isKnown) throw new RingspunError('context-invalid', 'this string is not a context')
   return { context: decodeContext(token.slice(0, dot), hash, secret), coordinator }
 }

@@ -61,7 +61,12 @@ test('results are plain data: an application can print, compare and send them', 
   expect(JSON.parse(JSON.stringify(written))).toMatchObject({ w, level, context: ofWrite })
   const found = await bucket.get('a')
   const { context } = found
-  expect(JSON.parse(JSON.stringify(found))).toEqual({ values: [{ x: 1 }], expiresAt: 0, context })
+  expect(JSON.parse(JSON.stringify(found))).toEqual({
+    values: [{ x: 1 }],
+    value: { x: 1 },
+    expiresAt: 0,
+    context,
+  })
   expect(() => expect(found).toEqual({ values: [] })).toThrow('expected')
 })
 
