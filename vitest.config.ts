@@ -1,11 +1,12 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
+import { timedOut } from './test/retried.js'
 
 const system = 'test/**/*.system.test.ts'
 const long = 'test/**/*.long.test.ts'
-/** Tests on real threads are tried up to three times in CI (test/retried.ts). */
-const retry = process.env.CI === undefined ? 0 : 2
+/** CI runs a test on real threads again only after it timed out. A wrong result fails at once. */
+const retry = { count: process.env.CI === undefined ? 0 : 2, condition: timedOut }
 /**
  * Tests name files of src/ and get those of dist/, which Node loads itself. Vitest would transform each module again in each process, and
  * its modules call each other through getters. Coverage is measured on src/.

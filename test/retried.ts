@@ -1,5 +1,8 @@
-// A reporter that names the tests which failed first and passed at a later try. Tests on real threads depend on how soon the
-// machine runs a thread, so CI tries them again; the names of such tests still stand at the end of the output.
+// Decides which failures CI may retry, and names the tests that passed only on a retry. A busy machine can
+// make a test on real threads time out. Any other failure may be a race, which a retry would hide.
+
+/** Matches the error of a test or hook that exceeded its time limit. */
+export const timedOut = /^(Test|Hook) timed out in \d+ms/
 
 export default class Retried {
   private readonly found: string[] = []
