@@ -77,15 +77,15 @@ export class ClusterReader {
       // What caches store counts among the others: they have figures of their own.
       const isNamed = group.name !== '' && !isCacheBucket(group.name)
       if (isNamed && named.size < limits.bucketsNamedMax) named.add(group.name)
-      const stored = kind === 'cache' ? cacheBucket(group.name) : group.name
-      if (named.has(group.name)) shown.push({ ...group, memory: this.memoryOf(stored) })
+      if (named.has(group.name)) shown.push({ ...group, memory: this.memoryOf(group) })
       else for (const [field, value] of group.values.entries()) rest[field] = (rest[field] ?? 0) + value
     }
     if (rest.length > 0) shown.push({ kind, name: '', values: rest })
     return shown
   }
 
-  private memoryOf(bucket: string): Measured['memory'] {
+  private memoryOf({ kind, name }: Group): Measured['memory'] {
+    const bucket = kind === 'cache' ? cacheBucket(name) : name
     const { core } = this.cluster
     const use = core.memoryOf(bucket)
     return use && { ...use, most: core.propertiesOf(bucket).memory ?? 0 }

@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { limits } from '../../dist/base/limits.js'
 import { ClusterKeys } from '../../dist/monitor/cluster-keys.js'
 import { metricsOf, monitorCluster } from '../../dist/monitor/monitor.js'
 import { Cluster } from '../../dist/ringspun.js'
@@ -131,4 +132,14 @@ test('caches have figures of their own', async () => {
   expect(lines).toContain('ringspun_cache_loads_total{cache="pages",outcome="ok"} 1')
   expect(lines).toContain('ringspun_cache_loads_total{cache="pages",outcome="failed"} 1')
   expect(lines.filter((line) => line.includes('@'))).toEqual([])
+})
+
+test('caches beyond those that are listed by name are counted together', async () => {
+  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  onTestFinished(() => cluster.close())
+  const count = 3 * limits.bucketsNamedMax
+  for (let at = 0; at < count; at++) await cluster.cache(`cache-${at}`).getOrSet('key', () => at)
+  const loads = metricsOf(cluster).match(/^ringspun_cache_loads_total.*"ok".*$/gm) ?? []
+  expect(loads.at(-1)).toContain('cache="(others)"')
+  expect(loads.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0)).toBe(count)
 })
