@@ -443,6 +443,14 @@ describe('one thing in one place', () => {
     expectNone(faults)
   })
 
+  it('the command line prints through one file, which escapes user data', () => {
+    // A backup or an export on standard output is data for another program, and stays unchanged.
+    const allowed = ['src/cli/output.ts', 'src/cli/backup-file.ts']
+    const commands = src.filter(({ path }) => path.startsWith('src/cli/') && !allowed.includes(path))
+    const direct = commands.filter(({ text }) => /\bstd(out|err)\)?\.write\(/.test(text))
+    expectNone(direct.map(({ path }) => `${path}:1 writes to the terminal: call a function of output.ts`))
+  })
+
   it('the version is that of package.json, and the changelog knows it', () => {
     const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
     expect(version).toBe(manifest.version)

@@ -3,12 +3,12 @@
 //
 // Invariant: files that cannot be used end the command at its start. Later they leave everything as it was, and are logged.
 
-import { readFileSync, statSync } from 'node:fs'
-import { RingspunError } from '../base/errors.js'
+import { statSync } from 'node:fs'
 import type { Millis } from '../base/units.js'
 import { Passwords } from '../server/passwords.js'
 import { type Pem, type TlsFiles, TlsIdentity } from '../server/tls-identity.js'
 import { type Arguments, type Option, UsageError } from './arguments.js'
+import { passwordsIn, textIn } from './secret-files.js'
 
 export const accessOptions: readonly Option[] = [
   { name: 'password-file', value: 'FILE', help: 'a password that clients need; a second line is valid too' },
@@ -25,7 +25,6 @@ export interface Access {
 }
 
 const lookEveryMs: Millis = 5_000
-const fileBytesMax = 1024 * 1024
 
 /** Without any of these options, every client may do all. */
 export function readAccess(given: Arguments, log: Log): Access {
@@ -68,33 +67,8 @@ function readIdentity(cert: string, key: string, ca: string | undefined, log: Lo
   return tls
 }
 
-export function textIn(path: string): string {
-  try {
-    const bytes = readFileSync(path)
-    if (bytes.length <= fileBytesMax) return bytes.toString('utf8')
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    throw new RingspunError(
-      'option-invalid',
-      `cannot read ${path}: ${code ?? message}`,
-      { file: path },
-      error,
-    )
-  }
-  throw new RingspunError('option-invalid', `${path} has more than ${fileBytesMax} bytes`, { file: path })
-}
-
 function pemIn(path: string): Pem {
   return { name: path, text: textIn(path) }
-}
-
-/** One a line. Two are for the time in which clients change from one to the other. */
-export function passwordsIn(path: string): readonly string[] {
-  const lines = textIn(path)
-    .split(/\r?\n/)
-    .filter((line) => line !== '')
-  if (lines.length > 0) return lines
-  throw new RingspunError('option-invalid', `${path} holds no password`, { file: path })
 }
 
 function warnIfOpen(path: string, log: Log): void {

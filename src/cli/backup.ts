@@ -4,7 +4,8 @@ import { type BackupHead, headOf } from '../backup/contents.js'
 import { FrameReader, type Summary } from '../backup/frames.js'
 import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
 import { checkBackup, describeKeys, writeToOutput, writeWhole } from './backup-file.js'
-import { bytes, duration, printJson } from './table.js'
+import { clearProgress, print, printError, printJson, showProgress } from './output.js'
+import { bytes, duration } from './table.js'
 import { openWayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
@@ -38,7 +39,7 @@ async function backUp(args: readonly string[]): Promise<number> {
   if (given['check'] === true) {
     const { head, keys, buckets } = await checkBackup(file)
     if (isJson) printJson({ keys, buckets, begun: head.begun })
-    else process.stdout.write(`${file} is whole: ${describeKeys({ keys, buckets })}, of ${head.begun}\n`)
+    else print([`${file} is whole: ${describeKeys({ keys, buckets })}, of ${head.begun}`])
     return 0
   }
   if (file === '-' && process.stdout.isTTY)
@@ -54,7 +55,7 @@ async function backUp(args: readonly string[]): Promise<number> {
   const { report } = progress
   // Standard output may be the backup.
   const text = isJson ? JSON.stringify(report, null, 2) : describeReport(report)
-  ;(file === '-' ? process.stderr : process.stdout).write(`${text}\n`)
+  ;(file === '-' ? printError : print)(text.split('\n'))
   return 0
 }
 
@@ -91,7 +92,7 @@ class BackupProgress {
       yield piece
     }
     this.summary = this.reader.end()
-    if (process.stderr.isTTY) process.stderr.write('\r\x1b[K')
+    clearProgress()
   }
 
   private get ms(): number {
@@ -104,12 +105,12 @@ class BackupProgress {
 
   private show(): void {
     const { ms, keys, size, head } = this
-    if (!process.stderr.isTTY || ms - this.shownAt < showEveryMs || keys === 0) return
+    if (ms - this.shownAt < showEveryMs || keys === 0) return
     this.shownAt = ms
     const left = Math.max(0, (head?.keys ?? 0) - keys)
     const rate = `${bytes((size * 1000) / ms)}/s`
     const text = `${keys.toLocaleString('en')} keys, ${rate}, about ${duration((ms * left) / keys)} left`
-    process.stderr.write(`\r\x1b[K${text}`)
+    showProgress(text)
   }
 }
 

@@ -1,8 +1,9 @@
 // `ringspun verify` compares all replicas, `ringspun repair` repairs those that differ.
 
 import { type Option, optionLines, readArguments } from './arguments.js'
+import { print, printJson } from './output.js'
 import { sendCommand, serverOf, serverOptions } from './send-command.js'
-import { bytes, duration, print, printJson, table } from './table.js'
+import { bytes, duration, table } from './table.js'
 
 interface Answer {
   readonly equal: boolean

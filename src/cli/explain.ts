@@ -10,8 +10,8 @@ import {
   readArguments,
   UsageError,
 } from './arguments.js'
+import { print, printJson } from './output.js'
 import { sendCommand, serverOf, serverOptions } from './send-command.js'
-import { print, printJson } from './table.js'
 
 const rangeOptions: readonly Option[] = [
   { name: 'index', value: 'NAME', help: 'a range in the order of this index, not of the keys' },

@@ -10,6 +10,7 @@ import { decodeObject } from '../versions/object-codec.js'
 import { liveSiblings } from '../versions/read.js'
 import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
 import { checkBackup, framesIn, refusePipe, unpacked, writeToOutput, writeWhole } from './backup-file.js'
+import { print, printError } from './output.js'
 import { duration } from './table.js'
 import { openWayIn, wayOptions } from './ways-in.js'
 
@@ -64,7 +65,7 @@ async function exportBucket(args: readonly string[]): Promise<number> {
       ? JSON.stringify({ ...counted, ms })
       : `${keys} of bucket ${bucket}, ${duration(ms)}`
   // Standard output may be the export.
-  ;(file === '-' ? process.stderr : process.stdout).write(`${text}\n`)
+  ;(file === '-' ? printError : print)(text.split('\n'))
   return 0
 }
 

@@ -2,8 +2,9 @@
 
 import type { HintReport } from '../client/api-reports.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from './arguments.js'
+import { print, printJson } from './output.js'
 import { sendCommand, sendOrder, serverOf, serverOptions } from './send-command.js'
-import { bytes, duration, print, printJson, table } from './table.js'
+import { bytes, duration, table } from './table.js'
 
 const options: readonly Option[] = [
   { name: 'pause', value: 'NODE', help: 'stop the delivery of hints to this node' },

@@ -10,7 +10,8 @@ import { checkStoredBucket, type ImportReport } from '../exchange/import-lines.j
 import { type FileOptions, readLines, type SourceLine } from '../exchange/read-lines.js'
 import { type Arguments, type Option, optionLines, readWithWord, UsageError } from './arguments.js'
 import { RedisSource } from './import-redis.js'
-import { duration, printJson } from './table.js'
+import { print, printError, printJson } from './output.js'
+import { duration } from './table.js'
 import { openWayIn, type WayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
@@ -179,9 +180,9 @@ class Result {
       ...(reduced > 0 ? [`${count(reduced)} had siblings, of which the bucket keeps the last`] : []),
     ]
     const more = also.length === 0 ? '' : `. ${also.join(', ')}`
-    process.stdout.write(`${count(written)} imported into bucket ${bucket}, ${duration(ms)}${more}\n`)
+    print([`${count(written)} imported into bucket ${bucket}, ${duration(ms)}${more}`])
     const others = faults > named.length ? [`${(faults - named.length).toLocaleString('en')} more lines`] : []
-    for (const each of [...named, ...others, ...leftOut]) process.stderr.write(`not imported: ${each}\n`)
+    for (const each of [...named, ...others, ...leftOut]) printError([`not imported: ${each}`])
   }
 }
 

@@ -3,6 +3,7 @@
 import type { Latencies } from '../load/measured.js'
 import type { Phase } from '../load/options.js'
 import type { LoadReport, Row } from '../load/scale.js'
+import { canShowProgress, clearProgress, printError, showProgress } from './output.js'
 import { duration, table } from './table.js'
 
 const targetWidth = 26
@@ -144,7 +145,6 @@ export function perSecond(rate: number): string {
 export class LoadProgress {
   private readonly targets: readonly string[]
   private readonly isQuiet: boolean
-  private readonly isTerminal = process.stderr.isTTY === true
   private leftMs: number
 
   constructor(targets: readonly string[], seconds: number, isQuiet: boolean) {
@@ -177,12 +177,11 @@ export class LoadProgress {
 
   say(text: string): void {
     if (this.isQuiet) return
-    process.stderr.write(
-      this.isTerminal ? `\r\x1b[K${text.slice(0, (process.stderr.columns || 80) - 1)}` : `${text}\n`,
-    )
+    if (canShowProgress()) showProgress(text)
+    else printError([text])
   }
 
   end(): void {
-    if (this.isTerminal && !this.isQuiet) process.stderr.write('\r\x1b[K')
+    if (!this.isQuiet) clearProgress()
   }
 }

@@ -18,7 +18,8 @@ import { parseClusterUrl } from '../load/targets/in-process.js'
 import { Cluster } from '../processes/open.js'
 import { UsageError } from './arguments.js'
 import { LoadProgress, perSecond } from './load-report.js'
-import { print, printJson, table } from './table.js'
+import { print, printJson } from './output.js'
+import { table } from './table.js'
 
 const sizes = [4, 16, 64]
 

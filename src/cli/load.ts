@@ -16,7 +16,7 @@ import {
 import { type Http, httpOptions, readHttp } from './http.js'
 import { LoadPage } from './load-page.js'
 import { csvOf, LoadProgress, render } from './load-report.js'
-import { print, printJson } from './table.js'
+import { print, printJson } from './output.js'
 
 const options: readonly Option[] = [
   {

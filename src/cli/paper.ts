@@ -26,7 +26,8 @@ import {
   readArguments,
   UsageError,
 } from './arguments.js'
-import { duration, print, printJson, table } from './table.js'
+import { canShowProgress, clearProgress, print, printError, printJson, showProgress } from './output.js'
+import { duration, table } from './table.js'
 
 const options: readonly Option[] = [
   { name: 'quick', help: 'shorter measurements: 3 minutes in all instead of 20' },
@@ -111,7 +112,7 @@ async function run(args: readonly string[]): Promise<number> {
     if (ending.signal.aborted) endAtOnce(dir)
     ending.abort()
     progress.end()
-    process.stderr.write('ending; another Ctrl+C ends at once\n')
+    printError(['stopping; press Ctrl+C again to exit immediately'])
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, end)
   const date = new Date().toISOString()
@@ -180,7 +181,7 @@ function render(report: PaperReport): string[] {
 
 /** What is under way, and the time that is left. On a terminal one line, otherwise a line for each lesson. */
 class Progress {
-  private readonly isTerminal = process.stderr.isTTY === true
+  private readonly isTerminal = canShowProgress()
   private readonly secondsOf: (lesson: Lesson) => number
   private left: readonly Lesson[]
   private current: Lesson | undefined
@@ -207,12 +208,13 @@ class Progress {
     const rest =
       Math.max(1, secondsOf(current) - elapsed) + left.reduce((sum, each) => sum + secondsOf(each), 0)
     const text = `${current.id}: ${current.title}; about ${duration(rest * 1000)} left`
-    process.stderr.write(this.isTerminal ? `\r\x1b[K${text}` : `${text}\n`)
+    if (this.isTerminal) showProgress(text)
+    else printError([text])
   }
 
   end(): void {
     clearInterval(this.timer)
-    if (this.isTerminal && this.current !== undefined) process.stderr.write('\r\x1b[K')
+    if (this.current !== undefined) clearProgress()
     this.current = undefined
   }
 }

@@ -19,6 +19,7 @@ import {
   refusePipe,
   unpacked,
 } from './backup-file.js'
+import { print } from './output.js'
 import { duration } from './table.js'
 
 const options: readonly Option[] = [
@@ -61,7 +62,7 @@ async function restoreBackup(args: readonly string[]): Promise<number> {
   const begunAt = performance.now()
   const restored = await restoreTo(dir, file, { ...set, log: logToStandardError })
   const took = duration(performance.now() - begunAt)
-  process.stdout.write(`restored ${describeKeys(restored)} to ${dir}, ${took}\n`)
+  print([`restored ${describeKeys(restored)} to ${dir}, ${took}`])
   return 0
 }
 

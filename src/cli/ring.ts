@@ -2,8 +2,9 @@
 
 import type { NodeStatus, RingReport } from '../client/api-reports.js'
 import { type Option, optionLines, readArguments } from './arguments.js'
+import { print, printJson } from './output.js'
 import { sendCommand, serverOf, serverOptions } from './send-command.js'
-import { bytes, print, printJson, table } from './table.js'
+import { bytes, table } from './table.js'
 
 const ringOptions: readonly Option[] = [
   { name: 'partitions', help: 'list the nodes of every partition' },

@@ -3,9 +3,11 @@
 
 import { closest } from '../base/closest.js'
 import { type ErrorCode, RingspunError } from '../base/errors.js'
+import { stackLines } from '../base/printable.js'
 import { serveProgram } from '../program.js'
 import { version } from '../version.js'
 import { UsageError } from './arguments.js'
+import { print, printError } from './output.js'
 
 const help = `ringspun ${version}: a replicated, durable key-value store inside a Node.js process
 
@@ -83,11 +85,11 @@ export async function run(args: readonly string[]): Promise<void> {
 
 async function dispatch(name: string | undefined, rest: readonly string[]): Promise<number> {
   if (name === undefined || name === '--help' || name === '-h' || name === 'help') {
-    process.stdout.write(`${help}\n`)
+    print(help.split('\n'))
     return name === undefined ? 64 : 0
   }
   if (name === '--version' || name === '-v') {
-    process.stdout.write(`${version}\n`)
+    print([version])
     return 0
   }
   const load = Object.hasOwn(commands, name) ? commands[name] : undefined
@@ -98,7 +100,7 @@ async function dispatch(name: string | undefined, rest: readonly string[]): Prom
     )
   const command = await load()
   if (rest.includes('--help') || rest.includes('-h')) {
-    process.stdout.write(`${command.help}\n`)
+    print(command.help.split('\n'))
     return 0
   }
   return command.run(rest)
@@ -125,15 +127,15 @@ const exitCodes: Partial<Record<ErrorCode, number>> = {
 function report(error: unknown, name: string | undefined): number {
   if (error instanceof UsageError) {
     const page = name !== undefined && Object.hasOwn(commands, name) ? `${name} --help` : '--help'
-    process.stderr.write(`ringspun: ${error.message}\nringspun: see ringspun ${page}\n`)
+    printError([`ringspun: ${error.message}`, `ringspun: see ringspun ${page}`])
     return 64
   }
   if (error instanceof RingspunError) {
-    process.stderr.write(`ringspun: ${error.message}\nringspun: ${error.remedy} (${error.code})\n`)
+    printError([`ringspun: ${error.message}`, `ringspun: ${error.remedy} (${error.code})`])
     return exitCodes[error.code] ?? 70
   }
-  process.stderr.write(
-    `ringspun: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`,
+  printError(
+    stackLines(`ringspun: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`),
   )
   return 70
 }

@@ -5,8 +5,9 @@
 import { errorTable, isErrorCode, RingspunError } from '../base/errors.js'
 import { type ClientTls, type Destination, dial, failureOf, placeOf } from '../server/dial.js'
 import { ReplyError, ReplyReader } from '../server/resp/reply-reader.js'
-import { passwordsIn, textIn } from './access.js'
 import { type Arguments, integerOption, type Option, UsageError } from './arguments.js'
+import { parseReport, unexpectedReply } from './reply-shapes.js'
+import { passwordsIn, textIn } from './secret-files.js'
 
 /** Options of every command that talks to a server. */
 export const serverOptions: readonly Option[] = [
@@ -61,19 +62,15 @@ function tlsOf(given: Arguments): ClientTls | undefined {
   return given['tls'] === true || Object.values(files).some((file) => file !== undefined) ? files : undefined
 }
 
-const foreign = 'the server is not ringspun'
 const replyBytesMax = 16 * 1024 * 1024
 /** A comparison of all replicas takes long before the first byte of its reply. */
 const idleMsMax = 600_000
 /** The reply to AUTH of a server without a password. It goes on to answer. */
 const noPassword = /^ERR AUTH <password> called without any password/
 
-/** Resolves with the report of the server: an object or an array. */
+/** Resolves with the report of the server, which has the shape that belongs to the command. */
 export function sendCommand(server: Server, words: readonly string[]): Promise<unknown> {
-  return send(server, words, (reply) => {
-    const report: unknown = Buffer.isBuffer(reply) ? JSON.parse(reply.toString()) : undefined
-    return typeof report === 'object' && report !== null ? report : undefined
-  })
+  return send(server, words, (reply) => parseReport(words[0] ?? '', reply))
 }
 
 /** For a command that is answered with OK. */
@@ -81,7 +78,7 @@ export async function sendOrder(server: Server, words: readonly string[]): Promi
   await send(server, words, (reply) => (reply === 'OK' ? reply : undefined))
 }
 
-/** `read` returns undefined, or throws, for a reply that ringspun does not give. */
+/** `read` returns undefined for a reply that ringspun does not give. */
 async function send(
   server: Server,
   words: readonly string[],
@@ -113,7 +110,7 @@ async function send(
       socket.end()
       if (isError) return reject(errorOf(reply.message))
       const answer = read(reply)
-      if (answer === undefined) fail(foreign)
+      if (answer === undefined) fail(unexpectedReply)
       else resolve(answer)
     })
     socket.on('data', (chunk: Buffer) => {
@@ -122,8 +119,8 @@ async function send(
       try {
         reader.push(chunk)
       } catch {
-        // The bytes are no reply, or the reply is no JSON.
-        fail(foreign)
+        // The bytes are not a reply of the Redis protocol.
+        fail(unexpectedReply)
       }
     })
     socket.resume()

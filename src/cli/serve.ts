@@ -22,6 +22,7 @@ import {
   UsageError,
 } from './arguments.js'
 import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
+import { print } from './output.js'
 
 const options: readonly Option[] = [
   { name: 'dir', value: 'DIR', help: 'data directory, made if it does not exist', default: './data' },
@@ -221,9 +222,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const monitor = await openMonitor(http, source, log, access).catch(failAfterClosing(server, served))
   const { nodes } = cluster.options
   const also = `${socket === undefined ? '' : ` socket=${socket}`}${monitor === undefined ? '' : ` http=${monitor.host}:${monitor.port}`}`
-  process.stdout.write(
-    `ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}\n`,
-  )
+  print([`ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}`])
   const reason = await Promise.race([signal, lost])
   if (typeof reason === 'string') log('info', `${reason}: closing the cluster`)
   else await new Promise((resolve) => setTimeout(resolve, refusingMs))

@@ -15,8 +15,9 @@ import {
   readArguments,
   UsageError,
 } from './arguments.js'
+import { canShowProgress, clearProgress, print, printJson, showProgress } from './output.js'
 import { type SeedResult, type SeedsTask, settle } from './sim-worker.js'
-import { duration, print, printJson, table } from './table.js'
+import { duration, table } from './table.js'
 
 const options: readonly Option[] = [
   { name: 'seeds', value: 'A..B', help: 'seeds to run: a range, or one number', default: '1..100' },
@@ -166,7 +167,7 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
 /** A progress bar, on a terminal only. */
 class Progress {
   private readonly total: number
-  private readonly isShown = process.stderr.isTTY === true
+  private readonly isShown = canShowProgress()
 
   constructor(total: number) {
     this.total = total
@@ -178,13 +179,11 @@ class Progress {
     const failed = all.filter(({ check }) => check !== undefined).length
     const virtual = Math.round(all.reduce((sum, each) => sum + each.virtualMs, 0) / ms)
     const bar = '#'.repeat(done).padEnd(30, '.')
-    process.stderr.write(
-      `\r[${bar}] ${all.length}/${this.total} seeds, ${virtual} virtual s/s, ${failed} failed `,
-    )
+    showProgress(`[${bar}] ${all.length}/${this.total} seeds, ${virtual} virtual s/s, ${failed} failed`)
   }
 
   end(): void {
-    if (this.isShown) process.stderr.write('\n')
+    clearProgress()
   }
 }
 

@@ -2,11 +2,12 @@
 // rates are those of now, not of the whole uptime.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ClusterStatus, HomeStatus, NodeStatus } from '../client/api-reports.js'
+import type { ClusterStatus, HomeStatus } from '../client/api-reports.js'
 import { describeDecision } from '../runtime/shared/decisions.js'
 import { type Option, optionLines, readArguments } from './arguments.js'
+import { print, printJson } from './output.js'
 import { sendCommand, serverOf, serverOptions } from './send-command.js'
-import { bytes, duration, print, printJson, table } from './table.js'
+import { bytes, duration, table } from './table.js'
 
 const options: readonly Option[] = [
   { name: 'verbose', help: 'show the last thousand decisions of all threads too, each with its reason' },
@@ -86,8 +87,9 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
     'fsyncs/s',
     'delay',
   ]
-  const rows = second.nodes.map((node, index) => {
-    const before = first.nodes[index] as NodeStatus
+  const rows = second.nodes.map((node) => {
+    // A node may have joined or left between the two samples.
+    const before = first.nodes.find((each) => each.node === node.node) ?? node
     const rate = (name: 'puts' | 'gets' | 'replications' | 'fsyncs') =>
       Math.max(0, Math.round((node[name] - before[name]) / seconds)).toLocaleString('en')
     return [

@@ -1,16 +1,17 @@
 // `ringspun top`: the figures of the live page in a terminal, until q or Ctrl+C. Where the output is no terminal, it shows them once.
 //
-// Invariant: texts of the server reach the terminal without control characters, and the terminal is as before when the command ends.
+// Invariant: the terminal is restored when the command exits.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { stripVTControlCharacters } from 'node:util'
 import { RingspunError } from '../base/errors.js'
 import { Pipe } from '../load/targets/redis/pipe.js'
 import type { Sample } from '../monitor/source.js'
 import { ReplyError } from '../server/resp/reply-reader.js'
 import { optionLines, readArguments } from './arguments.js'
+import { drawFullScreen, enterFullScreen, leaveFullScreen, print, printJson } from './output.js'
+import { parseReport, unexpectedReply } from './reply-shapes.js'
 import { errorOf, type Server, sendCommand, serverOf, serverOptions } from './send-command.js'
-import { print, printJson, table } from './table.js'
+import { table } from './table.js'
 
 const help = `Usage: ringspun top [OPTIONS]
 
@@ -27,7 +28,6 @@ type Figures = Sample & { readonly title: string }
 const sampleMs = 1_000
 /** q, Ctrl+C, Escape. */
 const endKeys = [0x71, 0x03, 0x1b]
-const [toScreen, fromScreen] = ['\x1b[?1049h\x1b[?25l', '\x1b[?25h\x1b[?1049l']
 
 async function showTop(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
@@ -51,16 +51,17 @@ async function showTop(args: readonly string[]): Promise<number> {
 }
 
 async function read(pipe: Pipe): Promise<Figures> {
-  try {
-    return JSON.parse(String(await pipe.send(['RS.FIGURES']))) as Figures
-  } catch (error) {
+  const reply = await pipe.send(['RS.FIGURES']).catch((error: Error) => {
     if (error instanceof ReplyError) throw errorOf(error.message)
-    throw new RingspunError('server-unreachable', (error as Error).message, {}, error)
-  }
+    throw new RingspunError('server-unreachable', error.message, {}, error)
+  })
+  const figures = parseReport('RS.FIGURES', reply)
+  if (figures === undefined) throw new RingspunError('server-unreachable', unexpectedReply)
+  return figures as Figures
 }
 
 async function follow(pipe: Pipe, server: Server): Promise<void> {
-  const { stdin, stdout } = process
+  const { stdin } = process
   const ended = new AbortController()
   const end = () => ended.abort()
   const press = (keys: Buffer) => {
@@ -68,26 +69,20 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, end)
   if (stdin.isTTY) stdin.setRawMode(true).on('data', press)
-  stdout.write(toScreen)
+  enterFullScreen()
   try {
     while (!ended.signal.aborted) {
       // The application may begin again: the connection does too.
       const lines = await read(pipe).then(linesOf, (error: Error) => [
         `${server.dir ?? server.host}: ${error.message}`,
       ])
-      draw(lines)
+      drawFullScreen(lines)
       await pause(sampleMs, undefined, { signal: ended.signal }).catch(() => {})
     }
   } finally {
-    stdout.write(fromScreen)
+    leaveFullScreen()
     if (stdin.isTTY) stdin.setRawMode(false).off('data', press).pause()
   }
-}
-
-function draw(lines: readonly string[]): void {
-  const { columns = 80, rows = 24 } = process.stdout
-  const shown = lines.slice(0, rows - 1).map((line) => line.slice(0, columns))
-  process.stdout.write(`\x1b[H${shown.map((line) => `${line}\x1b[K\n`).join('')}\x1b[J`)
 }
 
 function linesOf({ title, notices, tiles, tables }: Figures): string[] {
@@ -99,11 +94,7 @@ function linesOf({ title, notices, tiles, tables }: Figures): string[] {
       rows.map(({ cells }) => cells),
     ),
   ])
-  return [title, ...notices.map((text) => `! ${text}`), '', ...figures, ...blocks].map(printable)
-}
-
-function printable(text: string): string {
-  return stripVTControlCharacters(text).replace(/\p{Cc}/gu, '?')
+  return [title, ...notices.map((text) => `! ${text}`), '', ...figures, ...blocks]
 }
 
 export const top = { run: showTop, help }

@@ -18,7 +18,7 @@ import {
   readArguments,
   UsageError,
 } from './arguments.js'
-import { print, printJson } from './table.js'
+import { clearProgress, print, printJson, showProgress } from './output.js'
 import { renderReport } from './tune-report.js'
 
 const options: readonly Option[] = [
@@ -138,16 +138,12 @@ async function liesInMemory(dir: string): Promise<boolean> {
 
 /** On a terminal only. */
 function progressLine(seconds: number): { show(done: number): void; end(): void } {
-  const isShown = process.stderr.isTTY === true
   return {
     show: (done) => {
-      if (!isShown) return
       const bar = '#'.repeat(Math.round(30 * done)).padEnd(30, '.')
-      process.stderr.write(`\r[${bar}] measuring, ${Math.ceil(seconds * (1 - done))} s left  `)
+      showProgress(`[${bar}] measuring, ${Math.ceil(seconds * (1 - done))} s left`)
     },
-    end: () => {
-      if (isShown) process.stderr.write(`\r${' '.repeat(60)}\r`)
-    },
+    end: clearProgress,
   }
 }
 

@@ -7,6 +7,7 @@
 import { randomBytes } from 'node:crypto'
 import { inspect } from 'node:util'
 import { RingspunError } from '../base/errors.js'
+import { printable } from '../base/printable.js'
 import type { Key, Millis, NodeId } from '../base/units.js'
 import { singleAddress, supervisorThread, threadName } from '../protocol/address.js'
 import type { Explained, Step, Version } from '../protocol/explain.js'
@@ -366,7 +367,9 @@ function story({
         `  ${new Date(version.writtenAt).toISOString()} ${stateOf(version)}, write ${version.id}, ${index === 0 ? 'the latest, ' : ''}on ${holders.join(', ')}`,
     ),
     ...(decisions.length === 0 ? [] : ['', 'decided meanwhile:', ...decisions.map((line) => `  ${line}`)]),
-  ].join('\n')
+  ]
+    .map(printable)
+    .join('\n')
 }
 
 function stateOf({ isDeleted, bytes, expiresAt }: Version): string {

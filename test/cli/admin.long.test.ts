@@ -38,7 +38,7 @@ describe('the commands for operators', () => {
     expectRefused(
       ask('plan', 'leave', '9'),
       69,
-      /^ringspun: .*9[^(]*\n.*look up the members.*\(membership-invalid\)$/m,
+      /^ringspun: .*9[^(]*\n.*check the cluster's current members.*\(membership-invalid\)$/m,
     )
     expectRefused(ask('hints', '--drop', '1', '--pause', '1'), 64, /exclude each other/)
 

@@ -40,7 +40,7 @@ describe('status', () => {
     await serving.end('SIGTERM')
   })
 
-  test.each(['+OK', ':1', '$2\r\n42', '$4\r\nnull', '*0', 'HTTP/1.1 400'])(
+  test.each(['+OK', ':1', '$2\r\n42', '$4\r\nnull', '*0', 'HTTP/1.1 400', '$2\r\n{}', '$2\r\n[]'])(
     'of another server, which answers %j',
     async (reply) => {
       const other = createServer((socket) => socket.once('data', () => socket.end(`${reply}\r\n`)))

@@ -175,7 +175,7 @@ function strictRead(cluster: BackedUp, name: string) {
  * All buckets. The data directory lists only those that were given properties, so each partition is asked for the first key of every
  * bucket. One that is not listed has the cluster's defaults.
  */
-async function storedBuckets(cluster: BackedUp): Promise<string[]> {
+export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
   const { core } = cluster
   const names = new Set(cluster.givenProperties().map(([name]) => name))
   const partitions = partitionsFrom(0, core.partitions)
