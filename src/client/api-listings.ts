@@ -29,8 +29,8 @@ export interface PrefixOptions extends RequestOptions {
 }
 
 export interface ScanOptions<K extends keyof KeyTypes = 'bytes'> extends PrefixOptions {
-  /** The `cursor` of the page before. Default: begin at the first page. */
-  readonly cursor?: string | undefined
+  /** The `cursor` of the previous page. Null or undefined starts at the first page. */
+  readonly cursor?: string | null | undefined
   /**
    * Keys per page, about: 1 to 512, and up to 16,384 for `scan` without values. Default 128 for `scan`, 512 for `entries`, and for `keys` as
    * many as fit.
@@ -63,7 +63,7 @@ export interface RangePage<T, K extends keyof KeyTypes = 'bytes'> extends ScanPa
   readonly explanation?: Explanation
 }
 
-/** What a field may hold to be in an index. They sort in this order: booleans, numbers, dates, text by its UTF-8 bytes. */
+/** The values that an index orders: first booleans, then numbers and bigints, dates, and strings by UTF-8. */
 export type IndexedValue = boolean | number | bigint | Date | string
 
 type Whole =
@@ -85,12 +85,20 @@ export type FieldOf<T, Depth extends readonly unknown[] = []> = unknown extends 
           [K in keyof T & string]: K | `${K}.${FieldOf<NonNullable<T[K]>, readonly [...Depth, 0]>}`
         }[keyof T & string]
 
+/**
+ * The option `indexes`. If the names of the indexes are given as a type, exactly those must be declared. They
+ * are never inferred, because a program may also use indexes that another program declared.
+ */
+export type IndexesOf<T, Index extends string> = Readonly<
+  Record<[Index][Index extends unknown ? 0 : never], readonly FieldOf<T>[]>
+>
+
 /** Which entries a range has. */
-export interface RangeBounds extends RequestOptions {
+export interface RangeBounds<Index extends string = string> extends RequestOptions {
   /** The name of an index of the bucket: the range is in its order. Default: the order of keys, by their bytes. */
-  readonly index?: string | undefined
+  readonly index?: Index | undefined
   /** What the first fields of the index hold, in their order. `from`, `to` and `prefix` are about the next one, or behind the last about the key. */
-  readonly equals?: readonly IndexedValue[] | undefined
+  readonly equals?: readonly (IndexedValue | Uint8Array)[] | undefined
   /** The first key, or the least value of the field. Default: no bound. */
   readonly from?: KeyInput | IndexedValue | undefined
   /** The first that is not in the range any more. Default: no bound. */
@@ -99,16 +107,17 @@ export interface RangeBounds extends RequestOptions {
   readonly prefix?: KeyInput | undefined
 }
 
-export interface RangeOptions<K extends keyof KeyTypes = 'bytes'> extends RangeBounds {
+export interface RangeOptions<K extends keyof KeyTypes = 'bytes', Index extends string = string>
+  extends RangeBounds<Index> {
   /** True begins with the greatest. Default false. */
   readonly reverse?: boolean | undefined
   /** Entries per page: 1 to 512, and up to 16,384 without values. Default 128. */
   readonly limit?: number | undefined
-  /** The `cursor` of the page before, of the same range. Default: begin at the first page. */
-  readonly cursor?: string | undefined
+  /** The `cursor` of the previous page of the same range. Null or undefined starts at the first page. */
+  readonly cursor?: string | null | undefined
   /**
-   * Entries to pass over, for pages by number. They are not read, so deleted ones may count while a write is on its way. It costs what their
-   * keys do: for all pages use `cursor`. Default 0.
+   * How many entries to skip, for numbered pages. Deleted and expired keys do not count. The cost grows with
+   * the offset, so use `cursor` to read all pages. Default 0.
    */
   readonly offset?: number | undefined
   /**
@@ -128,7 +137,7 @@ export interface RangeOptions<K extends keyof KeyTypes = 'bytes'> extends RangeB
 export type RangeResult<T, K extends keyof KeyTypes = 'bytes'> = Promise<RangePage<T, K>> &
   AsyncIterable<ListedEntry<T, K>>
 
-export interface Ranges<T> {
+export interface Ranges<T, Index extends string = string> {
   /**
    * Keys and values in order. A page has every write that was acknowledged before the call, as a get has. A key that changes its place
    * between two pages may come twice, or not at all. The first range of a bucket, or over an index, waits until the nodes have made its
@@ -136,5 +145,5 @@ export interface Ranges<T> {
    * @example const { entries, cursor } = await orders.range({ index: 'byCustomer', equals: ['ann'], reverse: true, limit: 20 })
    * @example for await (const { key, value } of orders.range({ from: '2026-12', to: '2027', keyType: 'text' })) console.log(key, value)
    */
-  range<K extends keyof KeyTypes = 'bytes'>(options?: RangeOptions<K>): RangeResult<T, K>
+  range<K extends keyof KeyTypes = 'bytes'>(options?: RangeOptions<K, Index>): RangeResult<T, K>
 }

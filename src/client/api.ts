@@ -6,7 +6,7 @@ import type { HomeSettings } from '../home/carrier.js'
 import type { Conflicts } from '../versions/object.js'
 import type { Messaging, Watchable } from './api-events.js'
 import type {
-  FieldOf,
+  IndexesOf,
   KeyInput,
   KeyTypes,
   ListedEntry,
@@ -242,8 +242,8 @@ export interface BucketProperties {
   readonly indexes?: Readonly<Record<string, readonly string[]>>
 }
 
-export interface BucketOptions<T> extends Partial<BucketProperties> {
-  readonly indexes?: Readonly<Record<string, readonly FieldOf<T>[]>>
+export interface BucketOptions<T, Index extends string = string> extends Partial<BucketProperties> {
+  readonly indexes?: IndexesOf<T, Index>
   /**
    * Makes one value of two siblings when they are read. It must be commutative, associative and idempotent: test yours with
    * `checkMerge`.
@@ -268,7 +268,7 @@ export type PutEntry<T> =
  * `quorum-lost`, `coordinator-lost`, `storage-failed`, `aborted-in-flight`): it may have happened, or may yet happen; read the
  * key before you repeat it. You may change arrays, bytes and options as soon as a method has returned.
  */
-export interface Bucket<T> extends DataTypes, Ranges<T>, Watchable {
+export interface Bucket<T, Index extends string = string> extends DataTypes, Ranges<T, Index>, Watchable {
   readonly name: string
   readonly properties: BucketProperties
   /**
@@ -344,7 +344,7 @@ export interface Bucket<T> extends DataTypes, Ranges<T>, Watchable {
    */
   entries<K extends keyof KeyTypes = 'bytes'>(options?: ScanOptions<K>): AsyncIterable<ListedEntry<T, K>>
   /** Counts the live keys, or those of a range. The nodes know their number. With a `prefix` alone they look at all keys. */
-  count(options?: RangeBounds): Promise<number>
+  count(options?: RangeBounds<Index>): Promise<number>
   /**
    * Removes all keys, at the price of one small write to disk, and returns how many there were. When it returns, no request of any
    * thread finds them. It needs no node, but does not count keys of which too few nodes can tell. With a `prefix` it deletes the
@@ -439,8 +439,12 @@ export interface Cluster extends AsyncDisposable, Messaging {
    * A bucket, made at its first use. New properties are on disk when it returns, which takes some milliseconds: do not make a
    * bucket per user. Throws `bucket-invalid`, `option-unknown`, `option-invalid` or `quorum-invalid`.
    * @example const carts = cluster.bucket<string[]>('carts', { conflicts: 'siblings' })
+   * @example const orders = cluster.bucket<Order, 'byCity'>('orders', { indexes: { byCity: ['city'] } })
    */
-  bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>
+  bucket<T = unknown, Index extends string = string>(
+    name: string,
+    options?: BucketOptions<T, Index>,
+  ): Bucket<T, Index>
   /**
    * A cache, made at its first use. All threads of the process share its entries and its options: one that is given later
    * replaces that which was given earlier. `codec` belongs to this object, and a `tier` to this thread.

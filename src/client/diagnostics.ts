@@ -56,9 +56,13 @@ export function observe(type: { readonly prototype: Observed }, kind: keyof type
   }
 }
 
-/** A range is a promise of its first page, and a loop over its entries. */
+/** A range is both a promise of its first page and an async iterable of its entries. */
 function withEntries(traced: Promise<unknown>, made: unknown): Promise<unknown> {
-  const { [Symbol.asyncIterator]: value } = made as AsyncIterable<unknown>
+  const value = () => {
+    // The loop reports a failure of the first page, so the traced promise must not report it again.
+    traced.catch(() => {})
+    return (made as AsyncIterable<unknown>)[Symbol.asyncIterator]()
+  }
   return Object.defineProperty(traced, Symbol.asyncIterator, { value })
 }
 

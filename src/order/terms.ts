@@ -1,41 +1,59 @@
-// The order of a range: by key, or by fields of the values and then by key. An entry is one text with a character for each byte: a
-// term for each field, and the key. Texts are compared by code units, so entries sort as the values of their fields do.
+// Index entries. A range is ordered by key, or by fields of the values and then by key. An entry is a string
+// with one character per byte: one term per field, followed by the key. Comparing two entries as strings
+// compares their fields.
 //
-// Invariants: no term is the beginning of another. Nodes read fields from the stored MessagePack, so all agree on the entry of an object,
-// whichever program has written it.
+// Invariants: no term is a prefix of another term. A value is left out of an index only if one of the fields
+// is missing, null or undefined. Nodes read the fields from the stored bytes, so they all compute the same
+// entry for an object, whichever program wrote it.
 
 import { float64At, latin1Slice, latin1Write, onlyMalformed, viewOf } from '../base/bytes.js'
 import { limits } from '../base/limits.js'
 import { codecs } from '../types/numbers.js'
+import { fieldOf as fieldOfMap } from '../types/read.js'
+import { dataTypes } from '../types/typed-value.js'
 import { findLatest, findOnly, ValuePlace } from '../versions/encoded-object.js'
-import { latestOf } from '../versions/merge.js'
+import { isLater } from '../versions/merge.js'
 import { codecOf } from '../versions/mode.js'
+import type { Sibling } from '../versions/object.js'
 import { decodeVerified } from '../versions/object-codec.js'
+import { propertyOf, skip, textHead, uintAt } from './packed-fields.js'
 
 /** The names that lead to a field, from the outermost object inwards, in UTF-8. */
-export type Field = readonly Uint8Array[]
+type Path = readonly Buffer[]
 
-/** What a field may hold to be in an order. Values of different types sort in this order of types. */
-const types = { no: 1, yes: 2, number: 3, date: 4, text: 5 } as const
+/** The paths to try, in order: `a.b` is the property `b` of `a`, or else a property with the name `a.b`. */
+export type Field = readonly Path[]
+
+/**
+ * The first byte of a term, and so the order of types. `unordered` stands for NaN, arrays, objects and sets.
+ * Byte arrays count as strings, as they do in keys.
+ */
+const types = { unordered: 0, no: 1, yes: 2, number: 3, date: 4, text: 5 } as const
+/** The least term of a value that can be compared with a bound. */
+export const firstOrdered = String.fromCharCode(types.no)
 const doubleBytes = 8
-/** A NUL within a text is followed by this. Two of them end the text, so that a text sorts before all that begin with it. */
+/** From this magnitude on, doubles skip integers. Such a term ends in the distance from its double. */
+const inexactMin = 2 ** 53
+const distanceBytes = 2
+/** Follows a NUL within a string. Two NULs end a string, so that it sorts before its extensions. */
 const escaped = 0xff
-/** One more than a bound may have, so that a cut text never equals a bound. */
+/** One byte more than a bound may have, so that a truncated string never equals a bound. */
 const textBytesKept = limits.indexedTextBytesMax + 1
 
-/** Room for an entry: V8 keeps the parts of a text that was joined, which takes three times the memory. */
+/** Entries are built here. A concatenated string would keep its parts, which triples its size in V8. */
 const room = Buffer.allocUnsafeSlow(
   limits.keyBytesMax + limits.indexFieldsMax * (2 * textBytesKept + 3 + doubleBytes),
 )
 const roomView = new DataView(room.buffer)
 let used = 0
 
-/** `address.city` as a field. */
-export function fieldOf(path: string): Field {
-  return path.split('.').map((name) => Buffer.from(name))
+/** Parses the name of a field, such as `address.city`. */
+export function fieldOf(name: string): Field {
+  const nested = name.split('.').map((part) => Buffer.from(part))
+  return nested.length === 1 ? [nested] : [nested, [Buffer.from(name)]]
 }
 
-/** The entry of a key in the order of keys. A flat copy: a part of a text would keep the whole. */
+/** The entry of a key in key order. It is a flat copy, because a substring would keep the whole string. */
 export function keyEntry(key: string, start = 0): string {
   used = 0
   return withKey(key, start)
@@ -49,7 +67,10 @@ function withKey(key: string, start: number): string {
 
 const place = new ValuePlace()
 
-/** The entry of an encoded object. Undefined: it is deleted, or lacks one of the fields. `keyStart`: where the user's key begins. */
+/**
+ * The entry of an encoded object, or undefined if the object is deleted or lacks one of the fields.
+ * `keyStart` is the offset of the user's key within `key`.
+ */
 export function objectEntry(
   bytes: Uint8Array,
   start: number,
@@ -63,17 +84,34 @@ export function objectEntry(
   if (isLatest || findOnly(bytes, start, end, place))
     return valueEntry(bytes, place.start, place.end, place.encoding, fields, key, keyStart)
   try {
-    const latest = latestOf(decodeVerified(viewOf(bytes, start, end)))
-    const { value, encoding, deleted, type } = latest
-    if (deleted || type !== undefined) return undefined
-    return valueEntry(value, 0, value.length, encoding, fields, key, keyStart)
+    const { siblings } = decodeVerified(viewOf(bytes, start, end))
+    return siblingsEntry(siblings, fields, key, keyStart)
   } catch (error) {
     onlyMalformed(error)
     return undefined
   }
 }
 
-/** The same for a value, with the encoding byte of its sibling. */
+/** The entry of the latest sibling that is not a tombstone. */
+export function siblingsEntry(
+  siblings: readonly Sibling[],
+  fields: readonly Field[],
+  key: string,
+  keyStart = 0,
+): string | undefined {
+  let latest: Sibling | undefined
+  for (const sibling of siblings)
+    if (!sibling.deleted && (latest === undefined || isLater(sibling, latest))) latest = sibling
+  if (latest === undefined) return undefined
+  const { value, encoding, type } = latest
+  if (type === undefined) return valueEntry(value, 0, value.length, encoding, fields, key, keyStart)
+  used = 0
+  const isIndexed =
+    type === dataTypes.map && fields.every((field) => field.some((path) => writeOfMap(value, path)))
+  return isIndexed ? withKey(key, keyStart) : undefined
+}
+
+/** The entry of a plain value. `encoding` is the encoding byte of its sibling. */
 export function valueEntry(
   bytes: Uint8Array,
   start: number,
@@ -86,40 +124,61 @@ export function valueEntry(
   if (codecOf(encoding) !== codecs.messagePack) return undefined
   used = 0
   for (const field of fields) {
-    let at = start
-    for (const name of field) {
-      at = propertyOf(bytes, at, end, name)
-      if (at < 0) return undefined
-    }
-    if (!writeStored(bytes, at, end)) return undefined
+    let isWritten = false
+    for (const path of field) isWritten ||= writeAt(bytes, start, end, path)
+    if (!isWritten) return undefined
   }
   return withKey(key, keyStart)
 }
 
-/** The terms of values that an application gives as bounds. Undefined: one of them has no place in an order. */
+/** The terms of bounds. Returns undefined if one of the values cannot be compared. */
 export function termsOf(values: readonly unknown[]): string | undefined {
   used = 0
   for (const value of values) if (!writeGiven(value)) return undefined
   return latin1Slice(room, 0, used)
 }
 
-/** The beginning that all terms of texts with this beginning have. */
-export function beginningOf(text: string): string {
+/** The common prefix of the terms of all strings that start with `text`. */
+export function beginningOf(text: string | Uint8Array): string {
   return (termsOf([text]) as string).slice(0, -2)
 }
 
-/** Where the key begins in an entry with so many terms. */
+/** The offset of the key in an entry with this number of terms. */
 export function keyAt(entry: string, terms: number): number {
   let at = 0
   for (let term = 0; term < terms; term++) {
     const type = entry.charCodeAt(at++)
-    if (type === types.number || type === types.date) at += doubleBytes
+    if (type === types.number || type === types.date)
+      at += doubleBytes + (hasDistance(entry, at) ? distanceBytes : 0)
     else if (type === types.text) {
       do at = entry.indexOf('\0', at) + 2
       while (entry.charCodeAt(at - 1) === escaped)
     }
   }
   return at
+}
+
+/** Whether the encoded double at this offset has a magnitude of at least `inexactMin`. */
+function hasDistance(entry: string, at: number): boolean {
+  const exponent = (entry.charCodeAt(at) << 8) | entry.charCodeAt(at + 1)
+  return exponent >= 0xc340 || exponent <= 0x3cbf
+}
+
+export type TermType = 'unordered' | 'boolean' | 'number' | 'date' | 'string'
+
+const typeNames: readonly TermType[] = ['unordered', 'boolean', 'boolean', 'number', 'date', 'string']
+
+/** The type of the first term. */
+export function typeOfTerm(terms: string): TermType {
+  return typeNames[terms.charCodeAt(0)] as TermType
+}
+
+/** The bounds of all terms of one type. */
+export function termsOfType(type: TermType): { readonly from: string; readonly to: string } {
+  return {
+    from: String.fromCharCode(typeNames.indexOf(type)),
+    to: String.fromCharCode(typeNames.lastIndexOf(type) + 1),
+  }
 }
 
 // -- terms ------------------------------------------------------------------------------------------------
@@ -129,13 +188,15 @@ const tagOf = Object.prototype.toString
 function writeGiven(value: unknown): boolean {
   if (typeof value === 'string') {
     const bytes = Buffer.from(value)
-    return writeText(bytes, 0, bytes.length)
+    return value.isWellFormed() && writeText(bytes, 0, bytes.length)
   }
-  if (typeof value === 'number') return writeDouble(types.number, value)
   if (typeof value === 'boolean') return writeType(value ? types.yes : types.no)
   if (typeof value === 'bigint') return writeInteger(value)
-  // An invalid date is NaN.
-  return tagOf.call(value) === '[object Date]' && writeDouble(types.date, Number(value))
+  const tag = tagOf.call(value)
+  if (tag === '[object Uint8Array]') return writeText(value as Uint8Array, 0, (value as Uint8Array).length)
+  const type = typeof value === 'number' ? types.number : tag === '[object Date]' ? types.date : undefined
+  // An invalid date is NaN, too.
+  return type !== undefined && !Number.isNaN(Number(value)) && writeDouble(type, Number(value))
 }
 
 function writeType(type: number): true {
@@ -143,9 +204,12 @@ function writeType(type: number): true {
   return true
 }
 
-/** Eight bytes that sort as numbers do: of negative ones all bits are turned round, of others the first. */
-function writeDouble(type: number, value: number): boolean {
-  if (Number.isNaN(value)) return false
+/**
+ * Writes eight bytes that sort as the numbers do: all bits of a negative double are inverted, and only the
+ * sign bit of any other.
+ */
+function writeDouble(type: number, value: number, distance = 0): true {
+  if (Number.isNaN(value)) return writeType(types.unordered)
   room[used++] = type
   // -0 equals 0.
   roomView.setFloat64(used, value === 0 ? 0 : value)
@@ -155,13 +219,26 @@ function writeDouble(type: number, value: number): boolean {
     room[used + i] = isNegative ? ~byte : i === 0 ? byte | 0x80 : byte
   }
   used += doubleBytes
+  if (Math.abs(value) < inexactMin) return true
+  roomView.setUint16(used, distance)
+  used += distanceBytes
   return true
 }
 
-/** Bigints that a number can hold are in one order with numbers. */
-function writeInteger(value: bigint): boolean {
-  const rounded = Number(value)
-  return Number.isSafeInteger(rounded) && writeDouble(types.number, rounded)
+const distanceMax = 0xffffn
+
+/** Bigints share one order with numbers. The term is the greatest double that is not above the bigint. */
+function writeInteger(value: bigint): true {
+  let floor = Number(value)
+  if (floor > value) {
+    // Neighboring doubles have neighboring bit patterns.
+    roomView.setFloat64(used, floor)
+    roomView.setBigUint64(used, roomView.getBigUint64(used) + (floor > 0 ? -1n : 1n))
+    floor = roomView.getFloat64(used)
+  }
+  // Stored bigints have 64 bits and a distance below 2,048. Only a bound can be further away.
+  const distance = Number.isFinite(floor) ? value - BigInt(floor) : distanceMax
+  return writeDouble(types.number, floor, Number(distance < distanceMax ? distance : distanceMax))
 }
 
 function writeText(bytes: Uint8Array, start: number, end: number): true {
@@ -177,118 +254,35 @@ function writeText(bytes: Uint8Array, start: number, end: number): true {
   return true
 }
 
-// -- MessagePack ------------------------------------------------------------------------------------------
-// Any program may have written the bytes: no count is believed beyond their end.
+// -- stored values ----------------------------------------------------------------------------------------
 
-/** The MessagePack type of a timestamp, which is what dates are stored as. */
+/** Writes the term of a field of a map, as `get` returns it. Returns false if the field is absent. */
+function writeOfMap(map: Uint8Array, [name, ...inner]: Path): boolean {
+  const field = fieldOfMap(map, (name as Buffer).toString('latin1'))
+  if (field === undefined) return false
+  if (field.type === 'value' && field.codec === codecs.messagePack)
+    return writeAt(field.bytes, 0, field.bytes.length, inner)
+  if (inner.length > 0) return false
+  if (field.type === 'value') return writeText(field.bytes, 0, field.bytes.length)
+  return field.type === 'number' ? writeInteger(field.number) : writeType(types.unordered)
+}
+
+/** Writes the term of a field within a MessagePack value. Returns false if the field is absent. */
+function writeAt(bytes: Uint8Array, start: number, end: number, path: Path): boolean {
+  let at = start
+  for (const name of path) {
+    at = propertyOf(bytes, at, end, name)
+    if (at < 0) return false
+  }
+  return writeStored(bytes, at, end)
+}
+
+const nil = 0xc0
+/** With extension type 0, this stands for undefined (client/values/pack.ts). */
+const undefinedMark = 0xd4
+/** The extension type of a timestamp, which is how dates are stored. */
 const timestamp = 0xff
 
-/** A number of so many bytes, the highest first; NaN behind the end. */
-function uintAt(bytes: Uint8Array, at: number, count: number, end: number): number {
-  if (at + count > end) return Number.NaN
-  let value = 0
-  for (let i = 0; i < count; i++) value = value * 256 + (bytes[at + i] as number)
-  return value
-}
-
-/** The place of a property's value; -1: there is no such property. */
-function propertyOf(bytes: Uint8Array, from: number, end: number, name: Uint8Array): number {
-  let at = from
-  const type = bytes[at++] as number
-  let count = type & 0x0f
-  if (type === 0xde || type === 0xdf) {
-    const width = type === 0xde ? 2 : 4
-    count = uintAt(bytes, at, width, end)
-    at += width
-  } else if ((type & 0xf0) !== 0x80) return -1
-  for (; count > 0 && at >= 0 && at < end; count--) {
-    const value = skip(bytes, at, end)
-    if (value < 0 || value >= end) return -1
-    if (isText(bytes, at, value, name)) return value
-    at = skip(bytes, value, end)
-  }
-  return -1
-}
-
-/** Whether the value from `at` to `end` is this text. */
-function isText(bytes: Uint8Array, at: number, end: number, text: Uint8Array): boolean {
-  const start = end - text.length
-  const head = textHead(bytes[at] as number)
-  if (head === 0 || at + head !== start) return false
-  for (let i = 0; i < text.length; i++) if (bytes[start + i] !== text[i]) return false
-  return true
-}
-
-/** How many bytes stand before a text; 0: it is none. */
-function textHead(type: number): number {
-  if ((type & 0xe0) === 0xa0) return 1
-  return type >= 0xd9 && type <= 0xdb ? 1 + (1 << (type - 0xd9)) : 0
-}
-
-/** The place behind a value; -1: it does not end within the bytes. */
-function skip(bytes: Uint8Array, from: number, end: number): number {
-  let at = from
-  for (let left = 1; left > 0; left--) {
-    if (!(at < end)) return -1
-    const type = bytes[at++] as number
-    if (type < 0x80 || type >= 0xe0) continue
-    if (type < 0x90) left += 2 * (type & 0x0f)
-    else if (type < 0xa0) left += type & 0x0f
-    else if (type < 0xc0) at += type & 0x1f
-    else if (type >= 0xdc) {
-      const width = (type & 1) === 0 ? 2 : 4
-      left += uintAt(bytes, at, width, end) * (type >= 0xde ? 2 : 1)
-      at += width
-    } else {
-      const [width, more] = sizes[type - 0xc0] as readonly [number, number]
-      at += width + more + (width === 0 ? 0 : uintAt(bytes, at, width, end))
-    }
-  }
-  return at <= end ? at : -1
-}
-
-/** From 0xc0 on: the bytes of a length, and the bytes that follow besides. */
-const sizes: readonly (readonly [width: number, more: number])[] = [
-  // nil, unused, false, true; bytes; extensions
-  ...([
-    [0, 0],
-    [0, 0],
-    [0, 0],
-    [0, 0],
-    [1, 0],
-    [2, 0],
-    [4, 0],
-    [1, 1],
-    [2, 1],
-    [4, 1],
-  ] as const),
-  // floats, and integers without and with a sign
-  ...([
-    [0, 4],
-    [0, 8],
-    [0, 1],
-    [0, 2],
-    [0, 4],
-    [0, 8],
-    [0, 1],
-    [0, 2],
-    [0, 4],
-    [0, 8],
-  ] as const),
-  // extensions of a fixed size; texts
-  ...([
-    [0, 2],
-    [0, 3],
-    [0, 5],
-    [0, 9],
-    [0, 17],
-    [1, 0],
-    [2, 0],
-    [4, 0],
-  ] as const),
-]
-
-/** Writes the term of a stored value. False: it has no place in an order. */
 function writeStored(bytes: Uint8Array, at: number, end: number): boolean {
   const behind = skip(bytes, at, end)
   if (behind < 0) return false
@@ -297,6 +291,8 @@ function writeStored(bytes: Uint8Array, at: number, end: number): boolean {
   if (type >= 0xe0) return writeDouble(types.number, type - 0x100)
   const head = textHead(type)
   if (head > 0) return writeText(bytes, at + head, behind)
+  if (type >= 0xc4 && type <= 0xc6) return writeText(bytes, at + 1 + (1 << (type - 0xc4)), behind)
+  if (type === nil || (type === undefinedMark && bytes[at + 1] === 0)) return false
   if (type === 0xc2 || type === 0xc3) return writeType(type === 0xc3 ? types.yes : types.no)
   if (type === 0xcb) return writeDouble(types.number, doubleAt(bytes, at + 1))
   if (type >= 0xcc && type <= 0xce)
@@ -308,12 +304,12 @@ function writeStored(bytes: Uint8Array, at: number, end: number): boolean {
   if (type === 0xd2) return writeDouble(types.number, view().getInt32(1))
   if (type === 0xcf) return writeInteger(view().getBigUint64(1))
   if (type === 0xd3) return writeInteger(view().getBigInt64(1))
-  return writeDate(view())
+  return writeDate(view()) || writeType(types.unordered)
 }
 
 const turned = new Uint8Array(doubleBytes)
 
-/** Highest byte first, in memory that need not be aligned. */
+/** Reads a big-endian double from memory that need not be aligned. */
 function doubleAt(bytes: Uint8Array, at: number): number {
   for (let i = 0; i < doubleBytes; i++) turned[i] = bytes[at + doubleBytes - 1 - i] as number
   return float64At(turned, 0)

@@ -244,7 +244,7 @@ describe('options of a request', () => {
     ['cursor empty', { cursor: '' }, 'cursor-invalid'],
     ['cursor random', { cursor: 'AAECAwQFBgcICQ' }, 'cursor-invalid'],
     ['cursor a number', { cursor: 5 }, 'cursor-invalid'],
-    ['cursor null', { cursor: null }, 'cursor-invalid'],
+    ['cursor the string null', { cursor: 'null' }, 'cursor-invalid'],
     ['cursor of a partition that is not there', { cursor: '8.1.' }, 'cursor-invalid'],
     ['cursor with more behind', { cursor: '1.1.abc.def' }, 'cursor-invalid'],
     ['cursor of 1 MB', { cursor: '1.1.'.padEnd(1e6, 'a') }, 'cursor-invalid'],

@@ -47,6 +47,17 @@ describe('the channel ringspun:request', () => {
     expect(lines).toEqual(['start range ranged-by-key', 'end range ranged-by-key'])
   })
 
+  test('does not turn a caught error of a range loop into an unhandled rejection', async () => {
+    const unhandled = vi.fn()
+    process.on('unhandledRejection', unhandled)
+    onTestFinished(() => void process.off('unhandledRejection', unhandled))
+    listen()
+    const entries = cluster.bucket('ranged-by-key').range({ index: 'none' })[Symbol.asyncIterator]()
+    await expectRefused(() => entries.next(), 'option-invalid')
+    await new Promise((resolve) => setImmediate(resolve))
+    expect(unhandled).not.toHaveBeenCalled()
+  })
+
   test('shows what a call does as calls within it', async () => {
     const orders = cluster.bucket<number>('orders')
     await orders.put('o-3', 1)

@@ -19,7 +19,7 @@ const rank = (value: unknown) =>
 function compare(a: unknown, b: unknown): number {
   if (rank(a) !== rank(b)) return Math.sign(rank(a) - rank(b))
   if (typeof a === 'string') return Buffer.compare(Buffer.from(a), Buffer.from(b as string))
-  return Math.sign(Number(a) - Number(b))
+  return (a as number) < (b as number) ? -1 : (a as number) > (b as number) ? 1 : 0
 }
 
 const indexed = fc.oneof(
@@ -27,6 +27,11 @@ const indexed = fc.oneof(
   fc.integer(),
   fc.double({ noNaN: true }),
   fc.bigInt({ min: -(2n ** 53n) + 1n, max: 2n ** 53n - 1n }),
+  fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }),
+  fc
+    .bigInt({ min: -3n, max: 3n })
+    .chain((by) => fc.constantFrom(2n ** 53n + by, by - 2n ** 53n, 2n ** 63n + by)),
+  fc.constantFrom(2 ** 53, 2 ** 53 + 2, -(2 ** 53), -(2 ** 53) - 2, 2 ** 63, 2 ** 64),
   fc.date({ noInvalidDate: true }),
   fc.string({ unit: 'binary' }).filter((text) => text.isWellFormed()),
   fc.constantFrom('', '\0', 'a', 'a\0', 'a\0\0', 'a\u00ff', 'ab', 0, -0, 1, -1),
@@ -58,13 +63,36 @@ describe('an entry', () => {
     )
   })
 
-  it('is missing where a field is, or holds what has no place in an order', () => {
-    const value = { a: { b: { c: 'found' } }, none: null, list: [1], 'a.b': 2 }
+  it('is missing only if a field is missing, null or undefined', () => {
+    const value = { a: { b: { c: 'found' } }, none: null, unset: undefined, list: [1], 'x.y': 2 }
     expect(entryOf(value, ['a.b.c'])).toBe(`${termsOf(['found'])}k`)
-    for (const field of ['x', 'a.x', 'a.b', 'a.b.c.d', 'none', 'list', 'list.0'])
+    expect(entryOf(value, ['x.y'])).toBe(`${termsOf([2])}k`)
+    for (const field of ['x', 'a.x', 'a.b.c.d', 'none', 'unset', 'list.0'])
       expect(entryOf(value, [field]), field).toBeUndefined()
-    expect(termsOf([Number.NaN])).toBeUndefined()
-    expect(termsOf([2n ** 60n])).toBeUndefined()
+  })
+
+  it('sorts values without an order first, and bytes as strings', () => {
+    for (const x of [Number.NaN, [1], { a: 1 }]) {
+      expect(entryOf({ x }, ['x'])).toBe('\0k')
+      expect(termsOf([x])).toBeUndefined()
+    }
+    for (const length of [0, 2, 300])
+      expect(entryOf({ x: Buffer.alloc(length, 'a') }, ['x'])).toBe(`${termsOf(['a'.repeat(length)])}k`)
+  })
+
+  it('compares with bigint bounds of any size', () => {
+    const ascending = [
+      -Infinity,
+      -(10n ** 400n),
+      -1e300,
+      2 ** 80,
+      2n ** 80n + 2n ** 20n,
+      1e300,
+      10n ** 400n,
+      Infinity,
+    ]
+    const terms = ascending.map((value) => termsOf([value]))
+    expect([...new Set(terms)].sort()).toEqual(terms)
   })
 
   it('never fails on bytes that are no MessagePack', () => {

@@ -1,87 +1,51 @@
-// Ranges of a bucket: the nodes propose keys in order (protocol/range.ts), and each is read as by a get. What a get does not confirm is
-// left out.
+// Ranges of a bucket. The nodes propose keys in order (protocol/range.ts), and the client reads each key as
+// a get would. Entries that the read does not confirm are left out.
 //
-// Invariant: an entry is at the place of the value that was read, so a page is in order whatever was written meanwhile.
+// Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent writes.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Bounds } from '../../order/sorted-list.js'
-import { beginningOf, type Field, fieldOf, keyAt, termsOf, valueEntry } from '../../order/terms.js'
+import { keyAt, siblingsEntry } from '../../order/terms.js'
 import { textsIn } from '../../protocol/key-list.js'
 import type { RangeAnswered } from '../../protocol/range.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import type { StoredObject } from '../../versions/object.js'
 import { liveSiblings } from '../../versions/read.js'
-import type { KeyInput, KeyTypes, ListedEntry, RequestOptions, ScanPage } from '../api.js'
+import type { KeyTypes, ListedEntry, RequestOptions, ScanPage } from '../api.js'
 import type { RangeBounds, RangeOptions, RangeResult } from '../api-listings.js'
 import type { ClusterCore } from '../core.js'
 import { explainPage } from '../explain.js'
-import type { Indexes } from '../indexes.js'
-import { describe, keyText } from '../keys.js'
-import {
-  checkFlag,
-  checkInteger,
-  checkOptions,
-  copyWaitOptions,
-  integer,
-  onUse,
-  timeoutOf,
-} from '../option-checks.js'
+import { checkOptions, timeoutOf } from '../option-checks.js'
 import { groupMax } from '../requests/read-group.js'
+import { checkBoundTypes } from './bound-types.js'
 import { BucketKeys } from './bucket-keys.js'
 import { countKeys } from './count.js'
+import {
+  behind,
+  boundsBehind,
+  boundsShape,
+  cursorOf,
+  type FirstQuery,
+  type Indexed,
+  type PageQuery,
+  pageQuery,
+  type Query,
+  queryOf,
+} from './range-query.js'
 import { readObject, readShared } from './read-object.js'
 import { listedEntry } from './results.js'
-import { pageShape, prefixShape, type Scanned } from './scan.js'
+import type { Scanned } from './scan.js'
 import { isPassing } from './tally.js'
 
-const boundsShape = { ...prefixShape, index: onUse, equals: onUse, from: onUse, to: onUse }
-const rangeShape = {
-  ...boundsShape,
-  ...pageShape,
-  reverse: checkFlag,
-  values: checkFlag,
-  offset: integer(0, Number.MAX_SAFE_INTEGER),
-  wait: integer(0, limits.timeoutMsMax),
-  explain: checkFlag,
-}
-const limitDefault = 128
 const countMsDefault: Millis = 60_000
 /** How long the nodes may take to count their lists. */
 const tallyMsMax: Millis = 5_000
-/** Greater than every character of an entry. */
-const end = '\u0100'
-const cursorForm = /^r\.([\w-]+)$/
 
-export interface Ranged<T> extends Scanned {
-  /** The indexes that this program has declared. The properties have those that any program declared last. */
-  readonly declared: Indexes
+export interface Ranged<T> extends Indexed {
   valuesOf(object: StoredObject, owned: boolean): readonly T[]
-}
-
-/** What a range asks for, as the nodes understand it. */
-interface Query extends Bounds {
-  /** Of the index; none: the order of keys. */
-  readonly names: readonly string[]
-  readonly fields: readonly Field[]
-  readonly waits: RequestOptions
-}
-
-interface PageQuery extends Query {
-  readonly isReverse: boolean
-  readonly limit: number
-  readonly hasValues: boolean
-  readonly isText: boolean
-}
-
-/** For the first page alone. */
-interface FirstQuery extends PageQuery {
-  readonly offset: number
-  readonly waitMs: Millis
-  /** Set when the page is to be explained. */
-  readonly asked: RangeOptions<keyof KeyTypes> | undefined
 }
 
 export function rangeOf<T, K extends keyof KeyTypes>(
@@ -106,101 +70,6 @@ export function rangeOf<T, K extends keyof KeyTypes>(
   return Object.defineProperty(first, Symbol.asyncIterator, { value: entries }) as RangeResult<T, K>
 }
 
-// -- what is asked for ------------------------------------------------------------------------------------
-
-function pageQuery<T>(bucket: Ranged<T>, options: RangeOptions<keyof KeyTypes>): FirstQuery {
-  checkOptions(options, rangeShape, 'range')
-  const { limit = limitDefault, cursor, values: hasValues = true } = options
-  const query = {
-    ...queryOf(bucket, options),
-    isReverse: options.reverse ?? false,
-    limit: checkInteger('limit', limit, 1, hasValues ? limits.walkRowsMax : limits.listedKeysMax),
-    hasValues,
-    isText: options.keyType === 'text',
-    offset: options.offset ?? 0,
-    waitMs: options.wait ?? 0,
-    asked: options.explain ? { ...options } : undefined,
-  }
-  return cursor === undefined ? query : { ...query, ...behind(query, cursor) }
-}
-
-function queryOf(
-  { name, properties, declared }: Pick<Ranged<unknown>, 'name' | 'properties' | 'declared'>,
-  options: RangeBounds,
-): Query {
-  const indexes: Indexes = { ...properties.indexes, ...declared }
-  const { index, equals = [] } = options
-  const names = index === undefined ? [] : Object.hasOwn(indexes, index) ? indexes[index] : undefined
-  if (names === undefined) {
-    const known = Object.keys(indexes).join(', ')
-    const remedy = known === '' ? 'declare it by the option indexes' : `its indexes are ${known}`
-    throw invalid('index', `bucket ${name} has no index ${describe(index)}: ${remedy}`)
-  }
-  if (!Array.isArray(equals) || equals.length > names.length) {
-    const most = index === undefined ? 'needs an index' : `must be a list of up to ${names.length} values`
-    throw invalid('equals', `equals ${most}, got ${describe(equals)}`)
-  }
-  const begin = equals.map((value) => termOf('equals', value)).join('')
-  const isByKey = equals.length === names.length
-  const term = (option: string, value: unknown) =>
-    begin + (isByKey ? keyBound(value as KeyInput) : termOf(option, value))
-  let from = options.from === undefined ? begin : term('from', options.from)
-  let to = options.to === undefined ? begin + end : term('to', options.to)
-  if (options.prefix !== undefined) {
-    const first = begin + (isByKey ? keyBound(options.prefix) : textBeginning(options.prefix))
-    if (first > from) from = first
-    if (first + end < to) to = first + end
-  }
-  const waits = copyWaitOptions(options, 'range')
-  timeoutOf(waits)
-  return { names, fields: names.map(fieldOf), from, to, waits }
-}
-
-function invalid(option: string, reason: string): RingspunError {
-  return new RingspunError('option-invalid', reason, { option })
-}
-
-/** An empty text is before all keys. */
-function keyBound(value: KeyInput): string {
-  return (value as { readonly length?: unknown })?.length === 0 ? '' : keyText(value)
-}
-
-function termOf(option: string, value: unknown): string {
-  const max = limits.indexedTextBytesMax
-  if (typeof value === 'string' && Buffer.byteLength(value) > max)
-    throw invalid(option, `${option} must have at most ${max} bytes, got ${Buffer.byteLength(value)}`)
-  const term = termsOf([value])
-  if (term !== undefined) return term
-  const what = 'text, a number, a date or a boolean'
-  throw invalid(option, `${option} of an index must be ${what}, got ${describe(value)}`)
-}
-
-function textBeginning(prefix: unknown): string {
-  if (typeof prefix !== 'string')
-    throw invalid('prefix', `prefix of an index must be text, got ${describe(prefix)}`)
-  termOf('prefix', prefix)
-  return beginningOf(prefix)
-}
-
-// The cursor is the last entry that the nodes have proposed. A clear between two pages changes nothing about it.
-
-function cursorOf(entry: string): string {
-  return `r.${Buffer.from(entry, 'latin1').toString('base64url')}`
-}
-
-/** The bounds of the next page. */
-function behind({ from, to, isReverse }: PageQuery, cursor: string): Bounds {
-  const [, encoded = ''] = cursorForm.exec(String(cursor)) ?? []
-  const last = Buffer.from(encoded, 'base64url').toString('latin1')
-  if (last === '' || last < from || last >= to)
-    throw new RingspunError('cursor-invalid', 'the cursor is not one that this range has returned')
-  return boundsBehind({ from, to }, last, isReverse)
-}
-
-function boundsBehind({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
-  return isReverse ? { from, to: last } : { from: `${last}\0`, to }
-}
-
 // -- pages ------------------------------------------------------------------------------------------------
 
 async function firstPage<T, K extends keyof KeyTypes>(
@@ -209,24 +78,29 @@ async function firstPage<T, K extends keyof KeyTypes>(
   query: FirstQuery,
 ): Promise<ScanPage<T, K>> {
   const bounds = await skip(bucket, core, query)
-  if (bounds === undefined) return { entries: [], cursor: undefined }
   const read = () => readPage<T, K>(bucket, core, { ...query, ...bounds })
-  const page = await read()
-  if (page.entries.length > 0 || query.waitMs === 0) return page
+  const page = bounds === undefined ? { entries: [], cursor: undefined } : await read()
+  await checkTypes(bucket, core, query)
+  if (page.entries.length > 0 || bounds === undefined || query.waitMs === 0) return page
   return (await untilEntry(bucket, core, query, read)) ?? page
 }
 
-/** The bounds behind the first `offset` entries, which are not read. Undefined: there are no more. */
-async function skip(bucket: Scanned, core: ClusterCore, query: FirstQuery): Promise<Bounds | undefined> {
-  const { isReverse, waits } = query
+function checkTypes(bucket: Scanned, core: ClusterCore, query: Query): Promise<void> | undefined {
+  return checkBoundTypes(core, bucket.name, query, async (bounds) => {
+    const { proposed } = await ask(bucket, core, { ...query, ...bounds }, 1, false, query.waits)
+    return proposed[0]
+  })
+}
+
+/** Returns the bounds after the first `offset` entries, or undefined if the range has no more. */
+async function skip<T>(bucket: Ranged<T>, core: ClusterCore, query: FirstQuery): Promise<Bounds | undefined> {
   let bounds: Bounds = query
   for (let left = query.offset; left > 0; ) {
-    const most = Math.min(left, limits.listedKeysMax)
-    const { proposed, isCut } = await ask(bucket, core, { ...query, ...bounds }, most, isReverse, waits)
-    const last = proposed.at(-1)
-    if (last === undefined || !isCut) return undefined
-    left -= proposed.length
-    bounds = boundsBehind(bounds, last, isReverse)
+    const limit = Math.min(left, limits.listedKeysMax)
+    const { entries, cursor } = await readPage(bucket, core, { ...query, ...bounds, limit, hasValues: false })
+    if (cursor === undefined) return undefined
+    left -= entries.length
+    bounds = behind(query, cursor)
   }
   return bounds
 }
@@ -340,6 +214,7 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
       if (!isPassing(error)) throw error
       return -1
     })
+  await checkTypes(bucket, core, query)
   if (isKnown >= 0) return isKnown
   let count = 0
   const page = { isReverse: false, limit: limits.listedKeysMax, hasValues: false, isText: false }
@@ -371,13 +246,11 @@ async function confirm<T, K extends keyof KeyTypes>(
   let hasMoved = false
   await readKeys(bucket, core, keys, waits, (at, object) => {
     const key = keys[at] as string
-    const [latest] = liveSiblings(object, wall())
-    if (latest === undefined) return
+    const live = liveSiblings(object, wall())
+    if (live.length === 0) return
     let entry = proposed[at] as string
     if (fields.length > 0) {
-      const { value, encoding, type } = latest
-      const present =
-        type === undefined ? valueEntry(value, 0, value.length, encoding, fields, key) : undefined
+      const present = siblingsEntry(live, fields, key)
       if (present === undefined || present < from || present >= to) return
       if (present !== entry) hasMoved = true
       entry = present

@@ -115,7 +115,7 @@ async function readPage<T, K extends keyof KeyTypes>(
   const entries: ListedEntry<T, K>[] = []
   const widthMax = form === 'keys' ? keyPartitionsMax : parallelMax
   // Most partitions of a small bucket have no keys. A page behind a cursor seldom meets one of these.
-  let live = options.cursor === undefined ? await liveFrom(bucket, core, 0, waits) : undefined
+  let live = (options.cursor ?? undefined) === undefined ? await liveFrom(bucket, core, 0, waits) : undefined
   // Partitions per round.
   let width = Math.min(widthMax, partitionsFor(limit, live?.density ?? at.density))
   let partitionsRead = 0
@@ -267,8 +267,12 @@ function writeCursor(at: Required<PartitionCursor>): string {
   return `${at.partition}.${Math.ceil(at.begunAt)}.${after}.${at.density}`
 }
 
-export function readCursor(cursor: string | undefined, prefix: string, partitions: number): PartitionCursor {
-  if (cursor === undefined) return { partition: 0, after: '', begunAt: now() }
+export function readCursor(
+  cursor: string | null | undefined,
+  prefix: string,
+  partitions: number,
+): PartitionCursor {
+  if (cursor === undefined || cursor === null) return { partition: 0, after: '', begunAt: now() }
   const text = String(cursor)
   const [, partition, begunAt, after, density] =
     /^(\d{1,5})\.(\d{1,15})\.([\w-]*)(?:\.(\d{1,5}))?$/.exec(text) ?? []

@@ -1,0 +1,175 @@
+// Validates the options of `range` and `count`, and translates them into bounds on index entries
+// (order/terms.ts).
+
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { Millis } from '../../base/units.js'
+import type { Bounds } from '../../order/sorted-list.js'
+import { beginningOf, type Field, fieldOf, firstOrdered, termsOf } from '../../order/terms.js'
+import type { KeyInput, KeyTypes, RequestOptions } from '../api.js'
+import type { RangeBounds, RangeOptions } from '../api-listings.js'
+import { isBytes } from '../call-arguments.js'
+import type { Indexes } from '../indexes.js'
+import { describe, keyText } from '../keys.js'
+import {
+  checkFlag,
+  checkInteger,
+  checkOptions,
+  copyWaitOptions,
+  integer,
+  onUse,
+  timeoutOf,
+} from '../option-checks.js'
+import { pageShape, prefixShape, type Scanned } from './scan.js'
+
+export const boundsShape = { ...prefixShape, index: onUse, equals: onUse, from: onUse, to: onUse }
+const rangeShape = {
+  ...boundsShape,
+  ...pageShape,
+  reverse: checkFlag,
+  values: checkFlag,
+  offset: integer(0, Number.MAX_SAFE_INTEGER),
+  wait: integer(0, limits.timeoutMsMax),
+  explain: checkFlag,
+}
+const limitDefault = 128
+/** Greater than every character of an entry. */
+export const end = '\u0100'
+const cursorForm = /^r\.([\w-]+)$/
+
+export interface Indexed extends Scanned {
+  /** The indexes that this program declared. The properties hold the latest declaration of any program. */
+  readonly declared: Indexes
+}
+
+/** One bound on a field of an index. */
+export interface GivenTerm {
+  readonly option: string
+  /** The position of the field in the index. */
+  readonly field: number
+  readonly term: string
+}
+
+/** What a range asks for, as the nodes understand it. */
+export interface Query extends Bounds {
+  /** The fields of the index; empty for key order. */
+  readonly names: readonly string[]
+  readonly fields: readonly Field[]
+  /** The bounds that apply to fields, in the order of the fields. */
+  readonly terms: readonly GivenTerm[]
+  readonly waits: RequestOptions
+}
+
+export interface PageQuery extends Query {
+  readonly isReverse: boolean
+  readonly limit: number
+  readonly hasValues: boolean
+  readonly isText: boolean
+}
+
+/** Adds the options that apply only to the first page. */
+export interface FirstQuery extends PageQuery {
+  readonly offset: number
+  readonly waitMs: Millis
+  /** Set when the page is to be explained. */
+  readonly asked: RangeOptions<keyof KeyTypes> | undefined
+}
+
+export function pageQuery(bucket: Indexed, options: RangeOptions<keyof KeyTypes>): FirstQuery {
+  checkOptions(options, rangeShape, 'range')
+  const { limit = limitDefault, cursor, values: hasValues = true } = options
+  const query = {
+    ...queryOf(bucket, options),
+    isReverse: options.reverse ?? false,
+    limit: checkInteger('limit', limit, 1, hasValues ? limits.walkRowsMax : limits.listedKeysMax),
+    hasValues,
+    isText: options.keyType === 'text',
+    offset: options.offset ?? 0,
+    waitMs: options.wait ?? 0,
+    asked: options.explain ? { ...options } : undefined,
+  }
+  // `URLSearchParams.get` returns null for the first page.
+  return cursor === undefined || cursor === null ? query : { ...query, ...behind(query, cursor) }
+}
+
+export function queryOf({ name, properties, declared }: Indexed, options: RangeBounds): Query {
+  const indexes: Indexes = { ...properties.indexes, ...declared }
+  const { index, equals = [] } = options
+  const names = index === undefined ? [] : Object.hasOwn(indexes, index) ? indexes[index] : undefined
+  if (names === undefined) {
+    const known = Object.keys(indexes).join(', ')
+    const remedy = known === '' ? 'declare it with the option indexes' : `its indexes are ${known}`
+    throw invalid('index', `bucket ${name} has no index ${describe(index)}: ${remedy}`)
+  }
+  if (!Array.isArray(equals) || equals.length > names.length) {
+    const most = index === undefined ? 'needs an index' : `must be a list of up to ${names.length} values`
+    throw invalid('equals', `equals ${most}, got ${describe(equals)}`)
+  }
+  const terms = equals.map((value, field) => ({ option: 'equals', field, term: termOf('equals', value) }))
+  const begin = terms.map(({ term }) => term).join('')
+  const isByKey = equals.length === names.length
+  const bound = (option: string, value: unknown) => {
+    if (isByKey) return begin + keyBound(value as KeyInput)
+    const term = termOf(option, value)
+    terms.push({ option, field: equals.length, term })
+    return begin + term
+  }
+  // Values without an order, such as NaN, are not below any bound.
+  const least = options.to === undefined || isByKey ? begin : begin + firstOrdered
+  let from = options.from === undefined ? least : bound('from', options.from)
+  let to = options.to === undefined ? begin + end : bound('to', options.to)
+  if (options.prefix !== undefined) {
+    const first = begin + (isByKey ? keyBound(options.prefix) : textBeginning(options.prefix))
+    if (!isByKey) bound('prefix', options.prefix)
+    if (first > from) from = first
+    if (first + end < to) to = first + end
+  }
+  const waits = copyWaitOptions(options, 'range')
+  timeoutOf(waits)
+  return { names, fields: names.map(fieldOf), terms, from, to, waits }
+}
+
+function invalid(option: string, reason: string): RingspunError {
+  return new RingspunError('option-invalid', reason, { option })
+}
+
+/** An empty bound sorts before all keys. */
+function keyBound(value: KeyInput): string {
+  return (value as { readonly length?: unknown })?.length === 0 ? '' : keyText(value)
+}
+
+function termOf(option: string, value: unknown): string {
+  const max = limits.indexedTextBytesMax
+  if ((typeof value === 'string' || isBytes(value)) && Buffer.byteLength(value) > max)
+    throw invalid(option, `${option} must have at most ${max} bytes, got ${Buffer.byteLength(value)}`)
+  const term = termsOf([value])
+  if (term !== undefined) return term
+  const what = 'a well-formed string, bytes, a number, a date or a boolean'
+  throw invalid(option, `${option} of an index must be ${what}, got ${describe(value)}`)
+}
+
+function textBeginning(prefix: unknown): string {
+  if (typeof prefix !== 'string' && !isBytes(prefix))
+    throw invalid('prefix', `prefix of an index must be a string or bytes, got ${describe(prefix)}`)
+  termOf('prefix', prefix)
+  return beginningOf(prefix)
+}
+
+// The cursor is the last entry that the nodes proposed. It stays valid if the bucket is cleared.
+
+export function cursorOf(entry: string): string {
+  return `r.${Buffer.from(entry, 'latin1').toString('base64url')}`
+}
+
+/** The bounds of the next page. */
+export function behind({ from, to, isReverse }: PageQuery, cursor: string): Bounds {
+  const [, encoded = ''] = cursorForm.exec(String(cursor)) ?? []
+  const last = Buffer.from(encoded, 'base64url').toString('latin1')
+  if (last === '' || last < from || last >= to)
+    throw new RingspunError('cursor-invalid', 'the cursor was not returned by this range')
+  return boundsBehind({ from, to }, last, isReverse)
+}
+
+export function boundsBehind({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
+  return isReverse ? { from, to: last } : { from: `${last}\0`, to }
+}

@@ -1,0 +1,84 @@
+// Which values an index holds, and how a range treats its bounds, offset and cursor.
+
+import { expect, test, vi } from 'vitest'
+import type { Bucket, RangeOptions } from '../../dist/index.js'
+import { errorOf, openShared } from './helpers.js'
+
+const cluster = await openShared({ conflicts: 'last-write-wins' })
+
+async function keysOf(bucket: Bucket<unknown>, options: RangeOptions<'text'>): Promise<string> {
+  const { entries } = await bucket.range({ index: 'by', ...options, keyType: 'text' })
+  return entries.map(({ key }) => key).join(' ')
+}
+
+async function bucketOf(name: string, values: Record<string, unknown>): Promise<Bucket<unknown>> {
+  const bucket = cluster.bucket(name, { indexes: { by: ['v'] } })
+  await bucket.putMany(Object.entries(values).map(([key, v]) => [key, { v }] as const))
+  return bucket
+}
+
+test('an index orders maps and plain values together, and follows changes of a map', async () => {
+  const players = await bucketOf('players', { cleo: 7 })
+  await players.map('ann').add('v', 5)
+  await players.map('bob').put({ v: 9.5 })
+  expect(await keysOf(players, {})).toBe('ann cleo bob')
+  await players.map('ann').add('v', 5)
+  expect(await keysOf(players, { from: 8 })).toBe('bob ann')
+  expect(await players.count({ index: 'by', from: 8 })).toBe(2)
+  const places = cluster.bucket('places', { indexes: { by: ['address.city'] } })
+  await places.map('nested').put({ address: { city: 'Rome' } })
+  await places.map('flat').put({ 'address.city': 'Oslo' })
+  expect(await keysOf(places, {})).toBe('flat nested')
+})
+
+test('an index tells neighboring 64-bit integers apart', async () => {
+  const id = 2n ** 62n
+  const bucket = await bucketOf('ids', { a: id + 1n, b: id, c: id - 1n })
+  expect(await keysOf(bucket, {})).toBe('c b a')
+  expect(await keysOf(bucket, { equals: [id + 1n] })).toBe('a')
+})
+
+test('values without an order are in the index, but within no bound', async () => {
+  const bucket = await bucketOf('unordered', { a: 1, list: [1], nan: Number.NaN, none: null })
+  expect(await keysOf(bucket, {})).toBe('list nan a')
+  expect(await keysOf(bucket, { to: 5 })).toBe('a')
+})
+
+test.each([
+  ['numbers', 5, { from: '3' }, 'from is a string, but the field v holds numbers'],
+  ['dates', new Date(5), { to: Date.now() }, 'to is a number, but the field v holds dates'],
+  ['days', new Date(5), { prefix: '1970-01' }, 'prefix is a string, but the field v holds dates'],
+  ['strings', '2026-12-01', { from: new Date(5) }, 'from is a date, but the field v holds strings'],
+  ['flags', true, { equals: ['true'] }, 'equals is a string, but the field v holds booleans'],
+])('a bound of the wrong type is rejected for %s', async (name, v, bounds, message) => {
+  const bucket = await bucketOf(name, { a: v })
+  for (const call of [() => keysOf(bucket, bounds), () => bucket.count({ index: 'by', ...bounds })])
+    expect(await errorOf(call)).toMatchObject({
+      code: 'option-invalid',
+      message: expect.stringContaining(message),
+    })
+})
+
+test('a field may hold several types', async () => {
+  const bucket = await bucketOf('mixed', { a: 'never' })
+  expect(await keysOf(bucket, { to: 5 })).toBe('')
+  await bucket.putMany([
+    ['b', { v: 1 }],
+    ['c', { v: new Date(1) }],
+  ])
+  expect(await keysOf(bucket, { from: new Date(0), to: new Date(2) })).toBe('c')
+})
+
+test('an offset does not count expired entries', async () => {
+  const bucket = await bucketOf('expiring', { b: 2, c: 3 })
+  await bucket.put('a', { v: 1 }, { ttl: 200 })
+  await keysOf(bucket, {})
+  await vi.waitFor(async () => expect(await bucket.has('a')).toBe(false), { timeout: 5_000, interval: 1 })
+  expect(await keysOf(bucket, { offset: 1 })).toBe('c')
+})
+
+test('a null cursor starts at the first page', async () => {
+  const bucket = await bucketOf('paged', { a: 1 })
+  expect(await keysOf(bucket, { cursor: null })).toBe('a')
+  expect((await bucket.scan({ cursor: null })).entries).toHaveLength(1)
+})
