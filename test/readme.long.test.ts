@@ -7,16 +7,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { manual, root, textOf } from './readme/pages.js'
+import { blocksOf, manual, promisedOutput, root, textOf } from './readme/pages.js'
 
 const node = promisify(execFile)
 
 /** Programs of the manual, as they are written. */
 const programs = manual.flatMap((page) =>
-  [...textOf(page).matchAll(/^```js\n([\s\S]+?)^```$/gm)].map(([, text], index) => ({
-    name: `${page} ${index + 1}`,
-    text: text as string,
-  })),
+  blocksOf(page, 'js').map((text, index) => ({ name: `${page} ${index + 1}`, text })),
 )
 
 describe('the programs', () => {
@@ -26,7 +23,7 @@ describe('the programs', () => {
     dir = mkdtempSync(join(tmpdir(), 'ringspun-readme-'))
     mkdirSync(join(dir, 'node_modules'))
     symlinkSync(root, join(dir, 'node_modules', 'ringspun'), 'junction')
-    for (const name of ['bentocache', 'bullmq', 'express-session', 'keyv', 'undici', 'unstorage'])
+    for (const name of ['bentocache', 'bullmq', 'express-session', 'keyv', 'lmdb', 'undici', 'unstorage'])
       symlinkSync(join(root, 'node_modules', name), join(dir, 'node_modules', name), 'junction')
   })
 
@@ -47,10 +44,12 @@ describe('the programs', () => {
       'docs/guides/cache.md 2',
       'docs/guides/cache.md 3',
       'docs/guides/cache.md 4',
+      'docs/guides/cache.md 5',
       'docs/guides/data-types.md 1',
       'docs/guides/events.md 1',
       'docs/guides/jobs.md 1',
       'docs/guides/load.md 1',
+      'docs/guides/migrating.md 1',
       'docs/guides/ranges.md 1',
       'docs/guides/ranges.md 2',
       'docs/guides/testing.md 1',
@@ -66,7 +65,7 @@ describe('the programs', () => {
   it.each([...programs, ...programs.slice(0, 1)])(
     '$name prints what its comments say',
     async ({ text }) => {
-      const promised = [...text.matchAll(/^\s*console\.log\(.+\) \/\/ (.+)$/gm)].map(([, comment]) => comment)
+      const promised = promisedOutput(text)
       expect(promised.length).toBeGreaterThan(0)
       expect(promised.length).toBe(text.split('console.log(').length - 1)
       writeFileSync(join(dir, 'program.mjs'), text)
@@ -76,6 +75,16 @@ describe('the programs', () => {
     },
     300_000,
   )
+
+  // These blocks need a server or a framework. The scripts and adapter tests run them where they can.
+  const modules = manual.flatMap((page) =>
+    blocksOf(page, 'mjs').map((text, index) => ({ name: `${page} ${index + 1}`, text })),
+  )
+
+  it.each(modules)('module $name has valid syntax', async ({ text }) => {
+    writeFileSync(join(dir, 'module.mjs'), text)
+    expect((await node(process.execPath, ['--check', 'module.mjs'], { cwd: dir })).stderr).toBe('')
+  })
 
   it.each(programs)('$name is short enough to be read', ({ text }) => {
     expect(text.split('\n').filter((line) => line !== '').length).toBeLessThanOrEqual(25)
@@ -102,7 +111,7 @@ describe('the command line', () => {
     const list = (await help()).split('Commands:\n')[1]?.split('\n\n')[0] ?? ''
     const real = [...list.matchAll(/^ {2}(\w+)/gm)].map(([, name]) => name)
     const table =
-      textOf('docs/operations/running.md').split('| command | does |\n')[1]?.split('\n\n')[0] ?? ''
+      textOf('docs/operations/running.md').split('| Command | Description |\n')[1]?.split('\n\n')[0] ?? ''
     expect([...table.matchAll(/^\| `(\w+)/gm)].map(([, name]) => name)).toEqual(real)
     expect(real.length).toBeGreaterThan(5)
   })

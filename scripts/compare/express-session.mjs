@@ -176,7 +176,7 @@ const options = [
   [
     'a cookie without an end, and a bucket with a ttl of 2 s',
     (store) => visits(store, {}, ['/login', seconds(3), '/']),
-    'the session expires when it was not used for the `ttl` of the bucket, or for a day',
+    "the session expires after it has been idle for the bucket's `ttl`, or for one day",
     { ttl: seconds(2) },
   ],
 ]

@@ -43,7 +43,7 @@ const functions = (isNewest) => {
     [
       'cacheLife: revalidate has passed',
       after(() => sleep(300), { revalidate: 0.1 }),
-      'is served once more when its `revalidate` has passed',
+      'is served once more after its `revalidate` time',
     ],
     ['cacheLife: expire has passed', after(() => sleep(300), { revalidate: 0.1, expire: 0.2 })],
     ['cacheLife: expire: Infinity', after(() => {}, { expire: Number.POSITIVE_INFINITY })],
@@ -66,7 +66,7 @@ const functions = (isNewest) => {
               await sleep(5)
               await handler.updateTags(['tag'], { expire: hour })
             }),
-            "A tag that has expired stays so when it is revalidated again, also with `'max'`",
+            "An expired tag stays expired when it is revalidated again, even with `'max'`",
           ],
         ]
       : []),
@@ -89,7 +89,7 @@ const functions = (isNewest) => {
         await keep(handler, {}, 'n'.repeat(2_000_000))
         return (await read(handler)).slice(0, 9)
       },
-      'Entries longer than `valueBytesMax` are not kept',
+      'Entries larger than `valueBytesMax` are not cached',
     ],
   ]
 }
@@ -165,7 +165,7 @@ const routes = (isNewest) => {
         await put(render, page('old'), { revalidate: hour, expire: 24 * hour })
         return show(await make().get('/page', asked))
       },
-      'A route or an answer whose tag was revalidated while it was being made is made again',
+      'A route or response is regenerated if one of its tags was revalidated while it was being generated',
     ],
   ]
 }

@@ -154,7 +154,7 @@ const fastifyOptions = [
   [
     'exponentialBackoff, after one timeWindow',
     (store) => visitFastify(store, { exponentialBackoff: true, timeWindow: 1_000 }, [...get(4), 1_100, '/']),
-    'An `exponentialBackoff` lasts as long as the answer says',
+    'An `exponentialBackoff` lasts as long as the response announces',
   ],
   ['enableDraftSpec', (store) => visitFastify(store, { enableDraftSpec: true }, get(3))],
   ['keyGenerator', (store) => visitFastify(store, { keyGenerator: ({ url }) => url }, [...get(2), '/other'])],

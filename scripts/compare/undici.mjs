@@ -158,7 +158,7 @@ const options = [
   [
     'maxEntrySize: 5 MiB',
     (store) => exchange(store, long(2_000_000), twice),
-    'Bodies of more than 1,000,000 bytes are not kept',
+    'Response bodies larger than 1,000,000 bytes are not cached',
   ],
 ]
 

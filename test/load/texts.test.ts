@@ -210,7 +210,7 @@ describe('options', () => {
 
   it('stand in the documentation', () => {
     const page = readFileSync(new URL('../../docs/guides/load.md', import.meta.url), 'utf8')
-    const [, table] = /\| option of `runLoad` \|.*\n((?:\|.*\n)+)/.exec(page)
+    const [, table] = /\| Option of `runLoad` \|.*\n((?:\|.*\n)+)/.exec(page)
     const documented = [...table.matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell]) => cell.match(/\w+/g))
     expect(documented).toEqual(Object.keys(loadShape))
   })
