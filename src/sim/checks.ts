@@ -12,7 +12,6 @@ import { limits } from '../base/limits.js'
 import type { Millis, NodeId } from '../base/units.js'
 import type { ClientMessage, Envelope } from '../protocol/envelope.js'
 import { partitionOf } from '../ring/ring.js'
-import { isFirstAttempt } from '../versions/attempts.js'
 import type { StoredObject } from '../versions/object.js'
 import { decodeObject } from '../versions/object-codec.js'
 import type { CheckName } from './check-name.js'
@@ -154,8 +153,6 @@ export class Checks {
   /** Compares each dot with all messages so far: one dot, one write. */
   private watch(envelope: Envelope): void {
     const { message } = envelope
-    if (message.type === 'put' && message.attempt && !isFirstAttempt(message.attempt.number))
-      this.oracle.ledAgain.add(idOf(message.value))
     if (message.type === 'replicate') this.dotsOf(message.key, message.hash, message.object)
     else if (message.type === 'store-hint') this.dotsOf(message.key, message.hash, message.object)
   }
@@ -171,8 +168,6 @@ export class Checks {
     for (const { dot, deleted, stamp, value, type } of object.siblings) {
       // Merged values of a data type keep the latest dot.
       if (type !== undefined) continue
-      // A gateway can reach a coordinator on its own node without the network, so `put` is not enough.
-      if (dot.attempt !== undefined && !isFirstAttempt(dot.attempt)) this.oracle.ledAgain.add(idOf(value))
       // Partition and actor name one life of a vnode.
       const name = `${partition}.${dot.actor}.${dot.counter}`
       // A version of an exact key may be written again with another stamp.

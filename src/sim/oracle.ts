@@ -42,11 +42,6 @@ export interface Found {
 export class Oracle {
   readonly writes = new Map<string, SimWritten>()
   readonly keys = new Set<string>()
-  /**
-   * Writes that were sent to a second coordinator. A reader that replaced the first coordinator's version may find the value
-   * again as a sibling of its own (docs/internals/versions.md).
-   */
-  readonly ledAgain = new Set<string>()
   /** The latest time that the wall clock has shown. */
   wallMax: Millis = 0
   private readonly byKey = new Map<string, SimWritten[]>()
@@ -81,7 +76,7 @@ export class Oracle {
 
   /** True when this write had replaced the value `id`, which must then not appear beside it. */
   hasReplaced(write: SimWritten | undefined, id: string): boolean {
-    return write !== undefined && write.id !== id && write.history.has(id) && !this.ledAgain.has(id)
+    return write !== undefined && write.id !== id && write.history.has(id)
   }
 
   isCleared(key: string): boolean {

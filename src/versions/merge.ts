@@ -68,14 +68,15 @@ function mergeLatest(local: StoredObject | undefined, incoming: StoredObject): S
  * origin merge. Among siblings, the clock covers what was replaced, so that no late copy brings it back.
  */
 function mergeTyped(local: StoredObject, incoming: StoredObject, conflicts: Conflicts): StoredObject {
-  const mine = latestOf(local)
-  const theirs = latestOf(incoming)
-  const order = compareOrigins(originOf(theirs), originOf(mine)) || (theirs.type ?? 0) - (mine.type ?? 0)
   const isLatestOnly = conflicts === 'last-write-wins'
-  if (order !== 0) {
-    const [object, latest, other] = order > 0 ? [incoming, theirs, local] : [local, mine, incoming]
-    return isLatestOnly ? withOnly(object, latest) : withoutSeen(object, latest, other)
-  }
+  const wins = (object: StoredObject, latest: Sibling, other: StoredObject) =>
+    isLatestOnly ? withOnly(object, latest) : withoutSeen(object, latest, other)
+  const mine = contenderOf(local, incoming)
+  if (mine === undefined) return wins(incoming, latestOf(incoming), local)
+  const theirs = contenderOf(incoming, local)
+  if (theirs === undefined) return wins(local, mine, incoming)
+  const order = compareOrigins(originOf(theirs), originOf(mine)) || (theirs.type ?? 0) - (mine.type ?? 0)
+  if (order !== 0) return order > 0 ? wins(incoming, theirs, local) : wins(local, mine, incoming)
   const value = mergeValues(mine.value, theirs.value)
   const latest = isLater(theirs, mine) ? theirs : mine
   const encoding = Math.max(mine.encoding, theirs.encoding)
@@ -95,6 +96,19 @@ function mergeTyped(local: StoredObject, incoming: StoredObject, conflicts: Conf
   const { expires } = originAndExpiry(value)
   const sibling = { dot, stamp, expires, deleted: isEmptied(type, value), encoding, value, type }
   return { clock, siblings: [sibling] }
+}
+
+/**
+ * Returns the latest sibling, ignoring puts that the other object has replaced. A retry of a put has a later
+ * timestamp than its first attempt, and must not undo the operations that were applied to that attempt.
+ */
+function contenderOf(object: StoredObject, other: StoredObject): Sibling | undefined {
+  let latest: Sibling | undefined
+  for (const sibling of object.siblings) {
+    const isReplaced = sibling.dot.attempt !== undefined && seen(other.clock, sibling.dot)
+    if (!isReplaced && (latest === undefined || isLater(sibling, latest))) latest = sibling
+  }
+  return latest
 }
 
 /** The object without siblings that the other one has replaced. Its latest sibling stays. */

@@ -26,8 +26,8 @@ export function createDot(actor: Incarnation, counter: number, line?: number, at
 }
 
 /**
- * Covers the events of `actor` up to `counter`. An entry whose actor is the number of an attempt covers the version that the
- * attempt wrote. `time`, in seconds since the epoch, tells which entry is oldest when a clock is cut.
+ * Covers the events of `actor` up to `counter`. The actor can also be an attempt at a put, or a series of puts
+ * (attempts.ts). `time`, in seconds since the epoch, determines which entry is pruned first.
  */
 export interface ClockEntry {
   readonly actor: Incarnation

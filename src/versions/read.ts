@@ -2,8 +2,10 @@
 // replaces deleted and expired ones too.
 
 import type { Millis } from '../base/units.js'
+import { seriesEntry } from './attempts.js'
 import type { Context, Dot, Sibling, StoredObject } from './object.js'
-import { seen } from './vector.js'
+import { stampSeconds } from './stamp.js'
+import { join, seen } from './vector.js'
 
 /** Neither deleted nor expired. */
 export function liveSiblings(object: StoredObject, wall: Millis): readonly Sibling[] {
@@ -17,11 +19,18 @@ function isLive(sibling: Sibling, wall: Millis): boolean {
   return !sibling.deleted && (sibling.expires === 0 || sibling.expires > wall)
 }
 
-/** Covers tombstones and expired values too. */
+/**
+ * Returns a reader's context. It covers tombstones and expired values too, and every retry of the puts that
+ * wrote the siblings, including retries that no coordinator has started yet.
+ */
 export function contextOf(object: StoredObject): Context {
-  let stamp = 0
-  for (const sibling of object.siblings) if (sibling.stamp > stamp) stamp = sibling.stamp
-  return { clock: object.clock, stamp }
+  let { clock } = object
+  let latest = 0
+  for (const { dot, stamp } of object.siblings) {
+    if (stamp > latest) latest = stamp
+    if (dot.attempt !== undefined) clock = join(clock, [seriesEntry(dot.attempt, stampSeconds(stamp))])
+  }
+  return { clock, stamp: latest }
 }
 
 /** When the first live value expires; 0 when none does. */

@@ -3,6 +3,7 @@
 // Invariants: sorted by actor, then by line; each (actor, line) once; no entry of a line that the actor's entry without a line
 // covers.
 
+import { coversRetry, isSeriesEntry } from './attempts.js'
 import type { ClockEntry, Dot, VersionVector } from './object.js'
 
 /** True when the vector covers this event, or the attempt that it comes from. */
@@ -14,7 +15,7 @@ export function seen(clock: VersionVector, { actor, counter, line = counter, att
       return true
     }
   }
-  return false
+  return attempt !== undefined && coversRetry(clock, attempt)
 }
 
 /** True when `a` covers every event that `b` covers. */
@@ -79,9 +80,10 @@ export function advance(clock: VersionVector, { actor, counter }: Dot, time: num
 }
 
 /**
- * Removes the entries with the oldest time until `entriesMax` are left, but none for which `keep` is true (Dynamo 4.4: "the
- * oldest pair is removed"). A forgotten event may come back as a sibling, and is never lost. Only coordinating a put cuts a
- * clock: merges would not converge otherwise.
+ * Removes the oldest entries until `entriesMax` are left, except those for which `keep` is true (Dynamo 4.4).
+ * A forgotten event may come back as a sibling, but no event is lost. Only the coordinator of a put prunes a
+ * clock, because merges would not converge otherwise. Series entries (attempts.ts) are removed first,
+ * since they matter only for the rare put that was retried.
  */
 export function prune(
   clock: VersionVector,
@@ -90,7 +92,21 @@ export function prune(
 ): VersionVector {
   if (clock.length <= entriesMax) return clock
   const removable = clock.filter((entry) => !keep(entry))
-  removable.sort((a, b) => a.time - b.time || byLine(a, b))
+  removable.sort(
+    (a, b) => Number(isSeriesEntry(b)) - Number(isSeriesEntry(a)) || a.time - b.time || byLine(a, b),
+  )
   const removed = new Set(removable.slice(0, clock.length - entriesMax))
   return clock.filter((entry) => !removed.has(entry))
+}
+
+/** Prunes the series entries and the other entries to `entriesMax` each, so that neither displaces the other. */
+export function pruneEachKind(
+  clock: VersionVector,
+  entriesMax: number,
+  keep: (entry: ClockEntry) => boolean,
+): VersionVector {
+  if (clock.length <= entriesMax) return clock
+  const series = clock.filter(isSeriesEntry)
+  const others = clock.filter((entry) => !isSeriesEntry(entry))
+  return join(prune(series, entriesMax, keep), prune(others, entriesMax, keep))
 }

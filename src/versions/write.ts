@@ -1,16 +1,15 @@
 // Makes the new version of a put, Dynamo 4.3 and 4.4: it replaces exactly what its writer had seen.
 //
-// Invariants: the new clock covers every sibling and has an entry for each of their actors. It has at most `entriesMax`
-// entries, unless the siblings or recent replacements need more. The caller supplies an unused dot, and limits the number of
-// siblings.
+// Invariants: the new clock covers every sibling and has an entry for each of their actors. It has at most
+// `entriesMax` entries of coordinators and as many of series (attempts.ts), unless the siblings or recent
+// replacements need more. The caller supplies an unused dot, and limits the number of siblings.
 
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
-import { byDot } from './merge.js'
+import { byDot, latestOf } from './merge.js'
 import type { Conflicts, Context, Dot, Sibling, Stamp, StoredObject, VersionVector } from './object.js'
-import { contextOf } from './read.js'
 import { nextStamp } from './stamp.js'
-import { advance, coversEntry, join, prune, seen } from './vector.js'
+import { advance, coversEntry, join, prune, pruneEachKind, seen } from './vector.js'
 
 /**
  * The object after a put. Siblings that `context` has not seen stay; without a context all stay. `local` must hold all earlier
@@ -60,7 +59,7 @@ function prunedClock(
     if (!coversEntry(local?.clock ?? [], entry)) kept.add(entry.actor)
   }
   const young = youngAt(timeSeconds)
-  const shorter = prune(clock, entriesMax, ({ actor, time }) => kept.has(actor) || time > young)
+  const shorter = pruneEachKind(clock, entriesMax, ({ actor, time }) => kept.has(actor) || time > young)
   return prune(shorter, limits.siblingsMax + entriesMax, ({ actor }) => present.has(actor))
 }
 
@@ -79,13 +78,16 @@ export function contextAfter(
   own: Dot,
   entriesMax: number = limits.clockEntriesMax,
 ): Context {
-  const { stamp } = contextOf(object)
+  const { stamp } = latestOf(object)
   if (object.siblings.length === 1) return { clock: object.clock, stamp }
   const { actor, counter, line = counter } = own
   const time = object.clock.find((entry) => entry.actor === actor)?.time ?? 0
   const clock = join(context?.clock ?? [], [{ actor, counter, line, time }])
   const young = youngAt(time)
-  return { clock: prune(clock, entriesMax, (entry) => entry.actor === actor || entry.time > young), stamp }
+  return {
+    clock: pruneEachKind(clock, entriesMax, (entry) => entry.actor === actor || entry.time > young),
+    stamp,
+  }
 }
 
 /** Greater than every stamp that the writer, the coordinator and the stored object have seen. */

@@ -7,7 +7,6 @@ import { errorTable } from '../../src/base/errors.js'
 import { type Random, randomBelow, seededRandom } from '../../src/base/random.js'
 import { type SimRequest, type SimWrite, textsOf } from '../../src/sim/client.js'
 import type { World } from '../../src/sim/world.js'
-import { isFirstAttempt } from '../../src/versions/attempts.js'
 import type { Context } from '../../src/versions/object.js'
 import { contextOf } from '../../src/versions/read.js'
 import { answerOf, glance } from './helpers.js'
@@ -66,8 +65,6 @@ export class Workload {
     { readonly context: Context; readonly values: ReadonlySet<string> }
   >()
   private readonly everRead = new Set<string>()
-  /** Values of puts that got a second coordinator: a reader that replaced one may find it again. */
-  private readonly ledAgain = new Set<string>()
   private unsettled: Written[] = []
   private siblingsSeen = 0
   private glances = 0
@@ -76,13 +73,6 @@ export class Workload {
     this.world = world
     this.options = options
     this.random = seededRandom(world.seed, 4242)
-    const { watch } = world
-    world.watch = (envelope) => {
-      watch?.(envelope)
-      const { message } = envelope
-      if (message.type === 'put' && message.attempt && !isFirstAttempt(message.attempt.number))
-        this.ledAgain.add(Buffer.from(message.value).toString())
-    }
   }
 
   /** Runs all steps, then waits until every request is answered. */
@@ -185,7 +175,7 @@ export class Workload {
       if (this.written.get(value)?.key !== key)
         expect.fail(`seed ${seed}: ${value} was never written to ${key}`)
       for (const other of found) {
-        if (other === value || this.ledAgain.has(value)) continue
+        if (other === value) continue
         const replaced = this.written.get(other)?.history.has(value)
         if (replaced !== false)
           expect.fail(`seed ${seed}: ${value} stands beside ${other}, which had seen it`)

@@ -3,6 +3,7 @@
 // never, and replicas crash back to their last flush or hand over their copy.
 
 import { limits } from '../../src/base/limits.js'
+import { nextSeries } from '../../src/versions/attempts.js'
 import { merge } from '../../src/versions/merge.js'
 import type { Context, Dot, StoredObject } from '../../src/versions/object.js'
 import { contextOf, inLine, type LineEnds } from '../../src/versions/read.js'
@@ -83,7 +84,9 @@ export class History {
   private readonly sent: (Copy & { readonly at: number })[] = []
   private readonly dots: Dot[] = []
   private actors = replicaCount
-  private attempts = 1_000_000
+  private lastSeries = 0
+  /** The event of each retry, by the event of its first attempt. */
+  private readonly retries = new Map<number, number>()
   private seconds = secondsAtFirst
 
   constructor(options: HistoryOptions = {}) {
@@ -163,7 +166,8 @@ export class History {
    */
   private putAgain(at: number, given: Taken | undefined, c: number): string | undefined {
     const second = (at + 1 + (c % 2)) % replicaCount
-    const [first, again] = [this.attempts++, this.attempts++]
+    this.lastSeries = nextSeries(this.lastSeries)
+    const [first, again] = [this.lastSeries, this.lastSeries + 1]
     const ids = new Set(given?.ids)
     const lead = (replica: number, attempt: number, earlier: readonly number[], seenIds: Ids) => {
       const before = earlier.map((actor) => ({ actor, counter: 1, time: this.seconds }))
@@ -181,6 +185,7 @@ export class History {
       if (wrong !== undefined) return wrong
     }
     const hasFirst = c % 3 !== 2
+    if (hasFirst) this.retries.set(firstId, this.dots.length)
     const made = lead(second, again, [first], hasFirst ? new Set([...ids, firstId]) : ids)
     this.taken.push(made)
     const wrong = this.check(second) ?? this.checkContext(made)
@@ -195,7 +200,7 @@ export class History {
   private touch(at: number): string | undefined {
     const { object, exact } = this.replicas[at] as Replica
     if (object === undefined) return undefined
-    this.write(at, contextOf(object), exact.heard, undefined, `touch at ${at}`)
+    this.write(at, contextOf(object), this.seenByReader({ object, exact }), undefined, `touch at ${at}`)
     return this.check(at)
   }
 
@@ -203,10 +208,18 @@ export class History {
     const [mine, its] = [this.replicas[at] as Replica, this.replicas[other] as Replica]
     const both = mergeCopies(mine, its)
     if (both.object === undefined) return undefined
-    const got = { context: contextOf(both.object), ids: both.exact.heard }
+    const got = { context: contextOf(both.object), ids: this.seenByReader(both) }
     this.taken.push(got)
     this.log.push(`get at ${at} and ${other}`)
     return this.checkContext(got)
+  }
+
+  /** A reader of a first attempt has seen the whole put, including a retry that it has not read. */
+  private seenByReader({ object, exact }: Copy): Ids {
+    const retries = (object?.siblings ?? []).flatMap(
+      ({ value }) => this.retries.get(Number(Buffer.from(value).toString())) ?? [],
+    )
+    return new Set([...exact.heard, ...retries])
   }
 
   private joinContexts(b: number, c: number): string | undefined {

@@ -23,7 +23,7 @@ import {
 } from '../../protocol/write.js'
 import { preferenceList } from '../../ring/preference.js'
 import { partitionOf, type Ring } from '../../ring/ring.js'
-import { attemptsBefore, isFirstAttempt, nextPut } from '../../versions/attempts.js'
+import { attemptsBefore, isFirstAttempt } from '../../versions/attempts.js'
 import type { Context, Stamp } from '../../versions/object.js'
 import { join } from '../../versions/vector.js'
 import { nextWriteStamp } from '../../versions/write.js'
@@ -132,8 +132,7 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
 }
 
 function nextAttempt(state: GatewayState, put: CoordinatedPut): Incarnation {
-  if (put.attempt === 0) state.lastAttempt = nextPut(state.lastAttempt)
-  put.attempt = put.attempt === 0 ? state.lastAttempt : put.attempt + 1
+  put.attempt = put.attempt === 0 ? state.putSeries.begin(put.envelope.message.hash) : put.attempt + 1
   return put.attempt
 }
 
@@ -244,6 +243,7 @@ export function putAnswered(state: GatewayState, envelope: Envelope, message: Pu
   if (pending?.type !== 'attempt') return
   const { put } = pending
   closeAttempts(state, put)
+  if (put.attempt !== 0) state.putSeries.acknowledged(put.envelope.message.hash, put.attempt)
   // Later puts of this gateway get greater stamps.
   if (put.stamp !== 0) state.lastStamp = Math.max(state.lastStamp, message.context.stamp)
   noteUnseen(state, put.envelope.message, envelope.from.node, turn)

@@ -30,6 +30,7 @@ import { hintFetched } from './hint-reads.js'
 import { startLogRotation } from './log-writers.js'
 import { scanKind } from './merged-scan.js'
 import { fail, isOver, type RequestKind, sweepMs } from './open-requests.js'
+import { PutSeries } from './put-series.js'
 import { entriesFailed, entriesFetched, range, rangeKind } from './range.js'
 import { fetched, fetchFailed, readReplicas } from './read.js'
 import { pageFailed, pageFetched, scan, vouchedScanKind } from './scan.js'
@@ -52,7 +53,7 @@ export const gatewayActor: Actor<GatewayState, GatewayMessage> = {
       actor: actorOf(turn.incarnation),
       counter: 0,
       lastStamp: 0,
-      lastAttempt: actorOf(turn.incarnation),
+      putSeries: new PutSeries(actorOf(turn.incarnation)),
       logRotation: startLogRotation(),
       pending: new NumberMap(),
       unseenWrites: new UnseenWrites(turn.travelEnd - turn.now),

@@ -19,6 +19,7 @@ import { type ReadTally, WriteTally } from '../../quorum/tally.js'
 import type { Ring } from '../../ring/ring.js'
 import type { Stamp, StoredObject } from '../../versions/object.js'
 import type { LogRotation } from './log-writers.js'
+import type { PutSeries } from './put-series.js'
 import type { UnseenWrites } from './unseen-writes.js'
 
 /** Replicas that were asked, and the generation of each at that moment. A later generation has lost the question. */
@@ -297,8 +298,7 @@ export interface GatewayState {
   readonly actor: Incarnation
   counter: number
   lastStamp: Stamp
-  /** The number of the last attempt at any put. */
-  lastAttempt: Incarnation
+  readonly putSeries: PutSeries
   readonly logRotation: LogRotation
   readonly pending: NumberMap<Pending>
   readonly unseenWrites: UnseenWrites

@@ -1,10 +1,10 @@
-// When a coordinator falls silent, the gateway sends its put to another one as a later attempt. This file tells the new coordinator
-// what an earlier attempt has done here: its value may be stored, or a later put may have replaced it. Then nothing is written again.
-// A coordinator that has not seen the earlier attempt makes a new version, which replaces that one.
+// When a coordinator is silent, the gateway retries the put on another one. This file tells the new
+// coordinator what an earlier attempt has done on its replica: the value may be stored, or a later put may
+// have replaced it. In both cases nothing is written again. Otherwise the coordinator creates a new version,
+// which replaces the versions of earlier attempts.
 
-import type { Incarnation } from '../../base/units.js'
 import { coordinatorSilentMs, type Put } from '../../protocol/write.js'
-import { attemptsBefore, isFirstAttempt, isSamePut } from '../../versions/attempts.js'
+import { attemptsBefore, coversRetry, isFirstAttempt, isSamePut } from '../../versions/attempts.js'
 import { latestOf } from '../../versions/merge.js'
 import type { Context, Sibling, Stamp, StoredObject } from '../../versions/object.js'
 import { contextOf } from '../../versions/read.js'
@@ -13,58 +13,10 @@ import { join } from '../../versions/vector.js'
 import { contextAfter } from '../../versions/write.js'
 import type { Turn } from '../actor.js'
 
-/** Values of one partition. Later attempts follow within seconds, mostly before so many values are replaced. */
-const replacedMax = 1000
-
-/** Remembers the attempts whose values were replaced last on this replica. */
-export class ReplacedAttempts {
-  private readonly numbers: Incarnation[] = []
-  private next = 0
-
-  /** Notes the attempts of values that `before` has and `after` has not. */
-  note(before: StoredObject | undefined, after: StoredObject): void {
-    if (before === undefined) return
-    for (const { dot } of before.siblings) {
-      const { attempt } = dot
-      if (attempt === undefined || holds(after, attempt)) continue
-      this.numbers[this.next] = attempt
-      this.next = (this.next + 1) % replacedMax
-    }
-  }
-
-  /** True when this replica had the value of an earlier attempt at the same put, and a later put replaced it. */
-  hasEarlier(attempt: Incarnation): boolean {
-    return this.numbers.some((number) => number < attempt && isSamePut(number, attempt))
-  }
-
-  /**
-   * Removes values of later attempts when the value of an earlier attempt was replaced already: the put must not come back. The
-   * clock then covers them, so that the other replicas remove them too.
-   */
-  withoutReplaced(object: StoredObject, time: number): StoredObject {
-    const siblings = object.siblings.filter(
-      ({ dot: { attempt } }) => attempt === undefined || isFirstAttempt(attempt) || !this.hasEarlier(attempt),
-    )
-    if (siblings.length === 0 || siblings.length === object.siblings.length) return object
-    let { clock } = object
-    for (const sibling of object.siblings) {
-      const actor = sibling.dot.attempt
-      if (actor !== undefined && !siblings.includes(sibling))
-        clock = join(clock, [{ actor, counter: 1, time }])
-    }
-    return { clock, siblings }
-  }
-}
-
-function holds({ siblings }: StoredObject, attempt: Incarnation): boolean {
-  return siblings.some(({ dot }) => dot.attempt !== undefined && isSamePut(dot.attempt, attempt))
-}
-
 /** The client's context after the put, when an earlier attempt has done it here; undefined when this attempt must. */
 export function contextOfEarlier(
   message: Put,
   local: StoredObject | undefined,
-  replaced: ReplacedAttempts,
   turn: Turn,
 ): Context | undefined {
   const { attempt, conflicts, clockEntriesMax } = message
@@ -76,7 +28,7 @@ export function contextOfEarlier(
   const context = withEarlier(message, Math.floor(turn.wall / 1000))
   const own = local.siblings.find(({ dot }) => dot.attempt !== undefined && isSamePut(dot.attempt, number))
   if (own !== undefined) return contextAfter(local, context, own.dot, clockEntriesMax)
-  return replaced.hasEarlier(number) ? context : undefined
+  return coversRetry(local.clock, number) ? context : undefined
 }
 
 /** The context of the put, extended by the earlier attempts: the new version replaces whatever they have stored. */

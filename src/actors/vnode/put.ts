@@ -85,7 +85,7 @@ interface Stored {
 function writeVersion(state: VnodeState, envelope: Envelope, message: Put, stored: Stored, turn: Turn): void {
   const { local, list, isPrimary } = stored
   // An earlier attempt has done the work here: the stored object is sent to the replicas as it is.
-  const earlier = contextOfEarlier(message, local, state.replaced, turn)
+  const earlier = contextOfEarlier(message, local, turn)
   if (local !== undefined && earlier !== undefined) {
     return coordinate(state, envelope, message, { local, object: local, context: earlier, list }, turn)
   }
@@ -114,7 +114,6 @@ function writeVersion(state: VnodeState, envelope: Envelope, message: Put, store
     return refuse(envelope, 'value-too-large', { bytes, limit: turn.objectBytesMax }, turn)
   }
   if (hasDecider(message) && !raiseWord(state, turn)) return refuseAsOther(envelope, turn)
-  state.replaced.note(local, object)
   coordinate(state, envelope, message, { local, list, ...made }, turn)
 }
 
@@ -265,9 +264,11 @@ function newVersion(
 ): Pick<NewVersion, 'object' | 'context'> {
   const { attempt, clockEntriesMax, conflicts } = message
   const original = originalStamp(message, turn)
+  // A retry uses the gateway's timestamp, which must lose to any write that replaces the first attempt.
+  const floor = Math.max(state.lastStamp, attempt?.stamp ?? 0)
   const stamp =
     original === undefined
-      ? nextWriteStamp(local, message.context, state.lastStamp, turn.wall)
+      ? nextWriteStamp(local, message.context, floor, turn.wall)
       : nextWriteStamp(local, message.context, original - 1, 0)
   state.lastStamp = Math.max(state.lastStamp, stamp)
   const seconds = stampSeconds(stamp)
@@ -374,7 +375,7 @@ function mergedVersion(
     onlyMalformed(error)
     return { code: 'value-invalid', details: { reason: 'no object of this key' } }
   }
-  const object = mergeWith(state, local, incoming, turn)
+  const object = mergeWith(state, local, incoming)
   const bytes = encodeObject(object, hash).length
   // Replicas take objects of this size (replicate.ts).
   const limit = Math.max(turn.objectBytesMax, turn.mergedBytesMax)
@@ -382,17 +383,9 @@ function mergedVersion(
   return { object, context: contextOf(incoming) }
 }
 
-function mergeWith(
-  state: VnodeState,
-  local: StoredObject | undefined,
-  incoming: StoredObject,
-  turn: Turn,
-): StoredObject {
-  const { replaced } = state
+function mergeWith(state: VnodeState, local: StoredObject | undefined, incoming: StoredObject): StoredObject {
   const merged = merge(local, incoming, conflictsOf(incoming, local))
-  // The clock of the other host may be ahead: later writes here must win all the same.
+  // The other host's clock may be ahead, and later writes on this host must still win.
   state.lastStamp = Math.max(state.lastStamp, latestOf(merged).stamp)
-  if (merged === local) return merged
-  replaced.note(local, merged)
-  return replaced.withoutReplaced(merged, Math.floor(turn.wall / 1000))
+  return merged
 }

@@ -25,7 +25,6 @@ import { decodeObject, encodeObject, hasValidChecksum } from '../../versions/obj
 import { liveSiblings } from '../../versions/read.js'
 import { type Turn, unreadable } from '../actor.js'
 import { catchUpAfterDamage } from './catch-up.js'
-import type { ReplacedAttempts } from './earlier-attempts.js'
 import { forwardToReceivers, isFromSuccessor, relay, successorFor } from './handoff/giver.js'
 import { isAmong, newActor, type VnodeState } from './state.js'
 
@@ -46,11 +45,11 @@ export function replicate(state: VnodeState, envelope: Envelope, message: Replic
     // The successor's answer goes to the sender. This node stores the object too, and answers itself under no number.
     relay(state, envelope, successor, turn)
     const own = { ...envelope, from: state.self, request: 0 }
-    storeCopy(state.self.partition, message.key, own, message, turn, state.replaced)
+    storeCopy(state.self.partition, message.key, own, message, turn)
     return
   }
-  const { self, replaced, isUnsure } = state
-  const outcome = storeCopy(self.partition, message.key, envelope, message, turn, replaced, isUnsure)
+  const { self, isUnsure } = state
+  const outcome = storeCopy(self.partition, message.key, envelope, message, turn, isUnsure)
   if (outcome !== 'refused') forwardToReceivers(state, message, turn)
   if (outcome !== 'replaced') return
   // The damaged object may have held versions that this vnode has counted: it must not count on under the same name.
@@ -89,7 +88,6 @@ export function storeCopy(
   envelope: Envelope,
   copy: Copy,
   turn: Turn,
-  replaced?: ReplacedAttempts,
   astray = false,
 ): 'stored' | 'replaced' | 'refused' {
   assert(envelope.deadline !== 0, 'a copy has a deadline')
@@ -116,12 +114,8 @@ export function storeCopy(
   const overtaken = isForGateway && local !== undefined && isLater(local, incoming)
   // A put replaces operations that it has not seen (versions/merge.ts). A coordinator gives it a later stamp than theirs, for which this
   // replica keeps them. Hints have no coordinator.
-  const isHint = replaced === undefined
+  const isHint = envelope.message.type === 'store-hint'
   if (overtaken && !isHint && merged === incoming) merged = local
-  if (merged !== local && replaced !== undefined) {
-    replaced.note(local, merged)
-    merged = replaced.withoutReplaced(merged, Math.floor(turn.wall / 1000))
-  }
   if (merged !== local && encodeObject(merged, copy.hash).length > bytesMax) {
     return refuse(envelope, 'value-too-large', turn)
   }

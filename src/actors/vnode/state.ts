@@ -11,7 +11,6 @@ import type { Ring } from '../../ring/ring.js'
 import type { Dot, Stamp } from '../../versions/object.js'
 import type { LineEnds } from '../../versions/read.js'
 import type { DeciderWord } from '../deciders.js'
-import type { ReplacedAttempts } from './earlier-attempts.js'
 import type { LeftoverRun, Receiving, Transfer } from './handoff/state.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import type { Pending, PendingPut } from './pending.js'
@@ -69,7 +68,6 @@ export interface VnodeState {
    * that are in memory alone. By the key of the copy.
    */
   readonly lastDots: Map<Key, Dot>
-  readonly replaced: ReplacedAttempts
   /** The last event of each line that this vnode has issued (versions/read.ts). */
   readonly lineEnds: LineEnds
   /** In which this node decides about the partition. */

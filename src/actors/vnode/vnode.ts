@@ -14,7 +14,6 @@ import { firstRequest, lostCopy, type ObjectActor, readsNothing, type Turn } fro
 import { answered } from './answers.js'
 import { beginCatchUp, catchUpDue, catchUpDuringChange } from './catch-up.js'
 import { putSweepDue, replicasChanged } from './coordinate.js'
-import { ReplacedAttempts } from './earlier-attempts.js'
 import { fetch, fetchPage } from './fetch.js'
 import {
   dropPartition,
@@ -72,7 +71,6 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
       clearing: 0,
       lastDots: new Map(),
       lineEnds: new Map(),
-      replaced: new ReplacedAttempts(),
       term: noTerm(),
       sweepsPuts: false,
     }

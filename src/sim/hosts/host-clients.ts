@@ -4,9 +4,8 @@
 import { errorTable } from '../../base/errors.js'
 import { type Random, randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
-import { isFirstAttempt } from '../../versions/attempts.js'
 import { contextOf } from '../../versions/read.js'
-import { foundOf, idOf, Oracle, type SimWritten } from '../oracle.js'
+import { foundOf, Oracle, type SimWritten } from '../oracle.js'
 import { type Memory, nothingSeen } from '../sessions.js'
 import type { SimHost } from './host.js'
 import { clockEntries } from './host.js'
@@ -38,12 +37,6 @@ export class HostClients {
     this.oracle = oracle
     this.judge = judge
     faults.hostDied = (host) => this.hostDied(host)
-    for (const { world } of hosts) {
-      world.watch = ({ message }) => {
-        if (message.type === 'put' && message.attempt && !isFirstAttempt(message.attempt.number))
-          oracle.ledAgain.add(idOf(message.value))
-      }
-    }
   }
 
   /** Writes that have no answer yet. */

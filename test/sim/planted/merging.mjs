@@ -8,7 +8,7 @@ export const mergingBugs = [
     name: 'an object of another host replaces the stored one',
     file: 'actors/vnode/put.js',
     of: 'mergeWith',
-    plant: (mergeWith) => (state, _local, incoming, turn) => mergeWith(state, undefined, incoming, turn),
+    plant: (mergeWith) => (state, _local, incoming) => mergeWith(state, undefined, incoming),
     found: differ,
     focus: { style: 'merging' },
   },

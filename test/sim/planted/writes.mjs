@@ -106,6 +106,14 @@ export const writeBugs = [
     found: ['a value stands twice', ...back],
   },
   {
+    name: "a reader's context covers only the attempt that it has read",
+    near: 49,
+    file: 'versions/read.js',
+    of: 'contextOf',
+    plant: (contextOf) => (object) => ({ ...contextOf(object), clock: object.clock }),
+    found: back,
+  },
+  {
     name: 'a coordinator repeats a put that another has coordinated since',
     near: 32,
     file: 'actors/vnode/earlier-attempts.js',
