@@ -99,12 +99,13 @@ export function createSharedState(ring: Ring, memoryBytes: number): SharedState 
  */
 export function addNode(shared: SharedState, node: NodeId, memoryBytes: number, takesOver = false): void {
   const { mailboxes, memories } = shared
-  const row: (SharedArrayBuffer | undefined)[] = []
+  // If an earlier node had this number, the other threads are still connected to its mailboxes.
+  const row = mailboxes[node] ?? []
   for (let other = 0; other < mailboxes.length; other++) {
     const back = mailboxes[other]
     if (back === undefined || other === node) continue
-    row[other] = createMailbox(limits.mailboxBytes)
-    back[node] = createMailbox(limits.mailboxBytes)
+    row[other] ??= createMailbox(limits.mailboxBytes)
+    back[node] ??= createMailbox(limits.mailboxBytes)
   }
   mailboxes[node] = row
   const left = takesOver ? takeOverObjectBuffer(memoryBytes, node) : undefined
