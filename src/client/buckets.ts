@@ -1,21 +1,22 @@
-// The opener's part for all buckets: their properties and their generations. Properties that were given lie over the defaults of the
-// cluster, and buckets.json has them.
+// The properties of all buckets. Properties that were given override the defaults of the cluster. The owning
+// thread stores them in buckets.json; attached threads keep a copy without a directory.
 //
-// Invariant: a bucket keeps the mode (`conflicts`) of its first use, whatever a later cluster is opened with. A bucket without a
-// mode in buckets.json has siblings. So has a bucket that is not in the file, unless its objects say otherwise.
+// Invariants: a change takes effect only if it was stored. A bucket keeps the mode (`conflicts`) of its first
+// use, whatever options a later cluster has. A bucket without a mode in buckets.json has siblings, and so does
+// a bucket that is not in the file, unless its objects say otherwise or it belongs to a cache.
 
 import { RingspunError } from '../base/errors.js'
-import { generationMax } from '../base/internal-key.js'
+import { cacheBucketPrefix, generationMax } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { CopiesChanged } from '../protocol/raise-copies.js'
-import type { Generations } from '../runtime/shared/generations.js'
-import { setImmediate } from '../runtime/threads/clock.js'
 import { type DataDirectory, damagedFile, bucketsFile as file } from '../storage/data-directory.js'
 import type { Conflicts } from '../versions/object.js'
 import type { BucketProperties } from './api.js'
+import { BucketGenerations } from './bucket-generations.js'
 import { checkMemories } from './bucket-memory.js'
+import { cacheProperties, isPlainCache } from './cache/bucket-properties.js'
 import { areSameIndexes, type Indexes } from './indexes.js'
-import { checkBucketName, isBucketName, isReservedName, isStoredName } from './keys.js'
+import { checkBucketName, isBucketName, isCacheBucket, isReservedName, isStoredName } from './keys.js'
 import { type ClusterSettings, checkBucketOptions, checkProperties } from './options.js'
 
 /** A key of the file that is no bucket's name. `{ named: true }`: the file has every bucket with objects. */
@@ -98,7 +99,8 @@ export class Buckets {
     if (!isStoredName(name)) checkBucketName(name)
     const first = this.firstProperties(name)
     const effective = this.apply(name, first)
-    if (first.conflicts !== undefined) this.store()
+    if (first.conflicts !== undefined && this.isListed(name))
+      this.storeOrRevert(name, undefined, () => this.store())
     return effective
   }
 
@@ -115,7 +117,8 @@ export class Buckets {
 
   /** Stores the modes of all buckets with objects. Returns the buckets whose mode is not the cluster's default. */
   takeFound(modes: Iterable<FoundMode>): string[] {
-    for (const { bucket, conflicts } of modes) if (!this.has(bucket)) this.apply(bucket, { conflicts })
+    for (const { bucket, conflicts } of modes)
+      if (!this.has(bucket)) this.apply(bucket, isCacheBucket(bucket) ? cacheProperties : { conflicts })
     this.areAllNamed = true
     this.store()
     const { conflicts } = this.settings.defaults
@@ -124,20 +127,67 @@ export class Buckets {
 
   /** What is stored of a bucket at its first use: its mode, if a later opening could give it another. */
   private firstProperties(name: string): Partial<BucketProperties> {
+    if (isCacheBucket(name)) return cacheProperties
     const { conflicts } = this.settings.defaults
     if (name === 'default' || (conflicts === 'siblings' && !this.areAllNamed)) return {}
     return { conflicts }
   }
 
+  /** Whether buckets.json needs an entry for the bucket. */
+  private isListed(name: string): boolean {
+    const given = this.given.get(name)
+    return given !== undefined && (!isPlainCache(name, given) || this.generations.stored.has(name))
+  }
+
+  /**
+   * Runs the writes for a change that was already applied in memory. If one fails, the bucket returns to the
+   * properties that it had `before`, so that a second attempt is a change again.
+   */
+  private storeOrRevert(
+    name: string,
+    before: Partial<BucketProperties> | undefined,
+    write: () => void,
+  ): void {
+    const { stored } = this.generations
+    const generation = stored.get(name)
+    const hasNewIndexes = this.given.get(name)?.indexes !== before?.indexes
+    try {
+      write()
+    } catch (error) {
+      this.reset(name, before)
+      if (generation !== undefined) stored.set(name, generation)
+      else stored.delete(name)
+      try {
+        // A file may have been replaced before the failure.
+        this.store()
+        if (hasNewIndexes) this.storeIndexes()
+      } catch {
+        // The first error says what is wrong with the disk.
+      }
+      throw error
+    }
+  }
+
+  /** Replaces the given properties in memory only. Undefined makes the bucket unknown again. */
+  reset(name: string, given: Partial<BucketProperties> | undefined): void {
+    if (given !== undefined) return void this.apply(name, given)
+    this.given.delete(name)
+    this.effective.delete(name)
+  }
+
+  givenOf(name: string): Partial<BucketProperties> | undefined {
+    return this.given.get(name)
+  }
+
   private store(): void {
+    if (this.directory === undefined) return
     const every = this.areAllNamed ? { [everyBucket]: { named: true } } : {}
     const { stored } = this.generations
     // JSON leaves out what is undefined.
-    const all = [...this.given].map(([name, given]) => [
-      name,
-      { ...given, indexes: undefined, generation: stored.get(name) },
-    ])
-    this.directory?.writeJson(file, { ...every, ...Object.fromEntries(all) })
+    const all = [...this.given]
+      .filter(([name]) => this.isListed(name))
+      .map(([name, given]) => [name, { ...given, indexes: undefined, generation: stored.get(name) }])
+    this.directory.writeJson(file, { ...every, ...Object.fromEntries(all) })
   }
 
   /** An earlier version may have given a bucket siblings since, which have no indexes. */
@@ -180,25 +230,26 @@ export class Buckets {
     if (properties.home === 'all') this.checkHome(name)
     // An exact bucket keeps the last write, whatever is the default.
     const first = properties.exact === true ? {} : this.firstProperties(name)
-    const before = this.given.get(name) ?? first
+    const before = this.given.get(name)
+    const wasListed = this.isListed(name)
     const { conflicts: mode, home } = this.effective.get(name) ?? {}
     // An option with the value undefined counts as left out.
     const wanted = Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined))
     const { nodes, memory } = this.settings
     if (properties.memory) checkMemories(this.effective, name, properties.memory, nodes * memory)
-    let effective = this.apply(name, withoutNone({ ...before, ...wanted }))
-    if (effective.exact) {
-      // The quorums of an exact bucket stay, whatever defaults a later cluster has.
-      effective = this.apply(name, effective)
-      if (this.directory?.identity.needs.includes(exactFeature) === false) this.directory.need(exactFeature)
-    }
-    if (effective.home === 'all' && home !== 'all') this.joinsHome()
-    if (effective.durability !== 'memory') this.generations.becomesDurable(name)
-    this.store()
-    if (properties.indexes !== undefined) this.storeIndexes()
+    const effective = this.apply(name, withoutNone({ ...(before ?? first), ...wanted }))
+    // The quorums of an exact bucket stay, whatever defaults a later cluster has.
+    if (effective.exact) this.apply(name, effective)
+    this.storeOrRevert(name, before, () => {
+      if (effective.exact) this.directory?.need(exactFeature)
+      if (effective.home === 'all' && home !== 'all') this.joinsHome()
+      if (effective.durability !== 'memory') this.generations.becomesDurable(name)
+      if (wasListed || this.isListed(name)) this.store()
+      if (properties.indexes !== undefined) this.storeIndexes()
+    })
     if (mode !== undefined && mode !== effective.conflicts) this.modeChanged(name, mode, effective.conflicts)
     this.changed(name, wanted)
-    return effective
+    return this.get(name)
   }
 
   /**
@@ -277,7 +328,7 @@ export class Buckets {
   copiesChanged(): CopiesChanged {
     const { n: defaultN } = this.settings.defaults
     const nByBucket = [...this.effective].flatMap(([name, { n }]) =>
-      n === defaultN ? [] : [[name, n] as const],
+      n === defaultN || name.startsWith(cacheBucketPrefix) ? [] : [[name, n] as const],
     )
     return { type: 'copies-changed', defaultN, nByBucket }
   }
@@ -358,117 +409,4 @@ function fitDefaults(defaults: BucketProperties, given: Partial<BucketProperties
   }
   const dw = durability === 'memory' ? 0 : Math.min(defaults.dw, given.w ?? w)
   return { ...defaults, n, r, w, dw, durability }
-}
-
-// The generations of buckets on the side of the opener, which alone begins them (runtime/shared/generations.ts). Clears that are
-// called together share one write of buckets.json.
-//
-// Invariant: a clear is answered when its generation is on disk, and then in shared memory, where every request looks. Clients without
-// that memory have confirmed it. A crash leaves the bucket as it was, or cleared.
-
-/**
- * A bucket that is kept in memory only is empty after a restart, whatever its generation. So the file may be this far ahead of it, and
- * is written once for as many clears.
- */
-const aheadMax = 1_000
-
-interface Waiting {
-  readonly bucket: string
-  readonly resolve: (isCleared: boolean) => void
-  readonly reject: (error: unknown) => void
-}
-
-export interface GenerationFile {
-  isInMemory(bucket: string): boolean
-  /** Other hosts must hear of each key that is deleted. */
-  hasHome(bucket: string): boolean
-  /** Writes `stored` of all buckets. On disk when it returns. */
-  write(): void
-}
-
-export class BucketGenerations {
-  /** By bucket: what buckets.json has, or will have after the next write. */
-  readonly stored = new Map<string, number>()
-  private readonly file: GenerationFile
-  /** Resolves when clients without the shared memory know the generations. Undefined: there are none. */
-  confirm: () => Promise<unknown> | undefined = () => undefined
-  private shared: Generations | undefined
-  private waiting: Waiting[] = []
-
-  constructor(file: GenerationFile) {
-    this.file = file
-  }
-
-  /** Tells all threads the generations of the file. */
-  share(generations: Generations): void {
-    for (const [bucket, generation] of this.stored) generations.set(bucket, generation)
-    this.shared = generations
-  }
-
-  /** From now on the bucket's objects outlive the process, so the file must have their generation. */
-  becomesDurable(bucket: string): void {
-    const generation = this.shared?.of(bucket) ?? 0
-    if (generation > 0) this.stored.set(bucket, generation)
-  }
-
-  /** Clears a bucket. False: it has a home, or the shared memory has no room for its generation. Nothing has happened then. */
-  begin(bucket: string): Promise<boolean> {
-    if (this.waiting.length === 0) setImmediate(() => this.beginAll())
-    return new Promise((resolve, reject) => this.waiting.push({ bucket, resolve, reject }))
-  }
-
-  private beginAll(): void {
-    const { waiting } = this
-    this.waiting = []
-    try {
-      const begun = this.beginGenerations(new Set(waiting.map(({ bucket }) => bucket)))
-      const answer = () => {
-        for (const { bucket, resolve } of waiting) resolve(begun.has(bucket))
-      }
-      const confirmed = this.confirm()
-      if (confirmed === undefined) answer()
-      else void confirmed.then(answer)
-    } catch (error) {
-      for (const { reject } of waiting) reject(error)
-    }
-  }
-
-  private beginGenerations(buckets: ReadonlySet<string>): ReadonlyMap<string, number> {
-    const { shared, stored, file } = this
-    const begun = new Map<string, number>()
-    if (shared === undefined) return begun
-    const before = new Map(stored)
-    let { room } = shared
-    let isStored = true
-    for (const bucket of buckets) {
-      if (file.hasHome(bucket)) continue
-      const generation = shared.of(bucket) + 1
-      if ((generation === 1 && --room < 0) || generation > generationMax) continue
-      begun.set(bucket, generation)
-      const isInMemory = file.isInMemory(bucket)
-      if (isInMemory && generation <= (stored.get(bucket) ?? 0)) continue
-      stored.set(bucket, generation + (isInMemory ? aheadMax : 0))
-      isStored = false
-    }
-    if (!isStored) this.write(before)
-    for (const [bucket, generation] of begun) shared.set(bucket, generation)
-    return begun
-  }
-
-  /** After a failure the file may be the new one or `before`. The next opening must find what the threads go on with. */
-  private write(before: ReadonlyMap<string, number>): void {
-    const { stored, file } = this
-    try {
-      file.write()
-    } catch (error) {
-      stored.clear()
-      for (const [bucket, generation] of before) stored.set(bucket, generation)
-      try {
-        file.write()
-      } catch {
-        // The first error says what is wrong with the disk.
-      }
-      throw error
-    }
-  }
 }

@@ -3,6 +3,7 @@
 
 import { gossipDefaults } from '../actors/gossip/gossip.js'
 import { RingspunError } from '../base/errors.js'
+import { cacheBucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { NodeId } from '../base/units.js'
 import { objectBytesMaxOf } from '../buffer/layout.js'
@@ -107,6 +108,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       bytes: () => this.status().nodes.reduce((sum, node) => sum + node.bufferBytes, 0),
       beginChange: (owners) => this.beginChange(owners),
       issue: (changes) => this.issueChanges(changes),
+      stored: (ring, before) => this.ringStored(ring, before),
       remove: (node) => void this.removeNode(node),
       log: settings.log,
     })
@@ -129,7 +131,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     home?.serve(this, (news) => this.attached.tellHome(news))
     this.buckets_.changed = (name, given) => {
       this.attached.tellBucket([name, given])
-      if (given.n !== undefined) this.tellCopiesWanted()
+      if (given.n !== undefined && !name.startsWith(cacheBucketPrefix)) this.tellCopiesWanted()
       if (given.memory !== undefined) this.tellMemoryLimits()
       home?.bucketChanged(name)
     }
@@ -264,20 +266,18 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       )
     } else if (message.type === 'persist-ring') {
       this.serving.setEpoch(message.ring.epoch)
-      const { length } = this.ring.nodes
       this.membership.keep(message.ring)
-      if (this.ring.nodes.length !== length) this.tellMemoryLimits()
-      this.tellClaimant({ type: 'ring-persisted', epoch: message.ring.epoch })
     }
+  }
+
+  private ringStored(ring: Ring, before: Ring): void {
+    if (ring.nodes.length !== before.nodes.length) this.tellMemoryLimits()
+    this.tellClaimant({ type: 'ring-persisted', epoch: ring.epoch })
   }
 
   /** The stored ring, with its change if partitions are moving. */
   get ring(): Ring {
     return this.membership.ring
-  }
-
-  keepRing(): void {
-    this.membership.write()
   }
 
   private beginChange(owners: Uint16Array): void {
@@ -312,18 +312,23 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     const generation = this.machine.status.generation(node)
     const reason = 'left the cluster'
     this.tellSupervisor({ type: 'node-exited', node, generation, reason, failure: false })
-    await this.machine.remove(node)
+    await this.machine.remove(node).catch((error: Error) => {
+      this.settings.log('warn', `the data of node ${node} could not be deleted: ${error.message}`)
+    })
     this.tellSupervisor({ type: 'node-removed', node })
     this.settings.log('info', `node ${node} has left the cluster`)
   }
 
-  /** Starts all nodes. If one cannot start, all are ended. */
-  async start(): Promise<void> {
+  /** Starts all nodes. If anything fails, everything is stopped. `isNewRing`: the ring is not on disk yet. */
+  async start(isNewRing: boolean): Promise<void> {
     try {
+      // A later version may place partitions differently, so the placement is stored.
+      if (isNewRing) this.membership.write()
       await this.machine.openAll()
       // The nodes need the processors.
       while (!this.allThreadsKnowAllNodes()) await new Promise((resolve) => setTimeout(resolve, 1))
       if (this.buckets_.needsModes) this.keepModes()
+      for (const repair of this.directory?.mend() ?? []) this.settings.log('warn', repair)
       await this.home?.start(travelMsOf(this.settings.reapAfterMs))
     } catch (error) {
       await this.abandon()
@@ -355,6 +360,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 
   private async abandon(error?: RingspunError): Promise<void> {
+    this.membership.close()
     void this.attached.close(0, error?.message)
     this.core.requests.close(error)
     await this.machine.destroyAll()

@@ -4,7 +4,8 @@
 import type { Bucket, BucketOptions, BucketProperties, Cluster } from './api.js'
 import type { KeyCount } from './bucket/count.js'
 import type { ValueReads } from './bucket/read-object.js'
-import { checkBucketName, databaseBucket, isDatabaseBucket } from './keys.js'
+import { cacheProperties } from './cache/bucket-properties.js'
+import { checkBucketName, databaseBucket, isCacheBucket, isDatabaseBucket } from './keys.js'
 import { defaultsOf } from './options.js'
 
 /** Methods of a cluster for the Redis server. They are not public. */
@@ -36,6 +37,7 @@ export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
 
 /** What a bucket gets at its first use, unless it is given other properties. */
 export function firstPropertiesOf(defaults: Cluster['options'], name: string): BucketProperties {
+  if (isCacheBucket(name)) return { ...defaultsOf(defaults), ...cacheProperties }
   const isDatabase = name === nameOfDatabase(0) || isDatabaseBucket(name)
   return { ...defaultsOf(defaults), conflicts: isDatabase ? 'last-write-wins' : defaults.conflicts }
 }

@@ -78,10 +78,7 @@ export async function openCluster(
     const id = identity?.id ?? randomBytes(8).toString('hex')
     const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
     const cluster = new LocalCluster(settings, directory, kept, id, home, experiment)
-    // A later version may place partitions differently, so the placement is stored.
-    if (found === undefined) cluster.keepRing()
-    await cluster.start()
-    for (const damage of directory?.mend() ?? []) asked.log('warn', damage)
+    await cluster.start(found === undefined)
     if (directory !== undefined)
       watchDirectory(directory, (error) => {
         asked.log('error', `${error.message}: no request is served any more`)

@@ -75,6 +75,8 @@ async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['lo
   try {
     await listener.listen(openAloneFolder(dir), undefined)
   } catch (error) {
+    // A socket that already listens would keep the process alive.
+    listener.close()
     log('info', `commands cannot reach the cluster by its directory: ${(error as Error).message}`)
     return
   }

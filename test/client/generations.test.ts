@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { limits } from '../../src/base/limits.js'
-import { BucketGenerations } from '../../src/client/buckets.js'
+import { BucketGenerations } from '../../src/client/bucket-generations.js'
 import { createGenerations, Generations } from '../../src/runtime/shared/generations.js'
 
 function start(inMemory: readonly string[] = []) {

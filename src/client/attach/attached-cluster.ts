@@ -53,7 +53,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   }
 
   protected useBucket(name: string, properties: Partial<BucketProperties>): void {
-    this.attachment.useBucket(name, properties)
+    this.attachment.unstored.use(name, properties)
   }
 
   async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {

@@ -4,6 +4,7 @@
 // Invariant: a number is used again only after the life that had it is fenced.
 
 import { randomBytes } from 'node:crypto'
+import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { HolderRelay } from '../../processes/relay/holder-relay.js'
@@ -24,6 +25,7 @@ import type { HomeNews } from '../home/home-link.js'
 import type { ClusterSettings } from '../options.js'
 import {
   type AttachPort,
+  type Failure,
   type FromAttached,
   type GivenBucket,
   makeHandle,
@@ -31,6 +33,7 @@ import {
   type Wanted,
   type Welcome,
 } from './handle.js'
+import type { NotStored } from './unstored-buckets.js'
 
 interface Attached {
   readonly generation: number
@@ -188,20 +191,30 @@ export class AttachedThreads {
   /** Answers when it is done, and on disk. */
   private async answer(port: AttachPort, call: number, wanted: Wanted): Promise<void> {
     try {
-      send(port, { type: 'answered', call, isDone: (await this.carryOut(wanted)) !== false })
+      send(port, { type: 'answered', call, result: await this.carryOut(wanted) })
     } catch (error) {
       // For instance a full disk. The thread that asked gets the error.
-      send(port, { type: 'answered', call, isDone: false, failure: (error as Error).message })
+      send(port, { type: 'answered', call, failure: plainFailure(error) })
     }
   }
 
   private carryOut(wanted: Wanted): unknown {
-    const { core, buckets } = this.options
-    if (wanted.type === 'set-bucket') return buckets.set(...wanted.bucket)
+    const { core } = this.options
+    if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket)
     if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
     if (wanted.type === 'declare-types') return core.declareTypes()
     if (core.home === undefined) throw new Error('the cluster has no home')
     return wanted.type === 'carry' ? core.home.carried(wanted.key) : core.home.refresh(wanted.key)
+  }
+
+  private storeBucket([name, given]: GivenBucket): NotStored | undefined {
+    const { buckets } = this.options
+    try {
+      buckets.set(name, given)
+      return undefined
+    } catch (error) {
+      return { ...plainFailure(error), stored: buckets.givenOf(name) }
+    }
   }
 
   /** After the channel is closed, by the thread or by its end. */
@@ -266,6 +279,12 @@ export class AttachedThreads {
     }
     this.ringer?.close()
   }
+}
+
+function plainFailure(error: unknown): Failure {
+  if (error instanceof RingspunError)
+    return { code: error.code, reason: error.message, details: error.details }
+  return { code: 'storage-unavailable', reason: (error as Error).message, details: {} }
 }
 
 function send(port: AttachPort, message: ToAttached): void {

@@ -20,6 +20,7 @@ import { ClientThread } from '../client-thread.js'
 import type { HomeLink, HomeNews } from '../home/home-link.js'
 import { type ClusterSettings, publicOptions } from '../options.js'
 import type { AttachPort, FromAttached, ToAttached, Wanted, Welcome } from './handle.js'
+import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
 
 /** How long `close` waits for open requests. */
 const closeMsMax = 10_000
@@ -44,12 +45,12 @@ export interface AttachmentOptions {
 /** A call to the opener that waits for its answer. */
 interface OpenCall {
   readonly wanted: Wanted
-  /** Of the error when the opener cannot do it. */
-  readonly code: ErrorCode
+  /** Replaces the code of the owning thread's error. */
+  readonly code?: ErrorCode | undefined
   readonly details: ErrorDetails
   /** The opener was there when it was asked. */
   wasSent?: boolean
-  readonly resolve: (isDone: boolean) => void
+  readonly resolve: (result: unknown) => void
   readonly reject: (error: RingspunError) => void
 }
 
@@ -58,6 +59,7 @@ export class Attachment {
   readonly welcome: Welcome
   readonly settings: ClusterSettings
   readonly buckets: Buckets
+  readonly unstored: UnstoredBuckets
   readonly client: ClientThread
   private readonly port: AttachPort
   private readonly shared: SharedState
@@ -97,6 +99,7 @@ export class Attachment {
     this.options = publicOptions(settings, ring)
     this.buckets = new Buckets(settings, undefined)
     for (const [name, given] of welcome.buckets) this.buckets.set(name, given)
+    this.unstored = this.makeUnstored()
     this.shared = relay?.shared ?? sharedOf(welcome)
     const { thread, generation, messageBytesMax } = welcome
     this.client = new ClientThread({
@@ -109,13 +112,32 @@ export class Attachment {
       settings,
       isSupervisor: false,
       propertiesOf: (bucket) => this.buckets.get(bucket),
-      beginGeneration: (bucket) => this.askOpener({ type: 'clear', bucket }, { bucket }),
+      beginGeneration: (bucket) => this.askOpener<boolean>({ type: 'clear', bucket }, { bucket }),
       declareTypes: () => this.declareTypes(),
       home: this.homeOf(welcome),
+      intercept: (envelope) => this.unstored.intercept(envelope),
       relay,
     })
     if (welcome.nodes !== undefined) this.client.tellActors(welcome.nodes)
     this.closed = new Promise((resolve) => port.once('close', resolve))
+  }
+
+  private makeUnstored(): UnstoredBuckets {
+    return new UnstoredBuckets({
+      buckets: this.buckets,
+      hasDirectory: this.settings.dir !== undefined,
+      store: (name, properties, done) =>
+        this.pass({
+          wanted: { type: 'set-bucket', bucket: [name, properties] },
+          details: { bucket: name },
+          resolve: (result) => done(result as NotStored | undefined),
+          // Only `end` rejects this call, and it closes `unstored` as well.
+          reject: () => {},
+        }),
+      send: (request) => this.client.deliver(request),
+      reply: (response) => this.client.core.requests.receive(response),
+      logError: (text) => this.settings.log('error', text),
+    })
   }
 
   private homeOf({ home }: Welcome): HomeLink | undefined {
@@ -146,8 +168,15 @@ export class Attachment {
     else if (message.type === 'answered') {
       const call = this.calls.get(message.call)
       this.calls.delete(message.call)
-      if (message.failure === undefined) call?.resolve(message.isDone)
-      else call?.reject(new RingspunError(call.code, message.failure, call.details))
+      const { failure } = message
+      if (failure === undefined) call?.resolve(message.result)
+      else
+        call?.reject(
+          new RingspunError(call.code ?? failure.code, failure.reason, {
+            ...failure.details,
+            ...call.details,
+          }),
+        )
     } else if (message.type === 'home-news') this.homeNews = message.news
     else if (message.type === 'log') this.settings.log(message.level, message.text)
     else if (isFromRelay(message)) this.relay?.receive(message)
@@ -164,8 +193,10 @@ export class Attachment {
     this.client.core.requests.close()
     this.client.stop()
     this.isEnded = true
-    for (const { details, reject } of this.calls.values())
-      reject(new RingspunError('coordinator-lost', 'the cluster was closed before the answer came', details))
+    const lost = (details: ErrorDetails) =>
+      new RingspunError('coordinator-lost', 'the cluster was closed before the answer came', details)
+    for (const { details, reject } of this.calls.values()) reject(lost(details))
+    this.unstored.close((bucket) => lost({ bucket }))
     this.calls.clear()
   }
 
@@ -201,11 +232,10 @@ export class Attachment {
     const { generations } = core
     this.next = next
     // Requests that wait for these buckets need their properties, which the opener is told only now.
-    for (const { wanted } of this.calls.values())
-      if (wanted.type === 'set-bucket' && !next.buckets.has(wanted.bucket[0]))
-        next.buckets.set(...wanted.bucket)
+    this.unstored.moveTo(next.unstored)
     requests.moveTo(core.requests, (message) => renewedMessage(message, generations))
     for (const call of this.calls.values()) {
+      if (call.wanted.type === 'set-bucket') continue
       // Others may have written since, and a second clear would delete that.
       if (call.wanted.type !== 'clear' || !call.wasSent) next.pass(call)
       else
@@ -222,18 +252,10 @@ export class Attachment {
     caches.retire()
   }
 
-  /** Gives a bucket properties for its use in this thread. Requests of the bucket say it when the opener cannot store them. */
-  useBucket(name: string, properties: Partial<BucketProperties>): void {
-    if (this.buckets.has(name) && !this.buckets.isNews(name, properties)) return
-    this.setProperties(name, properties).catch((error: RingspunError) => {
-      if (error.code !== 'closed') this.settings.log('error', error.message)
-    })
-  }
-
-  /** They count at once in this thread. Resolves when the opener has stored them. */
-  setProperties(name: string, properties: Partial<BucketProperties>): Promise<unknown> {
-    this.buckets.set(name, properties)
-    return this.askOpener({ type: 'set-bucket', bucket: [name, properties] }, { bucket: name })
+  /** Applies the properties at once, and resolves when the owning thread has stored them. */
+  async setProperties(name: string, properties: Partial<BucketProperties>): Promise<void> {
+    if (this.isEnded) throw new RingspunError('closed', 'the cluster is closed', { bucket: name })
+    await this.unstored.set(name, properties)
   }
 
   private declareTypes(): Promise<void> | undefined {
@@ -250,12 +272,10 @@ export class Attachment {
   }
 
   /** Fails when the opener cannot do it, or when the cluster is closed before the opener has answered. */
-  private askOpener(
-    wanted: Wanted,
-    details: ErrorDetails = {},
-    code: ErrorCode = 'storage-unavailable',
-  ): Promise<boolean> {
-    return new Promise((resolve, reject) => this.pass({ wanted, code, details, resolve, reject }))
+  private askOpener<R = void>(wanted: Wanted, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
+    return new Promise((resolve, reject) =>
+      this.pass({ wanted, code, details, resolve: resolve as OpenCall['resolve'], reject }),
+    )
   }
 
   private pass(call: OpenCall): void {
@@ -294,7 +314,7 @@ const fields = ['key', 'prefix', 'after'] as const
 
 /**
  * A request that waited for the next nodes, as these understand it. A bucket may have another generation there: it was cleared meanwhile, or
- * it is kept in memory only (client/buckets.ts).
+ * it is kept in memory only (client/bucket-generations.ts).
  */
 function renewedMessage(message: Message, generations: Generations): Message {
   const known: Readonly<Record<string, unknown>> = { ...message }

@@ -1,7 +1,7 @@
 // The handle of an open cluster, and the messages between the thread that opened the cluster (the opener) and one that attaches
 // by the handle. A handle is plain data, and can be passed to any number of threads.
 
-import { RingspunError } from '../../base/errors.js'
+import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import type { NodeId } from '../../base/units.js'
 import type { HomedKey } from '../../home/home.js'
 import type { RelayStart, RelayToClient, RelayToHolder } from '../../processes/relay/messages.js'
@@ -16,7 +16,7 @@ import { describe } from '../keys.js'
 import type { ClusterSettings } from '../options.js'
 
 /** Of the handle and of the shared memory behind it. A thread or process with another format must not attach. */
-export const format = 5
+export const format = 6
 
 /** The channel between an attached thread and the opener: a MessagePort, or a socket to another process. */
 export interface AttachPort {
@@ -52,6 +52,13 @@ export function checkHandle(handle: unknown): ClusterHandle {
 
 export type LogLevel = 'info' | 'warn' | 'error'
 
+/** An error as plain data. */
+export interface Failure {
+  readonly code: ErrorCode
+  readonly reason: string
+  readonly details: ErrorDetails
+}
+
 export type GivenBucket = readonly [name: string, given: Partial<BucketProperties>]
 
 /** The first message to an attached thread: all that it needs. */
@@ -76,6 +83,7 @@ export interface Welcome {
 
 /** What only the opener can do, for every thread that asks. */
 export type Wanted =
+  /** The result is undefined, or a `NotStored`. */
   | { readonly type: 'set-bucket'; readonly bucket: GivenBucket }
   /** Clears a bucket by a new generation. Answered with false when that is not possible, and nothing has happened. */
   | { readonly type: 'clear'; readonly bucket: string }
@@ -100,8 +108,8 @@ export type ToAttached =
   | {
       readonly type: 'answered'
       readonly call: number
-      readonly isDone: boolean
-      readonly failure?: string
+      readonly result?: unknown
+      readonly failure?: Failure
     }
   /** Comes when it has changed, at most once a second. */
   | { readonly type: 'home-news'; readonly news: HomeNews }

@@ -10,6 +10,7 @@ import { checkDisk } from '../diskless.js'
 import { cacheBucket, outcomesBucket } from '../keys.js'
 import { checkOptions } from '../option-checks.js'
 import type { Cache, CacheOptions, Tier, UntypedCache } from './api.js'
+import { cacheProperties } from './bucket-properties.js'
 import { type CacheHost, ClusterCache } from './cache.js'
 import { DecodedValues } from './decoded-values.js'
 import { Entries, KeptNumbers } from './entries.js'
@@ -20,8 +21,7 @@ import { CacheSettings } from './settings.js'
 import type { CacheTables } from './tables.js'
 import { TierLink } from './tier-link.js'
 
-/** One copy: an entry that is lost is loaded again. */
-const single = { conflicts: 'last-write-wins', n: 1, r: 1, w: 1, dw: 0, codec: 'bytes' } as const
+const single = { ...cacheProperties, codec: 'bytes' } as const
 
 /** What `cluster.cache` returns, with a type or without. */
 export type OpenedCache<T> = Cache<T> & UntypedCache
@@ -51,7 +51,7 @@ function openAt<T>(
   const durability = keep === 'restart' ? 'os' : 'memory'
   const memory = options.memory === undefined ? {} : { memory: options.memory }
   const values = host.storedBucket<Uint8Array>(bucket, { ...single, ...memory, durability })
-  const outcomes = host.storedBucket<Uint8Array>(outcomesBucket, { ...single, durability: 'memory' })
+  const outcomes = host.storedBucket<Uint8Array>(outcomesBucket, single)
   settings.take({ ...options, keep } as CacheOptions<never>)
   const tier = options.tier && tierOf(core, name, options.tier)
   let known: KeptNumbers | undefined

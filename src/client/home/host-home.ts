@@ -57,6 +57,8 @@ export class HostHome implements HomeLink {
   private ownSecret: Secret | undefined
   /** The record must be on disk at once. */
   private isUrgent = false
+  /** The replicator only retries a failed write of its record, but `bucketJoins` must report it. */
+  private readonly urgentFailures: unknown[] = []
   private isAdopting = false
   private isClosed = false
   private telling: NodeJS.Timeout | undefined
@@ -119,7 +121,12 @@ export class HostHome implements HomeLink {
   private keep(record: HostRecord): void | Promise<void> {
     const value: unknown = JSON.parse(hostText(record))
     if (!this.isUrgent) return this.directory.replaceJson(file, value)
-    this.directory.writeJson(file, value)
+    try {
+      this.directory.writeJson(file, value)
+    } catch (error) {
+      this.urgentFailures.push(error)
+      throw error
+    }
   }
 
   get secret(): Secret {
@@ -149,6 +156,8 @@ export class HostHome implements HomeLink {
     this.isUrgent = true
     this.carrier?.bucketJoined()
     this.isUrgent = false
+    const [failure] = this.urgentFailures.splice(0)
+    if (failure !== undefined) throw failure
   }
 
   bucketChanged(bucket: string): void {

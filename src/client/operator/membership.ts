@@ -2,7 +2,8 @@
 // gossip. This thread learns of every change by gossip too, starts the new nodes, and has the claimant move partitions. A node
 // that has left is ended when no thread counts it as a member any more.
 //
-// Invariant: one change of the ring at a time. Later changes of members wait until it is done.
+// Invariant: one change of the ring at a time. Later changes of members wait until it is done. A ring is used
+// only after it is on disk.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -29,6 +30,8 @@ import { checkInteger, checkOptions, onUse } from '../option-checks.js'
 
 /** From the ring without a node to the node's end: by then all threads use that ring. */
 const leaveMs: Millis = 10_000
+/** The pause before a failed write of the ring is retried. */
+const retryMs: Millis = 1_000
 
 export interface Kept {
   readonly ring: Ring
@@ -81,6 +84,8 @@ interface MembershipPorts {
   readonly beginChange: (owners: Uint16Array) => void
   /** Asks a node to issue changes. Resolves when the node has stored them. */
   readonly issue: (changes: readonly Change[]) => Promise<unknown>
+  /** Called when a ring of the claimant is on disk. */
+  readonly stored: (ring: Ring, before: Ring) => void
   /** Ends a node. */
   readonly remove: (node: NodeId) => void
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
@@ -92,6 +97,11 @@ export class Membership {
   private settled: History
   private readonly ports: MembershipPorts
   private staged: Staged | undefined
+  /** An update that is not on disk yet, and therefore not in force. */
+  private unstored: Partial<Pick<Kept, 'ring' | 'history'>> | undefined
+  /** Why `unstored` could not be written. */
+  private failure: RingspunError | undefined
+  private retry: NodeJS.Timeout | undefined
   private committing = false
   /** New nodes are starting for the next change. */
   private startsNodes = false
@@ -108,38 +118,67 @@ export class Membership {
     this.ports = ports
   }
 
-  /** Stores a ring of the claimant, which tells the nodes afterwards. */
+  /** Stores a ring of the claimant, which tells the nodes only after `ports.stored`. */
   keep(ring: Ring): void {
+    this.unstored = { ...this.unstored, ring }
+    this.storeUpdate()
+  }
+
+  /** Merges changes that gossip has brought. The nodes have stored them, but they start only once we have too. */
+  merge(history: History): void {
+    const known = this.unstored?.history ?? this.history
+    const merged = mergeHistories(known, history)
+    if (merged === known) return
+    this.unstored = { ...this.unstored, history: merged }
+    this.storeUpdate()
+  }
+
+  write(ring: Ring = this.ring, history: History = this.history): void {
+    const text = (each: History) => Buffer.from(encodeHistory(each)).toString('base64')
+    const kept = { ring: ringToJson(ring), history: text(history), settled: text(this.settled) }
+    this.ports.directory?.writeJson(ringFile, kept)
+  }
+
+  /** While the disk fails, requests keep using the stored ring, and the write is retried. */
+  private storeUpdate(): void {
+    clearTimeout(this.retry)
+    const { ring, history } = this.unstored ?? {}
+    try {
+      this.write(ring, history)
+      if (ring !== undefined && ring.change === undefined) this.ports.directory?.setNodes(ring.nodes.length)
+    } catch (error) {
+      return this.storeLater(error as Error)
+    }
+    this.unstored = undefined
+    this.failure = undefined
+    if (history !== undefined) this.history = history
+    if (ring !== undefined) this.useRing(ring)
+    if (history !== undefined) void this.beginNextChange()
+  }
+
+  private storeLater(cause: Error): void {
+    const reason = `the membership change is paused, and continues when it can be stored: ${cause.message}`
+    if (this.failure?.message !== reason) this.ports.log('error', reason)
+    this.failure = new RingspunError('storage-failed', reason, {}, cause)
+    this.checkWaiting()
+    if (!this.closed) this.retry = setTimeout(() => this.storeUpdate(), retryMs).unref()
+  }
+
+  private useRing(ring: Ring): void {
     const before = this.ring
     this.ring = ring
-    this.write()
     this.checkWaiting()
+    this.ports.stored(ring, before)
     if (ring.change !== undefined) return
     setImmediate(() => void this.beginNextChange())
-    this.ports.directory?.setNodes(ring.nodes.length)
     const gone = before.nodes.filter((node) => !ring.nodes.includes(node))
     for (const node of gone) this.removeLater(node)
     this.ports.log('info', `ring epoch ${ring.epoch} has the nodes ${ring.nodes.join(' ')}`)
   }
 
-  write(): void {
-    const text = (history: History) => Buffer.from(encodeHistory(history)).toString('base64')
-    const kept = { ring: ringToJson(this.ring), history: text(this.history), settled: text(this.settled) }
-    this.ports.directory?.writeJson(ringFile, kept)
-  }
-
-  /** Takes in changes that gossip has brought. They are stored when this returns. */
-  merge(history: History): void {
-    const merged = mergeHistories(this.history, history)
-    if (merged === this.history) return
-    this.history = merged
-    this.write()
-    void this.beginNextChange()
-  }
-
   /** Begins the change that the history asks for, if no other is going on. */
   async beginNextChange(): Promise<void> {
-    if (this.closed || this.startsNodes || this.ring.change !== undefined) return
+    if (this.closed || this.startsNodes || this.isChanging) return
     const { history, ports } = this
     const now = { history: this.settled, ring: this.ring }
     const owners = nextOwners(now, history, rebalance, ports.copies())
@@ -160,6 +199,10 @@ export class Membership {
     ports.beginChange(owners)
   }
 
+  private get isChanging(): boolean {
+    return this.ring.change !== undefined || this.unstored !== undefined
+  }
+
   private checkWaiting(): void {
     this.waiting = this.waiting.filter((isDone) => !isDone())
   }
@@ -175,11 +218,12 @@ export class Membership {
 
   close(): void {
     this.closed = true
+    clearTimeout(this.retry)
     for (const timer of this.leaving) clearTimeout(timer)
   }
 
   plan(options: PlanOptions): Plan {
-    if (this.ring.change !== undefined || this.committing) {
+    if (this.isChanging || this.committing) {
       throw new RingspunError(
         'membership-invalid',
         'an earlier change of members is not done: wait until its transfers have ended',
@@ -253,9 +297,11 @@ export class Membership {
         reject(new RingspunError('deadline', reason, { seconds: begunMsMax / 1000 }))
       }, begunMsMax)
       this.waiting.push(() => {
-        if (!isSettled() || this.startsNodes) return false
+        const { failure } = this
+        if (failure === undefined && (!isSettled() || this.startsNodes)) return false
         clearTimeout(late)
-        resolve()
+        if (failure === undefined) resolve()
+        else reject(failure)
         return true
       })
       this.checkWaiting()

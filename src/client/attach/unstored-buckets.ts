@@ -1,0 +1,189 @@
+// Bucket properties that an attached thread already uses, but that the owning thread has not stored yet.
+// `cluster.bucket()` is synchronous and cannot wait for the disk, so the writes to that bucket wait instead.
+//
+// Invariant: no write leaves this thread while properties that it may depend on are not on disk. If they
+// cannot be stored, the waiting writes are refused, and the next write tries to store them again.
+
+import { RingspunError } from '../../base/errors.js'
+import { bucketOf } from '../../base/internal-key.js'
+import { type Envelope, PlainEnvelope } from '../../protocol/envelope.js'
+import type { BucketProperties } from '../api.js'
+import type { Buckets } from '../buckets.js'
+import { isPlainCache } from '../cache/bucket-properties.js'
+import type { Failure } from './handle.js'
+
+type Given = Partial<BucketProperties>
+
+/** Why the owning thread did not store the properties, and which ones it has instead. */
+export interface NotStored extends Failure {
+  /** Undefined if the bucket does not exist. */
+  readonly stored: Given | undefined
+}
+
+interface Change {
+  readonly properties: Given
+  /** The caller of `setBucket`. A change without one belongs to a `Bucket` object, and outlives a failure. */
+  readonly caller?: { resolve(): void; reject(error: RingspunError): void }
+}
+
+interface Unstored {
+  /** In call order. Only the first one is ever in flight. */
+  changes: Change[]
+  waiting: Envelope[]
+  isInFlight: boolean
+  /** The result of the last attempt to store the first change. */
+  failure: NotStored | undefined
+}
+
+export interface UnstoredPorts {
+  readonly buckets: Buckets
+  /** Without a data directory nothing is stored, and no write waits. */
+  readonly hasDirectory: boolean
+  /** Asks the owning thread to store the properties. Never calls back once that thread is gone. */
+  readonly store: (name: string, properties: Given, done: (failure: NotStored | undefined) => void) => void
+  readonly send: (request: Envelope) => void
+  readonly reply: (response: Envelope) => void
+  readonly logError: (text: string) => void
+}
+
+export class UnstoredBuckets {
+  private readonly ports: UnstoredPorts
+  private readonly unstored = new Map<string, Unstored>()
+
+  constructor(ports: UnstoredPorts) {
+    this.ports = ports
+  }
+
+  /** Applies the properties of a new `Bucket` object. Throws if this thread can tell that they are invalid. */
+  use(name: string, properties: Given): void {
+    const { buckets } = this.ports
+    this.dropRejected(name)
+    const last = this.unstored.get(name)?.changes.at(-1)
+    if (buckets.has(name) && !buckets.isNews(name, properties) && last?.caller === undefined) return
+    buckets.set(name, properties)
+    this.enqueue(name, { properties })
+  }
+
+  /** Applies the properties at once, and resolves when they are stored. A failure reverts them. */
+  set(name: string, properties: Given): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.dropRejected(name)
+      this.ports.buckets.set(name, properties)
+      this.enqueue(name, { properties, caller: { resolve, reject } })
+    })
+  }
+
+  /** Returns true if the request has to wait. It is then sent or refused later. */
+  intercept(envelope: Envelope): boolean {
+    if (this.unstored.size === 0 || !this.ports.hasDirectory) return false
+    const { message } = envelope
+    if (message.type !== 'put' && message.type !== 'get') return false
+    const name = bucketOf(message.key)
+    const bucket = this.unstored.get(name)
+    if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))
+      return false
+    // A read waits only to keep its place behind a write.
+    if (message.type === 'get' && bucket.waiting.length === 0) return false
+    bucket.waiting.push(envelope)
+    this.storeNext(name, bucket)
+    return true
+  }
+
+  /** Hands the changes to the attachment that replaces this one. `Requests` moves or fails what waits. */
+  moveTo(next: UnstoredBuckets): void {
+    for (const [name, { changes }] of this.unstored) {
+      for (const change of changes) {
+        next.reapply(name, change)
+        next.enqueue(name, change)
+      }
+    }
+    this.unstored.clear()
+  }
+
+  /** Rejects the `setBucket` calls that are still waiting. */
+  close(errorOf: (bucket: string) => RingspunError): void {
+    for (const [name, { changes }] of this.unstored)
+      for (const { caller } of changes) caller?.reject(errorOf(name))
+    this.unstored.clear()
+  }
+
+  private enqueue(name: string, change: Change): void {
+    const bucket = this.unstored.get(name) ?? {
+      changes: [],
+      waiting: [],
+      isInFlight: false,
+      failure: undefined,
+    }
+    this.unstored.set(name, bucket)
+    bucket.changes.push(change)
+    this.storeNext(name, bucket)
+  }
+
+  private storeNext(name: string, bucket: Unstored): void {
+    if (bucket.isInFlight) return
+    const [change] = bucket.changes
+    if (change === undefined) {
+      this.unstored.delete(name)
+      for (const envelope of bucket.waiting) this.ports.send(envelope)
+      return
+    }
+    bucket.isInFlight = true
+    this.ports.store(name, change.properties, (failure) => {
+      bucket.isInFlight = false
+      if (failure !== undefined) return this.failed(name, bucket, failure)
+      bucket.failure = undefined
+      bucket.changes.shift()?.caller?.resolve()
+      this.storeNext(name, bucket)
+    })
+  }
+
+  private failed(name: string, bucket: Unstored, failure: NotStored): void {
+    const { code, reason, details } = failure
+    const [first] = bucket.changes as [Change]
+    for (const envelope of bucket.waiting.splice(0)) this.refuse(envelope, failure)
+    if (first.caller !== undefined) {
+      first.caller.reject(new RingspunError(code, reason, details))
+      this.revert(name, bucket, failure, bucket.changes.slice(1))
+      return this.storeNext(name, bucket)
+    }
+    if (bucket.failure?.reason !== reason) this.ports.logError(reason)
+    bucket.failure = failure
+    // Later changes build on this one, so they fail with it.
+    for (const { caller } of bucket.changes) caller?.reject(new RingspunError(code, reason, details))
+    const kept = bucket.changes.filter(({ caller }) => caller === undefined)
+    if (kept.length < bucket.changes.length) this.revert(name, bucket, failure, kept)
+  }
+
+  private refuse(envelope: Envelope, { code, reason }: NotStored): void {
+    const { from, to, request, message } = envelope
+    if (message.type !== 'put') return this.ports.send(envelope)
+    const refusal = { type: 'put-failed', code, details: { because: reason } } as const
+    this.ports.reply(new PlainEnvelope(from, to, request, 0, refusal))
+  }
+
+  /** Invalid properties will never be stored, so the next call that opens or changes the bucket discards them. */
+  private dropRejected(name: string): void {
+    const bucket = this.unstored.get(name)
+    const failure = bucket?.failure
+    if (bucket === undefined || failure === undefined) return
+    if (failure.code === 'storage-unavailable' || bucket.isInFlight) return
+    bucket.failure = undefined
+    this.revert(name, bucket, failure, bucket.changes.slice(1))
+    this.storeNext(name, bucket)
+  }
+
+  /** Returns to the stored properties, with the `kept` changes on top. */
+  private revert(name: string, bucket: Unstored, { stored }: NotStored, kept: Change[]): void {
+    bucket.changes = kept
+    this.ports.buckets.reset(name, stored)
+    for (const change of kept) this.reapply(name, change)
+  }
+
+  private reapply(name: string, { properties }: Change): void {
+    try {
+      this.ports.buckets.set(name, properties)
+    } catch {
+      // The owning thread rejects the change for the same reason, and that reaches the caller.
+    }
+  }
+}
