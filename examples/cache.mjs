@@ -1,19 +1,20 @@
-// A cache that all threads of a process share: four of them want the same page at once, and one loads it. Run it:
-// node examples/cache.mjs
+// A cache shared by all threads of a process: four threads request the same page at once, and only one
+// renders it.
+// Run it with: node examples/cache.mjs
 
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import { Cluster } from 'ringspun'
 
 const options = { ttl: 60_000, grace: 600_000, retryAfter: 0 }
 
-/** What each thread does, the first one included. */
+/** Runs in every thread, including the main thread. */
 async function visit(cluster, visitors) {
   const pages = cluster.cache('pages', options)
-  const slowly = async () => {
+  const render = async () => {
     await new Promise((resolve) => setTimeout(resolve, 200))
     return '<h1>News</h1>'
   }
-  const all = Array.from({ length: visitors }, () => pages.getOrSet('/news', slowly))
+  const all = Array.from({ length: visitors }, () => pages.getOrSet('/news', render))
   return (await Promise.all(all)).filter((page) => page === '<h1>News</h1>').length
 }
 
@@ -21,11 +22,11 @@ if (isMainThread) {
   const cluster = await Cluster.open({ nodes: 3 })
   const workers = [1, 2, 3].map(() => new Worker(new URL(import.meta.url), { workerData: cluster.handle() }))
   const answers = workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))
-  console.log('In each of four threads, a thousand visitors want the same page, which takes 200 ms to make.')
+  console.log('In each of four threads, a thousand visitors request a page that takes 200 ms to render.')
   const served = await Promise.all([visit(cluster, 1000), ...answers])
   const pages = cluster.cache('pages', options)
   console.log(
-    `${served.reduce((sum, each) => sum + each)} visitors have the page. It was made ${pages.stats().loads} time.`,
+    `${served.reduce((sum, each) => sum + each)} visitors got the page. It was rendered ${pages.stats().loads} time.`,
   )
 
   console.log('\nThe page is invalidated, and now the origin is down.')

@@ -1,5 +1,6 @@
-// A shopping cart: writes are never refused, and concurrent ones are kept side by side until the application merges them
-// (Dynamo, sections 4.4 and 6.3). Run it: node examples/cart.mjs
+// A shopping cart that is always writable. Concurrent writes are kept as siblings until the application
+// merges them (Dynamo, sections 4.4 and 6.3).
+// Run it with: node examples/cart.mjs
 
 import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster, RingspunError } from 'ringspun'
@@ -15,7 +16,9 @@ console.log(`Look: the cart has ${seen.values.length} versions, and no item is l
 
 // The context says which versions this write replaces.
 await carts.put('ann', merge(seen.values), { context: seen.context })
-console.log(`Merged and written with its context, it has ${(await carts.get('ann')).values.length} version.`)
+console.log(
+  `After writing the merged cart with its context, it has ${(await carts.get('ann')).values.length} version.`,
+)
 
 let reads = 0
 let divergent = 0
@@ -27,13 +30,13 @@ async function add(cart, item) {
       if (values.length > 1) divergent++
       return await carts.put(cart, merge([...values, item]), { context })
     } catch (error) {
-      // The node that coordinated the write may have ended. To add the same item again does no harm.
+      // The coordinator may have crashed. Adding an item is idempotent, so it is safe to retry.
       if (!(error instanceof RingspunError) || tries === 10) throw error
     }
   }
 }
 
-console.log('\nFive robots put 40 items each into one cart, all at once. In between, a node is killed.')
+console.log('\nFive robots put 40 items each into one cart, concurrently, while a node is killed.')
 const robots = [1, 2, 3, 4, 5].map(async (robot) => {
   for (let item = 1; item <= 40; item++) {
     await add('robots', `item ${robot}.${item}`)
@@ -46,6 +49,6 @@ console.log(`Look: ${divergent} of ${reads} reads saw more than one version.`)
 console.log(`The cart has ${items.length} of 200 items.`)
 const isBack = ({ node, state, generation }) => node === 2 && state === 'up' && generation > 1
 while (!cluster.status().nodes.some(isBack)) await wait(50)
-console.log('The node has restarted by itself.')
+console.log('The node restarted automatically.')
 
 await cluster.close()

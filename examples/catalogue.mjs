@@ -1,5 +1,6 @@
-// A catalogue of products: reads need one replica, writes need all of them (Dynamo, section 6). Reads are as quick as can be, and
-// still never old. Run it: node examples/catalogue.mjs
+// A product catalog in which reads need one replica and writes need all three (Dynamo, section 6). Reads are
+// as fast as possible, and still never stale.
+// Run it with: node examples/catalogue.mjs
 
 import { Cluster } from 'ringspun'
 
@@ -20,33 +21,30 @@ async function customer() {
     const found = await products.getMany(keys)
     reads += found.length
     missing += found.filter(({ value }) => value === undefined).length
-    // Leaves the thread to the refresh: reads from shared memory take no time to wait in.
+    // Reads from shared memory never yield to the event loop, so give the refresh a chance to run.
     await new Promise((resolve) => setImmediate(resolve))
   }
 }
 const customers = [customer(), customer()]
-const began = performance.now()
+const started = performance.now()
 await products.putMany(edition(12))
-const seconds = (performance.now() - began) / 1000
+const seconds = (performance.now() - started) / 1000
 isRefreshing = false
 await Promise.all(customers)
 console.log(
-  `Look: the refresh took ${seconds.toFixed(2)} s, beside ${reads} reads, of which ${missing} found nothing.`,
+  `Look: the refresh took ${seconds.toFixed(2)} s, during ${reads} reads, of which ${missing} found nothing.`,
 )
 
 const prices = (await products.getMany(edition().map(([key]) => key))).map(({ value }) => value.price)
 console.log(`After it, ${prices.filter((price) => price !== 12).length} products have an old price.`)
 
-console.log('\nWhat it costs: while one node is cut off, customers read on, but no write can be confirmed.')
+console.log('\nThe trade-off: while one node is isolated, reads continue, but no write is acknowledged.')
 cluster.faults.isolate(2)
 console.log('Read:', (await products.get('product 1')).value)
 const change = () => products.put('product 1', { price: 15 }, { timeout: 1000 })
-await change().catch(({ outcome }) => console.log(`Write: ${outcome}, one replica has not answered.`))
+await change().catch(({ outcome }) => console.log(`Write: ${outcome}, because one replica did not respond.`))
 cluster.faults.heal()
 await change()
-console.log(
-  'The node is back, and the same write again is confirmed:',
-  (await products.get('product 1')).value,
-)
+console.log('The node is back, and the retried write succeeds:', (await products.get('product 1')).value)
 
 await cluster.close()

@@ -1,5 +1,6 @@
-// The common case: three copies, of which two answer each read and each write (Dynamo, section 6). A tour of get, put, delete and
-// scan. Run it: node examples/common.mjs
+// The common configuration: three replicas, with read and write quorums of two (Dynamo, section 6). This is a
+// tour of get, put, delete and scan.
+// Run it with: node examples/common.mjs
 
 import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster } from 'ringspun'
@@ -8,9 +9,9 @@ const cluster = await Cluster.open({ nodes: 4 })
 const users = cluster.bucket('users', { conflicts: 'last-write-wins', n: 3, r: 2, w: 2 })
 
 const written = await users.put('ann', { city: 'Oslo' })
-console.log(`Look: ${written.w} copies were stored when put returned; the third follows.`)
+console.log(`Look: ${written.w} replicas were stored when put returned; the third follows.`)
 console.log('get:', (await users.get('ann')).value)
-console.log('get, of a key that does not exist:', (await users.get('bob')).value)
+console.log('get of a missing key:', (await users.get('bob')).value)
 
 const first = await users.put('bob', { city: 'Rome' }, { condition: 'absent' }).then(() => 'written')
 const second = await users.put('bob', { city: 'Bari' }, { condition: 'absent' }).catch(({ code }) => code)
@@ -34,9 +35,9 @@ cluster.faults.kill(3)
 const keys = Array.from({ length: 1000 }, (_, i) => `user ${i}`)
 const found = await users.getMany(keys)
 await users.putMany(found.map(({ value }) => [`user ${value.number}`, { number: value.number + 1 }]))
-console.log('Look: every request was answered, because two copies are enough.')
+console.log('Look: every request succeeded, because two replicas are enough.')
 const isBack = ({ node, state, generation }) => node === 3 && state === 'up' && generation > 1
 while (!cluster.status().nodes.some(isBack)) await wait(50)
-console.log('The node has restarted by itself.')
+console.log('The node restarted automatically.')
 
 await cluster.close()

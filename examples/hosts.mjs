@@ -1,5 +1,6 @@
-// Two hosts share carts by a server of NATS JetStream. While it is away each host goes on alone, and in the end both have everything. Here they
-// are two clusters of one process. Run it: node examples/hosts.mjs
+// Two hosts share carts through a NATS JetStream server. While the server is down, each host works on its
+// own, and afterwards they converge. Here, the hosts are two clusters in one process.
+// Run it with: node examples/hosts.mjs
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +14,7 @@ import { Cluster } from 'ringspun'
 const dir = mkdtempSync(join(tmpdir(), 'ringspun-'))
 process.once('exit', () => rmSync(dir, { recursive: true, force: true }))
 
-/** On loopback. The port -1 stands for any free one. */
+/** Starts NATS on the loopback interface. Port -1 picks a free port. */
 async function startServer(port) {
   const options = ['--jetstream', '--store_dir', join(dir, 'nats'), '--addr', '127.0.0.1', '--port', port]
   const server = spawn('nats-server', options, { stdio: ['ignore', 'ignore', 'pipe'] })
@@ -48,9 +49,9 @@ console.log('Ann adds milk in Oslo. Rome has:', (await rome.get('ann', { home: t
 server.kill()
 await once(server, 'exit')
 await Promise.all([oslo.put('ann', ['tea']), rome.put('ann', ['jam'])])
-console.log('\nThe server has ended. Ann adds tea in Oslo, and jam in Rome.')
+console.log('\nThe server is down. Ann adds tea in Oslo, and jam in Rome.')
 const carts = () => Promise.all([oslo, rome].map(async (bucket) => (await bucket.get('ann')).value))
-console.log('Each host has what it knows of:', await carts())
+console.log('Each host sees only its own new item:', await carts())
 
 const { server: next } = await startServer(port)
 while ((await carts()).some((cart) => cart.length < 3)) await wait(50)

@@ -1,5 +1,5 @@
-// Sessions of web users: the last write wins, and a session that is not renewed expires (Dynamo, section 6). Run it:
-// node examples/session.mjs
+// Web sessions: the last write wins, and a session expires unless it is renewed (Dynamo, section 6).
+// Run it with: node examples/session.mjs
 
 import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster } from 'ringspun'
@@ -18,19 +18,19 @@ console.log('Ann logs in, and then changes the language in two tabs at the same 
 await sessions.put('ann', { language: 'en' })
 await Promise.all([sessions.put('ann', { language: 'no' }), sessions.put('ann', { language: 'it' })])
 const { values, expiresAt } = await sessions.get('ann')
-console.log(`Look: ${values.length} version is left, that of the later click:`, values[0])
+console.log(`Look: ${values.length} version is left, from the later click:`, values[0])
 console.log(
   `It expires in ${Math.round((expiresAt - Date.now()) / minutes)} minutes, unless a click renews it.`,
 )
 
-console.log('\nA thousand visitors come, whose sessions expire after 5 seconds. One of them logs in.')
-const began = Date.now()
+console.log('\nA thousand visitors arrive, with sessions that expire after 5 seconds. One of them logs in.')
+const started = Date.now()
 const visitors = Array.from({ length: 1000 }, (_, i) => [`visitor ${i}`, { language: 'en' }])
 await sessions.putMany(visitors, { ttl: 5000 })
 await sessions.expire('visitor 7', Date.now() + 30 * minutes)
 
 while ((await sessions.count()) > 2) await wait(100)
-console.log(`Look: ${((Date.now() - began) / 1000).toFixed(1)} seconds later, two sessions are left:`)
+console.log(`Look: ${((Date.now() - started) / 1000).toFixed(1)} seconds later, two sessions are left:`)
 const left = []
 for await (const key of sessions.keys({ keyType: 'text' })) left.push(key)
 console.log(left.sort())

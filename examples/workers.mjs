@@ -1,5 +1,6 @@
-// Several processes that share one cluster: the workers of node:cluster serve the same carts, and make a page once for all of them. Each
-// opens the cluster by the same line. Run it: node examples/workers.mjs
+// Several processes share one cluster. The node:cluster workers all open it the same way, serve the same
+// carts, and render a page only once between them.
+// Run it with: node examples/workers.mjs
 
 import workers from 'node:cluster'
 import { once } from 'node:events'
@@ -12,13 +13,13 @@ import { Cluster, RingspunError } from 'ringspun'
 const dir = process.env.SHOP ?? mkdtempSync(join(tmpdir(), 'ringspun-'))
 const merge = (versions) => [...new Set(versions.flat())].sort()
 
-/** What each worker does: `POST /ann?item=milk` adds to a cart, `GET /ann` shows it. */
+/** Runs in each worker. `POST /ann?item=milk` adds to a cart, and `GET /ann` returns it. */
 async function serve() {
-  // `shared: true` keeps the nodes for a minute after the last worker.
+  // With `shared: true`, the nodes would keep running for a minute after the last worker exits.
   const cluster = await Cluster.open({ dir, shared: { lingerMs: 1_000 }, nodes: 3 })
   const carts = cluster.bucket('carts', { conflicts: 'siblings' })
   const pages = cluster.cache('pages', { ttl: 60_000 })
-  const answers = {
+  const handlers = {
     async POST(cart, item) {
       for (let tries = 1; ; tries++) {
         try {
@@ -26,7 +27,7 @@ async function serve() {
           await carts.put(cart, merge([...values, item]), { context })
           return 'added'
         } catch (error) {
-          // To add the same item again does no harm.
+          // Adding an item is idempotent, so it is safe to retry.
           if (!(error instanceof RingspunError) || tries === 10) throw error
         }
       }
@@ -34,26 +35,26 @@ async function serve() {
     async GET(cart) {
       const news = await pages.getOrSet('/news', async () => {
         await new Promise((resolve) => setTimeout(resolve, 200))
-        return `made by worker ${process.pid}`
+        return `rendered by worker ${process.pid}`
       })
       return JSON.stringify({ news, items: merge((await carts.get(cart)).values) })
     },
   }
   const server = createServer(async ({ method, url }, response) => {
     const { pathname, searchParams } = new URL(url, 'http://shop')
-    response.end(await answers[method](pathname, searchParams.get('item')))
+    response.end(await handlers[method](pathname, searchParams.get('item')))
   })
-  // The workers share this port, which the system has chosen.
+  // The workers share this port, which the operating system picks.
   server.listen(0, '127.0.0.1', () => process.send(server.address().port))
   process.once('SIGTERM', async () => {
-    // Open requests get their answers first.
+    // Finish the in-flight requests first.
     await new Promise((resolve) => server.close(resolve))
     await cluster.close()
     process.disconnect()
   })
 }
 
-/** Replaces a worker as a deploy does: the next one serves before the last one ends. */
+/** Replaces a worker as in a rolling deploy: the new one is serving before the old one exits. */
 async function replace(worker) {
   const next = workers.fork({ SHOP: dir })
   await once(next, 'message')
@@ -74,9 +75,9 @@ async function drive() {
   const views = await Promise.all(Array.from({ length: 30 }, async () => (await ask('/ann')).json()))
   console.log(`The cart has ${views[0].items.length} of 60 items.`)
   const pages = new Set(views.map(({ news }) => news))
-  console.log(`30 visitors have read the news, which were made ${pages.size} time.`)
+  console.log(`30 visitors read the news page, which was rendered ${pages.size} time.`)
 
-  console.log('\nA deploy replaces all workers, while Ann goes on.')
+  console.log('\nA deploy replaces all workers, while Ann keeps shopping.')
   let isOver = false
   const deploy = (async () => {
     for (const worker of running) running = [...running.slice(1), await replace(worker)]
@@ -86,10 +87,10 @@ async function drive() {
   while (!isOver) await add(items++)
   await deploy
   const after = await (await ask('/ann')).json()
-  console.log(`Look: she has added ${items - 60} items meanwhile.`)
+  console.log(`Look: she added ${items - 60} items during the deploy.`)
   console.log(`The cart has ${after.items.length === items ? 'all' : after.items.length} of them.`)
   console.log(
-    `The news are ${pages.has(after.news) ? 'still' : 'no longer'} those that the first workers made.`,
+    `The news page is ${pages.has(after.news) ? 'still' : 'no longer'} the one that the old workers rendered.`,
   )
   for (const worker of running) worker.kill('SIGTERM')
 }

@@ -15,35 +15,35 @@ const outputs: Readonly<Record<string, string>> = {
   'cart.mjs': `
 Ann adds milk on her phone and tea on her laptop, at the same time.
 Look: the cart has # versions, and no item is lost: [ 'milk', 'tea' ]
-Merged and written with its context, it has 1 version.
+After writing the merged cart with its context, it has 1 version.
 
-Five robots put 40 items each into one cart, all at once. In between, a node is killed.
+Five robots put 40 items each into one cart, concurrently, while a node is killed.
 Look: # of # reads saw more than one version.
 The cart has 200 of 200 items.
-The node has restarted by itself.
+The node restarted automatically.
 `,
   'session.mjs': `
 Ann logs in, and then changes the language in two tabs at the same time.
-Look: # version is left, that of the later click: { language: 'it' }
+Look: # version is left, from the later click: { language: 'it' }
 It expires in 30 minutes, unless a click renews it.
 
-A thousand visitors come, whose sessions expire after 5 seconds. One of them logs in.
+A thousand visitors arrive, with sessions that expire after 5 seconds. One of them logs in.
 Look: # seconds later, two sessions are left:
 [ 'ann', 'visitor 7' ]
 `,
   'catalogue.mjs': `
 20000 products cost 10 each. While customers read, all of them get a new price.
-Look: the refresh took # s, beside # reads, of which 0 found nothing.
+Look: the refresh took # s, during # reads, of which 0 found nothing.
 After it, 0 products have an old price.
 
-What it costs: while one node is cut off, customers read on, but no write can be confirmed.
+The trade-off: while one node is isolated, reads continue, but no write is acknowledged.
 Read: { price: 12 }
-Write: indeterminate, one replica has not answered.
-The node is back, and the same write again is confirmed: { price: 15 }
+Write: indeterminate, because one replica did not respond.
+The node is back, and the retried write succeeds: { price: 15 }
 `,
   'cache.mjs': `
-In each of four threads, a thousand visitors want the same page, which takes 200 ms to make.
-4000 visitors have the page. It was made 1 time.
+In each of four threads, a thousand visitors request a page that takes 200 ms to render.
+4000 visitors got the page. It was rendered 1 time.
 
 The page is invalidated, and now the origin is down.
 Visitors still get: <h1>News</h1>
@@ -51,38 +51,38 @@ Visitors still get: <h1>News</h1>
   'workers.mjs': `
 Three workers serve one shop. Ann puts 60 items into her cart, all at once.
 The cart has 60 of 60 items.
-30 visitors have read the news, which were made 1 time.
+30 visitors read the news page, which was rendered 1 time.
 
-A deploy replaces all workers, while Ann goes on.
-Look: she has added # items meanwhile.
+A deploy replaces all workers, while Ann keeps shopping.
+Look: she added # items during the deploy.
 The cart has all of them.
-The news are still those that the first workers made.
+The news page is still the one that the old workers rendered.
 `,
   'stock.mjs': `
-60 customers want one of 50 lamps each, all at once, and click twice. In between, two nodes are killed.
+60 customers want one of 50 lamps each, and all click twice at once, while two nodes are killed.
 50 customers have a lamp, there are 50 orders, and the stock is { left: 0, open: {} }
 
-Two lamps come back. A program takes one for an order, and ends before it has written the order.
+Two lamps come back. A process reserves one, and exits before it writes the order.
 Order 99: undefined
-The next program finishes it: { product: 'lamp', pieces: 1 }
+The next process completes it: { product: 'lamp', quantity: 1 }
 `,
   'common.mjs': `
-Look: # copies were stored when put returned; the third follows.
+Look: # replicas were stored when put returned; the third follows.
 get: { city: 'Oslo' }
-get, of a key that does not exist: undefined
+get of a missing key: undefined
 put, if absent: written, then condition-failed
 delete: bob existed: true. Now: undefined
 scan: 1001 entries, in pages of about 100.
 
 Now a node is killed, while all users are read and written.
-Look: every request was answered, because two copies are enough.
-The node has restarted by itself.
+Look: every request succeeded, because two replicas are enough.
+The node restarted automatically.
 `,
   'hosts.mjs': `
 Ann adds milk in Oslo. Rome has: [ 'milk' ]
 
-The server has ended. Ann adds tea in Oslo, and jam in Rome.
-Each host has what it knows of: [ [ 'milk', 'tea' ], [ 'jam', 'milk' ] ]
+The server is down. Ann adds tea in Oslo, and jam in Rome.
+Each host sees only its own new item: [ [ 'milk', 'tea' ], [ 'jam', 'milk' ] ]
 
 The server is back, and both hosts have everything: [ [ 'jam', 'milk', 'tea' ], [ 'jam', 'milk', 'tea' ] ]
 `,
