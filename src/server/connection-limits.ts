@@ -14,6 +14,10 @@ export interface ConnectionLimits {
   /** With more bytes of waiting replies, a client that has read nothing for `outputStallMsMax` is disconnected. */
   readonly outputBytesMax: number
   readonly outputStallMsMax: Millis
+  /** Bytes of replies of all connections together, whether unread or still being built (reply-budget.ts). */
+  readonly replyBytesTotalMax: number
+  /** How long a client may read nothing while more than half of `replyBytesTotalMax` is in use. */
+  readonly outputStallSecondsMaxTight: number
   /** With more bytes of waiting messages of channels, the client is disconnected at once. */
   readonly pushBytesMax: number
   /** The longest time from the first to the last byte of a request, plus one second per `requestBytesPerSecond`. */
@@ -36,6 +40,8 @@ export const connectionLimits: ConnectionLimits = {
   outputPauseBytes: MiB,
   outputBytesMax: 8 * MiB,
   outputStallMsMax: 10_000,
+  replyBytesTotalMax: 128 * MiB,
+  outputStallSecondsMaxTight: 3,
   pushBytesMax: 32 * MiB,
   requestMsMax: 60_000,
   requestBytesPerSecond: 64 * 1024,
@@ -49,13 +55,25 @@ export const connectionLimits: ConnectionLimits = {
 /** Expected bytes of a reply, before the first one. */
 const replyBytesGuess = 64 * 1024
 
+/** Predicts the size of the next reply: the largest recent one, which counts less with each further reply. */
+export class SizeEstimate {
+  bytes: number
+
+  constructor(bytes: number) {
+    this.bytes = bytes
+  }
+
+  note(bytes: number): void {
+    this.bytes = Math.max(bytes, this.bytes - (this.bytes >>> 3))
+  }
+}
+
 /** Bounds the commands that run at the same time: those of a pipeline, or those of one EXEC. */
 export class CommandWindow {
   /** Of the open requests. */
   requestBytes = 0
   private readonly limits: ConnectionLimits
-  /** The largest recent reply, which counts less with time. */
-  private replyBytesExpected = replyBytesGuess
+  private readonly replySize = new SizeEstimate(replyBytesGuess)
 
   constructor(limits: ConnectionLimits) {
     this.limits = limits
@@ -64,12 +82,12 @@ export class CommandWindow {
   /** Whether one more command may join the `open` ones, while only this share of each bound may be used. */
   hasRoom(open: number, share: number): boolean {
     const { inFlightMax, inFlightBytesMax } = this.limits
-    const bytes = Math.max(open * this.replyBytesExpected, this.requestBytes)
+    const bytes = Math.max(open * this.replySize.bytes, this.requestBytes)
     return open < inFlightMax * share && bytes < inFlightBytesMax * share
   }
 
   noteReply(bytes: number): void {
-    this.replyBytesExpected = Math.max(bytes, this.replyBytesExpected - (this.replyBytesExpected >>> 3))
+    this.replySize.note(bytes)
   }
 }
 

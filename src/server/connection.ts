@@ -3,12 +3,11 @@
 //
 //   chunk -> parser -> dispatch --(lanes of its keys)--> run -> finish -> encode -> send
 //
-// Invariants: replies have the order of the requests. Open requests, their bytes and the bytes of waiting replies are bounded, and the
-// incomplete requests of all connections together (connection-limits.ts): at a bound the connection stops reading. A client that does not read its replies is disconnected (`outputBytesMax`,
-// `outputStallMsMax`).
+// Invariants: replies have the order of the requests. Open requests and unread replies are bounded for each
+// connection (connection-limits.ts) and for all together (reply-budget.ts). At a bound the connection stops
+// reading. A client that does not read its replies is disconnected (output.ts).
 
 import type { Socket } from 'node:net'
-import { latin1Slice } from '../base/bytes.js'
 import type { Millis } from '../base/units.js'
 import type { Command, Session } from './commands/command.js'
 import { notAuthenticated } from './commands/connection.js'
@@ -17,14 +16,31 @@ import { findCommand } from './commands/table.js'
 import { enqueue, refuseRequest } from './commands/transaction.js'
 import { CommandWindow, type ConnectionLimits, type RequestRoom, smallBytes } from './connection-limits.js'
 import { KeyOrder, laneOf } from './key-order.js'
+import { Output } from './output.js'
+import type { ReplyBudget } from './reply-budget.js'
 import { ProtocolError, RequestParser } from './resp/parser.js'
 import { error, type Reply, replyBytes } from './resp/reply.js'
 import type { ReplyWriter } from './resp/writer.js'
-import { isPlain, isSilent, mayRunSubscribed } from './session-rules.js'
+import {
+  isHttp,
+  isMessage,
+  isPlain,
+  isSilent,
+  keepsCaching,
+  mayRunSubscribed,
+  nameText,
+} from './session-rules.js'
 import { type Slot, SlotQueue } from './slot.js'
 
 /** An argument that exceeds `valueBytesMax` by less is read and refused by its command. A longer one ends the connection. */
 const tooLargeBytes = 4 * 1024 * 1024
+
+export interface SharedByConnections {
+  readonly writer: ReplyWriter
+  readonly limits: ConnectionLimits
+  readonly room: RequestRoom
+  readonly budget: ReplyBudget
+}
 
 export class Connection {
   private readonly socket: Socket
@@ -42,7 +58,7 @@ export class Connection {
   /** The open command with `order: 'alone'`. */
   private alone: Slot | undefined
   private readonly window: CommandWindow
-  private waitingBytes = 0
+  private readonly output: Output
   /** A bound was reached: the connection reads again when half of it is free. */
   private stalled = false
   /** Bytes that the socket had not sent at the beginning of the turn. */
@@ -58,25 +74,16 @@ export class Connection {
   /** When the first byte of an incomplete request arrived (0: there is none), and its bytes so far. */
   private begunAt: Millis = 0
   private begunBytes = 0
-  private handedBytes = 0
-  private takenBytes = 0
-  private progressAt: Millis = Date.now()
   /** When the connection ends unless the client has authenticated. */
   private loginDue: Millis = Number.POSITIVE_INFINITY
   private readonly turn = (): void => this.runTurn()
 
-  /** All connections of a server have the same `writer`, `limits` and `room`. */
-  constructor(
-    socket: Socket,
-    session: Session,
-    writer: ReplyWriter,
-    limits: ConnectionLimits,
-    room: RequestRoom,
-  ) {
+  constructor(socket: Socket, session: Session, { writer, limits, room, budget }: SharedByConnections) {
     this.socket = socket
     this.session = session
     this.writer = writer
     this.limits = limits
+    this.output = new Output(socket, limits, budget, this.turn)
     this.window = new CommandWindow(limits)
     this.room = room
     this.parser = new RequestParser({
@@ -84,13 +91,13 @@ export class Connection {
       onPipeline: (requests) => this.expectReads(requests),
     })
     session.push = (message) => this.push(message)
+    session.draftReply = (args) => this.output.draft(() => this.isOldest(args))
     this.noteLogin()
     this.queue = new SlotQueue(
       (slot, reply) => this.finish(slot, reply),
       (slot, failure) => this.finish(slot, this.failure(slot, failure)),
     )
     socket.on('data', (chunk: Buffer) => this.receive(chunk))
-    socket.on('drain', this.turn)
     socket.on('end', () => {
       this.inputEnded = true
       this.runTurn()
@@ -110,13 +117,14 @@ export class Connection {
     this.ended = true
     this.socket.destroy()
     this.room.take(this.turn, 0)
+    this.output.close()
   }
 
   /** Sends a message that is no reply. A client that does not read them is disconnected, as by Redis. */
   private push(message: Reply): void {
     if (this.ended || this.session.closing) return
     this.finish(this.queue.push([]), message)
-    const waiting = this.waitingBytes + this.socket.writableLength
+    const waiting = this.output.unreadBytes
     if (waiting <= this.limits.pushBytesMax) return
     const text = `redis: disconnected ${this.session.address}: it has not read ${waiting} bytes of messages`
     this.session.server.warnings.warn(text)
@@ -133,13 +141,9 @@ export class Connection {
     if (this.isQuiet())
       return this.refuseLate('nothing came for too long within a large request or transaction')
     if (now > this.loginDue) return this.destroy()
-    const taken = this.handedBytes - this.socket.writableLength
-    if (taken !== this.takenBytes || this.socket.writableLength === 0) this.progressAt = now
-    this.takenBytes = taken
-    const waiting = this.waitingBytes + this.socket.writableLength
-    if (waiting <= this.limits.outputBytesMax || now - this.progressAt < this.limits.outputStallMsMax) return
+    if (!this.output.isStuck(now, this.session.closing || this.inputEnded)) return
     this.session.server.warnings.warn(
-      `redis: disconnected ${this.session.address}: it has not read ${waiting} bytes of replies`,
+      `redis: disconnected ${this.session.address}: it has not read ${this.output.unreadBytes} bytes of replies`,
     )
     this.destroy()
   }
@@ -189,7 +193,7 @@ export class Connection {
     this.turnScheduled = false
     if (this.inTurn || this.ended) return
     this.inTurn = true
-    this.unsentBytes = this.socket.writableLength
+    this.unsentBytes = this.output.unsentBytes
     try {
       for (;;) {
         this.encode()
@@ -212,6 +216,7 @@ export class Connection {
       this.inTurn = false
       this.send()
     }
+    this.output.settle(this.stalled || this.queue.head?.isPostponed === true)
     this.endIfDone()
     if (this.ended) return
     const mustWait = !this.hasRoom() || this.stalled
@@ -231,11 +236,12 @@ export class Connection {
 
   private mayTake(): boolean {
     if (this.session.closing || this.alone !== undefined) return false
-    const open = this.queue.length
-    if (open === 0) return true
+    const { output, queue } = this
+    if (output.isExhausted) return false
+    if (queue.length === 0 && !output.isTight) return true
     const share = this.stalled ? 0.5 : 1
-    const waiting = this.waitingBytes + this.socket.writableLength
-    return this.window.hasRoom(open, share) && waiting < this.limits.outputPauseBytes * share
+    const unread = output.unreadBytes + this.writer.bytes
+    return this.window.hasRoom(queue.length, share) && unread < output.pauseBytes * share
   }
 
   private dispatch(args: readonly Buffer[]): void {
@@ -354,12 +360,14 @@ export class Connection {
   }
 
   private finish(slot: Slot, reply: Reply): void {
+    const bytes = replyBytes(reply)
+    this.window.noteReply(bytes)
+    if (bytes > smallBytes && this.postpone(slot)) return
     slot.reply = reply
     slot.done = true
-    const bytes = replyBytes(reply)
     slot.replyBytes = bytes
-    this.waitingBytes += bytes
-    this.window.noteReply(bytes)
+    this.output.finishedBytes += bytes
+    if (bytes > smallBytes) this.output.charge()
     if (slot.lane !== undefined) {
       const ready = this.queue.ready
       const from = ready.length
@@ -370,6 +378,29 @@ export class Connection {
     // After the promises that are settled already: their replies go out in the same write.
     this.turnScheduled = true
     process.nextTick(this.turn)
+  }
+
+  /**
+   * Drops a large reply to a read when memory is short. The read keeps its lanes, so no later write can
+   * overtake it, and it runs again when it is the oldest request.
+   */
+  private postpone(slot: Slot): boolean {
+    slot.isPostponed = slot.command?.order === 'read' && slot !== this.queue.head && this.output.isTight
+    return slot.isPostponed
+  }
+
+  /** Commands inside EXEC have no slot, and EXEC runs alone. */
+  private isOldest(args: readonly Buffer[]): boolean {
+    const { head } = this.queue
+    return head !== undefined && (head === this.alone || head.args === args)
+  }
+
+  /** Whether the oldest request has waited for its place, and can start now. */
+  private mayStart(slot: Slot): boolean {
+    if (!slot.isPostponed) return slot === this.alone && !slot.started
+    const { output } = this
+    if (output.unsentBytes + this.writer.bytes >= output.pauseBytes) return false
+    return !output.isExhausted || output.mayOverdraw()
   }
 
   /** Commands that become ready meanwhile are appended to the same list, so there is no recursion. */
@@ -385,13 +416,14 @@ export class Connection {
       const slot = queue.head
       if (slot === undefined) return
       if (!slot.done) {
-        if (slot !== this.alone || slot.started) return
+        if (!this.mayStart(slot)) return
+        slot.isPostponed = false
         this.run(slot)
         if (!slot.done) return
       }
-      if (this.socket.writableLength + writer.bytes >= this.limits.outputPauseBytes) return
+      if (this.output.unsentBytes + writer.bytes >= this.limits.outputPauseBytes) return
       if (!slot.silent || isMessage(slot.reply)) writer.write(slot.reply, session.protocol)
-      this.waitingBytes -= slot.replyBytes
+      this.output.finishedBytes -= slot.replyBytes
       this.window.requestBytes -= slot.requestBytes
       if (slot === this.alone) {
         this.alone = undefined
@@ -402,26 +434,19 @@ export class Connection {
   }
 
   private send(): void {
-    const { writer, socket } = this
+    const { writer } = this
     if (writer.bytes === 0) return
     const { statistics } = this.session.server
     statistics.bytesOut += writer.bytes
     statistics.errors += writer.errors
     writer.errors = 0
-    this.handedBytes += writer.bytes
+    const { bytes } = writer
     const pieces = writer.take()
-    if (this.ended || socket.destroyed) return
-    if (pieces.length === 1) {
-      socket.write(pieces[0] as Buffer)
-      return
-    }
-    socket.cork()
-    for (const piece of pieces) socket.write(piece)
-    socket.uncork()
+    if (!this.ended) this.output.send(pieces, bytes)
   }
 
   private endIfDone(): void {
-    if (this.ended || this.queue.length > 0) return
+    if (this.ended || this.queue.length > 0 || !this.output.isFlushed) return
     if (!this.session.closing && !(this.inputEnded && !this.stalled)) return
     this.session.closing = true
     this.ended = true
@@ -449,26 +474,4 @@ export class Connection {
     )
     this.destroy()
   }
-}
-
-/** CLIENT CACHING is about the next command, or about all from MULTI to EXEC, which ends it itself. */
-const keepsCaching: ReadonlySet<string> = new Set(['client', 'multi', 'exec'])
-
-/** A little more than the longest name has. */
-const nameBytesMax = 65
-
-function nameText(name: Buffer): string {
-  return latin1Slice(name, 0, Math.min(name.length, nameBytesMax))
-}
-
-/** CLIENT REPLY OFF does not silence what channels have to say. */
-function isMessage(reply: Reply): boolean {
-  const type = (reply as { readonly type?: string } | null)?.type
-  return type === 'series' || type === 'push'
-}
-
-function isHttp(args: readonly Buffer[]): boolean {
-  const lower = nameText(args[0] as Buffer).toLowerCase()
-  if (lower === 'post' || lower === 'host:') return true
-  return args.length === 3 && (args[2] as Buffer).toString('latin1', 0, 7) === 'HTTP/1.'
 }

@@ -16,10 +16,11 @@ import { endSubscriptions } from './commands/pubsub.js'
 import { singleValue } from './commands/strings.js'
 import { commandTable } from './commands/table.js'
 import { Connection } from './connection.js'
-import { type ConnectionLimits, connectionLimits, RequestRoom } from './connection-limits.js'
+import { type ConnectionLimits, connectionLimits, RequestRoom, SizeEstimate } from './connection-limits.js'
 import { CursorTable } from './cursors.js'
 import { listen, listenOnSocket } from './listen.js'
 import type { Passwords } from './passwords.js'
+import { ReplyBudget } from './reply-budget.js'
 import { ReplyWriter } from './resp/writer.js'
 import type { TlsIdentity } from './tls-identity.js'
 import { KeyspaceNotifications, Tracking } from './tracking.js'
@@ -91,6 +92,7 @@ export function takeConnections(
   const writer = new ReplyWriter()
   const bounds: ConnectionLimits = { ...connectionLimits, ...options.limits }
   const room = new RequestRoom(bounds.unfinishedBytesMax)
+  const budget = new ReplyBudget(bounds.replyBytesTotalMax)
   let lastId = 0
 
   const take = (socket: Socket) => {
@@ -102,7 +104,7 @@ export function takeConnections(
     state.statistics.connections++
     socket.allowHalfOpen = true
     const session = makeSession(++lastId, socket, state, options.socket)
-    const connection = new Connection(socket, session, writer, bounds, room)
+    const connection = new Connection(socket, session, { writer, limits: bounds, room, budget })
     sessions.set(session.id, session)
     connections.set(session.id, connection)
     socket.on('close', () => {
@@ -240,6 +242,7 @@ function makeState(
     },
     passwords: options.passwords,
     openFigures: options.openFigures,
+    valueSize: new SizeEstimate(cluster.options.valueBytesMax),
     startedAt: Date.now(),
     log,
     warnings: new ClientWarnings(log),
@@ -269,8 +272,9 @@ function makeSession(id: number, socket: Socket, server: ServerState, path: stri
         : `${server.settings.host}:${server.settings.port}`,
     connectedAt: now,
     disconnect: () => socket.destroy(),
-    // The connection puts its own in place.
+    // The connection replaces these two.
     push: () => {},
+    draftReply: () => ({ reserve: () => undefined, release: () => {}, isAbandoned: () => true }),
     subscriptions: undefined,
     tracking: undefined,
     isAuthenticated: server.passwords === undefined,

@@ -16,6 +16,8 @@ export class Slot implements Ticket<Slot> {
   replyBytes = 0
   started = false
   done = false
+  /** Its reply was dropped for lack of memory, and it must run again. */
+  isPostponed = false
   /** The client wants no reply (CLIENT REPLY). */
   silent = false
   write = false

@@ -132,7 +132,7 @@ test('commands and bytes of a transaction are limited', async () => {
   )
   const limited = replies.slice('+OK\r\n'.length + most * '+QUEUED\r\n'.length)
   expect(limited).toMatch(
-    /^-ERR batch-too-large: a transaction must have at most 100000 commands \(split the batch\)\r\n-EXECABORT /,
+    /^-ERR batch-too-large: a transaction must have at most 100000 commands \(split the batch into smaller batches\)\r\n-EXECABORT /,
   )
 
   const long = request('SET', 'k', 'x'.repeat(cluster.options.valueBytesMax))

@@ -9,7 +9,7 @@ import { RingspunError } from '../../base/errors.js'
 import { CommandWindow, connectionLimits } from '../connection-limits.js'
 import { KeyOrder, laneOf, type Ticket } from '../key-order.js'
 import { error, type Reply, replyBytes } from '../resp/reply.js'
-import type { QueuedCommand, Session } from './command.js'
+import type { QueuedCommand, ReplyDraft, Session } from './command.js'
 import { CommandError, failureReply, failureText } from './errors.js'
 
 const MiB = 1024 * 1024
@@ -44,6 +44,8 @@ class Batch {
   private open = 0
   private readonly window = new CommandWindow(connectionLimits)
   private replyBytes = 0
+  private readonly draft: ReplyDraft
+  private isWaitingForMemory = false
   /** A bound was reached: no command is admitted until half of it is free. */
   private isFull = false
   /** The open command must run alone. */
@@ -58,6 +60,7 @@ class Batch {
     this.queued = queued
     this.answer = answer
     this.database = session.database
+    this.draft = session.draftReply([])
   }
 
   /** Runs all commands that may run. Commands that finish at once call it again, which returns to this loop. */
@@ -71,16 +74,30 @@ class Batch {
       else break
     }
     this.isAdvancing = false
-    if (this.open === 0) this.end()
+    if (this.open === 0 && !this.isWaitingForMemory) this.end()
   }
 
   private mayAdmit(): boolean {
     const queued = this.queued[this.next]
     if (queued === undefined || this.refusal !== undefined) return false
-    if (this.open === 0) return true
+    if (this.open === 0) return this.hasMemory()
     if (this.isAlone || this.mustRunAlone(queued)) return false
     this.isFull = !this.window.hasRoom(this.open, this.isFull ? 0.5 : 1)
-    return !this.isFull
+    return !this.isFull && this.hasMemory()
+  }
+
+  /** Reserves memory for the replies so far and one more. If there is none, the batch continues when there is. */
+  private hasMemory(): boolean {
+    if (this.isWaitingForMemory) return false
+    const expected = (this.open + 1) * this.session.server.valueSize.bytes
+    const memory = this.draft.reserve(this.replyBytes + expected)
+    if (memory === undefined) return true
+    this.isWaitingForMemory = true
+    void memory.then(() => {
+      this.isWaitingForMemory = false
+      this.advance()
+    })
+    return false
   }
 
   private mustRunAlone(queued: QueuedCommand): boolean {
@@ -145,9 +162,11 @@ class Batch {
 
   private finish(running: Running, reply: Reply): void {
     const bytes = replyBytes(reply)
-    this.replies[running.at] = reply
+    // The transaction runs to its end even if the client has disconnected, but its replies are dropped.
+    this.replies[running.at] = this.draft.isAbandoned() ? null : reply
     this.replyBytes += bytes
     this.window.noteReply(bytes)
+    this.session.server.valueSize.note(bytes)
     this.open--
     this.window.requestBytes -= running.queued.requestBytes
     this.keys.leave(running, this.ready)
@@ -155,6 +174,7 @@ class Batch {
   }
 
   private end(): void {
+    this.draft.release()
     if (this.refusal === undefined) return this.answer(this.replies)
     this.session.select(this.database)
     this.answer(this.refusal.reply)

@@ -9,6 +9,7 @@ import type { Bucket, Cluster, GetResult } from '../../client/api.js'
 import type { ValueReads } from '../../client/bucket/read-object.js'
 import type { ChannelListener } from '../../client/watch/client-events.js'
 import type { ClientWarnings } from '../client-warnings.js'
+import type { SizeEstimate } from '../connection-limits.js'
 import type { CursorTable } from '../cursors.js'
 import type { Passwords } from '../passwords.js'
 import type { Reply } from '../resp/reply.js'
@@ -60,6 +61,8 @@ export interface ServerState {
   readonly passwords: Passwords | undefined
   /** Of the live page, for one connection. */
   readonly openFigures: (() => () => object) | undefined
+  /** The memory to reserve for each read that a command with many keys, or a transaction, has in flight. */
+  readonly valueSize: SizeEstimate
   readonly startedAt: Millis
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
   readonly warnings: ClientWarnings
@@ -130,6 +133,16 @@ export interface Subscriptions {
   readonly listener: ChannelListener
 }
 
+/** The memory of a reply that a command builds in steps, and that may become large. */
+export interface ReplyDraft {
+  /** Reserves this many bytes in total. When it returns a promise, the command must wait for it. */
+  reserve(bytes: number): Promise<void> | undefined
+  /** Must be called when the command ends, however it ends. */
+  release(): void
+  /** Whether the client has disconnected. Reservations then succeed without holding memory. */
+  isAbandoned(): boolean
+}
+
 /** The state of one connection. */
 export interface Session {
   readonly id: number
@@ -141,6 +154,8 @@ export interface Session {
   readonly disconnect: () => void
   /** Sends a message that is no reply, after the replies to all commands so far. */
   push: (message: Reply) => void
+  /** `args` are the arguments that the command was called with. */
+  draftReply: (args: Arguments) => ReplyDraft
   /** Undefined without any. */
   subscriptions: Subscriptions | undefined
   /** Undefined without CLIENT TRACKING. */

@@ -16,6 +16,7 @@ import type { Arguments, ByteBucket, Command, Session } from './command.js'
 import { heldAt, typeName } from './data-types.js'
 import { CommandError, printable, syntaxError } from './errors.js'
 import { family, refusedSubcommands } from './family.js'
+import { readMany } from './read-many.js'
 import { unlessConditionFailed } from './strings.js'
 
 /**
@@ -24,8 +25,7 @@ import { unlessConditionFailed } from './strings.js'
  */
 const scanKeysMin = 512
 const scanKeysMax = 4096
-/** Keys that EXISTS reads together, and bytes of a reply of KEYS. */
-const pageKeysMax = 512
+/** The largest reply of KEYS. */
 const keysBytesMax = 64 * 1024 * 1024
 
 async function remove({ bucket }: Session, args: Arguments): Promise<Reply> {
@@ -36,13 +36,13 @@ async function remove({ bucket }: Session, args: Arguments): Promise<Reply> {
   return results.reduce((count, result) => count + (result.existed ? 1 : 0), 0)
 }
 
-async function exists({ bucket }: Session, args: Arguments): Promise<Reply> {
-  if (args.length === 2) return (await bucket.get(args[1] as Buffer)).values.length > 0 ? 1 : 0
+async function exists(session: Session, args: Arguments): Promise<Reply> {
+  if (args.length === 2) return (await session.bucket.get(args[1] as Buffer)).values.length > 0 ? 1 : 0
   let count = 0
-  for (let start = 1; start < args.length; start += pageKeysMax) {
-    const results = await bucket.getMany(args.slice(start, start + pageKeysMax))
-    for (const result of results) if (result.values.length > 0) count++
-  }
+  await readMany(session, args, ({ values }) => {
+    if (values.length > 0) count++
+    return 0
+  })
   return count
 }
 
@@ -113,15 +113,22 @@ async function scan({ server, bucket }: Session, args: Arguments): Promise<Reply
   return [String(cursors.add(page.cursor, bucket.name, number)), keys]
 }
 
-async function keys({ bucket }: Session, args: Arguments): Promise<Reply> {
+async function keys(session: Session, args: Arguments): Promise<Reply> {
   const pattern = checkedPattern(args[1] as Buffer)
+  const draft = session.draftReply(args)
   const found: Uint8Array[] = []
   let bytes = 0
-  for await (const key of bucket.keys({ prefix: literalPrefix(pattern) })) {
-    if (!globMatches(pattern, key)) continue
-    bytes += key.length + 64
-    if (bytes > keysBytesMax) return error('ERR OVERLOADED too many keys for one reply: use SCAN')
-    found.push(key)
+  try {
+    for await (const key of session.bucket.keys({ prefix: literalPrefix(pattern) })) {
+      if (draft.isAbandoned()) break
+      if (!globMatches(pattern, key)) continue
+      bytes += key.length + 64
+      if (bytes > keysBytesMax) return error('ERR OVERLOADED too many keys for one reply: use SCAN')
+      found.push(key)
+      await draft.reserve(bytes)
+    }
+  } finally {
+    draft.release()
   }
   return found
 }

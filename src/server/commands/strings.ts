@@ -11,9 +11,9 @@ import { instant, integer, isExpiryUnit, word } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'
 import { wrongType } from './data-types.js'
 import { CommandError, syntaxError, wrongArity } from './errors.js'
+import { readMany } from './read-many.js'
 
-/** Keys that MGET reads at a time, and bytes of its reply. */
-const pageKeysMax = 1024
+/** The largest reply of MGET. */
 const replyBytesMax = 256 * 1024 * 1024
 
 /** The value, or null. A database has siblings only if RS.BUCKET has allowed them for the bucket `default`. */
@@ -157,23 +157,21 @@ function getExpire(session: Session, args: Arguments): Promise<Reply> {
   })
 }
 
-async function getSeveral({ server, bucket }: Session, args: Arguments): Promise<Reply> {
+async function getSeveral(session: Session, args: Arguments): Promise<Reply> {
   const replies: Reply[] = []
-  let bytes = 0
-  for (let start = 1; start < args.length; start += pageKeysMax) {
-    const results = await bucket.getMany(args.slice(start, start + pageKeysMax))
-    for (const result of results) {
-      const value = server.valueReply(result)
-      const reply = value === wrongType ? null : value
-      bytes += replyBytes(reply)
-      replies.push(reply)
+  let total = 0
+  await readMany(session, args, (result) => {
+    const value = session.server.valueReply(result)
+    const reply = value === wrongType ? null : value
+    const bytes = replyBytes(reply)
+    total += bytes
+    if (total > replyBytesMax) {
+      const reason = `the values have more than ${replyBytesMax} bytes: read fewer keys at a time`
+      throw new CommandError(`ERR OVERLOADED ${reason}`)
     }
-    if (bytes > replyBytesMax) {
-      return error(
-        `ERR OVERLOADED the values have more than ${replyBytesMax} bytes: read fewer keys at a time`,
-      )
-    }
-  }
+    replies.push(reply)
+    return bytes
+  })
   return replies
 }
 

@@ -1,0 +1,48 @@
+// Reads the keys of MGET, EXISTS and TOUCH without holding all their values at once. A short request can
+// name a gigabyte of values, so the reader reserves memory before it reads (reply-budget.ts).
+
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
+import type { GetResult } from '../../client/api.js'
+import type { Arguments, Session } from './command.js'
+import { CommandError } from './errors.js'
+
+/** A page is read from the nodes at once. It has as many keys as are expected to fill `pageBytes`. */
+const pageKeysMax = 256
+const pageBytes = 4 * 1024 * 1024
+
+/** Calls `keep` for each key of the command, in order. It returns how many bytes it keeps for the reply. */
+export async function readMany(
+  session: Session,
+  args: Arguments,
+  keep: (result: GetResult<Uint8Array>) => number,
+): Promise<void> {
+  const { bucket, server } = session
+  const draft = session.draftReply(args)
+  let keptBytes = 0
+  try {
+    for (let at = 1; at < args.length; ) {
+      if (draft.isAbandoned()) throw new CommandError('ERR the connection is closed')
+      const inMemory = bucket.getSync(args[at] as Buffer)
+      if (inMemory !== undefined) {
+        keptBytes += keep(inMemory)
+        const memory = draft.reserve(keptBytes)
+        if (memory !== undefined) await memory
+        if (++at % pageKeysMax === 0) await yieldToEventLoop()
+        continue
+      }
+      const expected = server.valueSize.bytes
+      const keys = args.slice(at, at + Math.min(pageKeysMax, Math.ceil(pageBytes / expected)))
+      const memory = draft.reserve(keptBytes + keys.length * expected)
+      if (memory !== undefined) await memory
+      let largest = 1
+      for (const result of await bucket.getMany(keys)) {
+        largest = Math.max(largest, result.values[0]?.length ?? 0)
+        keptBytes += keep(result)
+      }
+      server.valueSize.note(largest)
+      at += keys.length
+    }
+  } finally {
+    draft.release()
+  }
+}

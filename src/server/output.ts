@@ -1,0 +1,190 @@
+// The replies of one connection on their way to the client, and their account in the server's budget
+// (reply-budget.ts). A reply passes through three stages, and its bytes are charged in all of them:
+//
+//   draft (a command builds it) -> finished (it waits for earlier replies) -> unsent (encoded)
+//
+// The socket gets one chunk at a time. So a large reply frees its memory while the client reads it, and a
+// client that reads slowly can be told from one that does not read at all.
+
+import type { Socket } from 'node:net'
+import type { Millis } from '../base/units.js'
+import type { ReplyDraft } from './commands/command.js'
+import { type ConnectionLimits, smallBytes } from './connection-limits.js'
+import type { ReplyAccount, ReplyBudget } from './reply-budget.js'
+
+const chunkBytes = 256 * 1024
+
+export class Output implements ReplyAccount {
+  bytes = 0
+  /** Runs the next turn of the connection. */
+  readonly wake: () => void
+  /** The bytes of replies that are finished but not encoded yet. The connection maintains it. */
+  finishedBytes = 0
+  private draftBytes = 0
+  /** Drafts that wait for memory. Each function returns true when its draft could continue. */
+  private waitingDrafts: (() => boolean)[] = []
+  /** Encoded bytes that the socket does not have yet, starting at `backlogStart`. */
+  private backlog: (Buffer | undefined)[] = []
+  private backlogStart = 0
+  private backlogBytes = 0
+  private hasProgressed = false
+  private progressAt: Millis = Date.now()
+  private stalledSeconds = 0
+  private isClosed = false
+  private readonly socket: Socket
+  private readonly limits: ConnectionLimits
+  private readonly budget: ReplyBudget
+
+  constructor(socket: Socket, limits: ConnectionLimits, budget: ReplyBudget, wake: () => void) {
+    this.socket = socket
+    this.limits = limits
+    this.budget = budget
+    this.wake = wake
+  }
+
+  get unsentBytes(): number {
+    return this.backlogBytes + this.socket.writableLength
+  }
+
+  get unreadBytes(): number {
+    return this.finishedBytes + this.unsentBytes
+  }
+
+  /** Whether the socket has been given everything that was encoded. */
+  get isFlushed(): boolean {
+    return this.backlogBytes === 0
+  }
+
+  /** The unread bytes at which the connection stops taking requests. */
+  get pauseBytes(): number {
+    const { outputPauseBytes } = this.limits
+    return this.isTight ? Math.min(outputPauseBytes, smallBytes) : outputPauseBytes
+  }
+
+  get isTight(): boolean {
+    return this.budget.isTightFor(this)
+  }
+
+  get isExhausted(): boolean {
+    return this.budget.isExhausted
+  }
+
+  /** Whether the connection's oldest request may produce a reply of any size now. */
+  mayOverdraw(): boolean {
+    return this.unsentBytes < this.pauseBytes && this.budget.overdraw(this)
+  }
+
+  /** `isOldest` tells whether the command is the oldest open request of the connection. */
+  draft(isOldest: () => boolean): ReplyDraft {
+    let reserved = 0
+    const hold = (bytes: number): void => {
+      this.draftBytes += bytes - reserved
+      reserved = bytes
+      this.charge()
+    }
+    const tryReserve = (bytes: number): boolean => {
+      const fits = this.isClosed || this.budget.hasRoom(this, bytes - reserved)
+      if (!fits && !(isOldest() && this.mayOverdraw())) return false
+      hold(bytes)
+      return true
+    }
+    return {
+      reserve: (bytes) => {
+        if (bytes <= Math.max(reserved, smallBytes) || tryReserve(bytes)) return undefined
+        this.budget.waitForMemory(this)
+        return new Promise((resolve) => {
+          this.waitingDrafts.push(() => {
+            const fits = tryReserve(bytes)
+            if (fits) resolve()
+            return fits
+          })
+        })
+      },
+      release: () => {
+        if (reserved > 0) hold(0)
+      },
+      isAbandoned: () => this.isClosed,
+    }
+  }
+
+  send(pieces: readonly Buffer[], bytes: number): void {
+    if (this.isClosed || this.socket.destroyed) return
+    if (this.unsentBytes + bytes <= chunkBytes && this.isFlushed) return this.write(pieces)
+    for (const piece of pieces) this.backlog.push(piece)
+    this.backlogBytes += bytes
+    if (this.socket.writableLength === 0) this.writeChunk()
+  }
+
+  private writeChunk(): void {
+    const pieces: Buffer[] = []
+    for (let room = chunkBytes; room > 0 && this.backlogBytes > 0; ) {
+      const next = this.backlog[this.backlogStart] as Buffer
+      const piece = next.subarray(0, room)
+      if (next.length > room) this.backlog[this.backlogStart] = next.subarray(room)
+      else this.backlog[this.backlogStart++] = undefined
+      pieces.push(piece)
+      room -= piece.length
+      this.backlogBytes -= piece.length
+    }
+    if (this.backlogStart * 2 > this.backlog.length) {
+      this.backlog = this.backlog.slice(this.backlogStart)
+      this.backlogStart = 0
+    }
+    this.write(pieces)
+  }
+
+  private write(pieces: readonly Buffer[]): void {
+    const { socket } = this
+    const last = pieces.length - 1
+    if (last > 0) socket.cork()
+    for (let at = 0; at < last; at++) socket.write(pieces[at] as Buffer)
+    socket.write(pieces[last] as Buffer, this.onWritten)
+    if (last > 0) socket.uncork()
+  }
+
+  private readonly onWritten = (error?: Error | null): void => {
+    if (error || this.isClosed) return
+    this.hasProgressed = true
+    if (!this.isFlushed && this.socket.writableLength === 0) this.writeChunk()
+    if (this.bytes > 0 || this.socket.isPaused()) this.wake()
+  }
+
+  /** Ends a turn of the connection. `isStalled` says that the connection has stopped for any reason. */
+  settle(isStalled: boolean): void {
+    this.charge()
+    // Not in `charge`: the account is briefly empty between the release of a draft and its finished reply.
+    this.budget.repay(this)
+    // A connection whose own client is behind is woken by the socket instead.
+    const isBlocked = isStalled && this.unsentBytes === 0 && (this.isTight || this.isExhausted)
+    if (this.waitingDrafts.length > 0) this.waitingDrafts = this.waitingDrafts.filter((retry) => !retry())
+    if (!this.isClosed && (isBlocked || this.waitingDrafts.length > 0)) this.budget.waitForMemory(this)
+    else this.budget.stopWaiting(this)
+  }
+
+  /** Brings the account up to date. */
+  charge(): void {
+    this.budget.charge(this, this.isClosed ? 0 : this.draftBytes + this.unreadBytes)
+  }
+
+  /** Called once a second. Returns true when the client has read nothing for too long. */
+  isStuck(now: Millis, isClosing: boolean): boolean {
+    if (this.hasProgressed || this.unsentBytes === 0) {
+      this.hasProgressed = false
+      this.progressAt = now
+      this.stalledSeconds = 0
+      return false
+    }
+    const { outputBytesMax, outputStallMsMax, outputStallSecondsMaxTight } = this.limits
+    // Checks are counted instead of the time, because this process may have been blocked itself.
+    if (++this.stalledSeconds >= outputStallSecondsMaxTight && this.isTight) return true
+    return (isClosing || this.unreadBytes > outputBytesMax) && now - this.progressAt >= outputStallMsMax
+  }
+
+  /** Drops what was not sent and returns the memory to the budget. Waiting drafts continue as abandoned. */
+  close(): void {
+    this.isClosed = true
+    this.backlog = []
+    this.backlogBytes = 0
+    this.settle(false)
+  }
+}
