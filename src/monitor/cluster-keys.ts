@@ -1,65 +1,109 @@
-// The keys and values of a cluster for the live page: as text, a page of keys or one value at a time.
+// The keys and values of a cluster as text, for the dashboard: one page of keys or one value at a time.
 //
-// Invariant: it reads, and changes nothing. A bucket that the application has not opened stays closed, since its first use would fix what it
-// is.
+// Invariant: it only reads. It opens no bucket that is neither in use nor stored, because the first use of
+// a bucket fixes its properties. It sorts a listing instead of calling `range`, which would make the nodes
+// maintain an ordered list of the bucket from then on.
 
+import { setTimeout as pause } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { RingspunError } from '../base/errors.js'
+import type { Millis } from '../base/units.js'
 import type { AttachedCluster, Bucket } from '../client/api.js'
+import type { ClusterBase } from '../client/cluster-base.js'
+import { isBucketName, isDatabaseBucket } from '../client/keys.js'
+import { storedBuckets } from '../client/operator/backup.js'
+import { idOf, isLongId, labelOf, prefixOf, textOfBytes } from './key-labels.js'
 import type { KeyBrowser, KeyPage, StoredValue } from './source.js'
 
 const keysMax = 100
+/** Each page lists the matching keys again, up to these limits. */
+const sortedKeysMaxDefault = 100_000
+const sortedBytesMax = 64 * 1024 * 1024
 const textCharactersMax = 20_000
 const shownDepth = 20
+/** While nodes are down, the search for stored buckets is not awaited longer than this. */
+const searchMsMax: Millis = 3_000
+
+const byName = new Intl.Collator('en', { numeric: true }).compare
 
 export class ClusterKeys implements KeyBrowser {
-  private readonly cluster: AttachedCluster
+  private readonly cluster: ClusterBase
+  private readonly sortedKeysMax: number
+  /** Buckets that have keys. The application may not have opened them since it started. */
+  private stored: readonly string[] = []
+  private search: Promise<void> | undefined
 
-  constructor(cluster: AttachedCluster) {
-    this.cluster = cluster
+  constructor(cluster: AttachedCluster, sortedKeysMax = sortedKeysMaxDefault) {
+    this.sortedKeysMax = sortedKeysMax
+    this.cluster = cluster as ClusterBase
   }
 
-  buckets(): readonly string[] {
-    return this.cluster.buckets().map(({ name }) => name)
+  async buckets(): Promise<readonly string[]> {
+    this.search ??= this.findStored()
+    await Promise.race([this.search, pause(searchMsMax, undefined, { ref: false })])
+    const names = [...new Set([...this.cluster.buckets().map(({ name }) => name), ...this.stored])]
+    return [...names.filter(isBucketName).sort(byName), ...names.filter(isDatabaseBucket).sort(byName)]
+  }
+
+  private async findStored(): Promise<void> {
+    this.stored = await storedBuckets(this.cluster).catch(() => this.stored)
+    this.search = undefined
   }
 
   private bucket(name: string): Bucket<unknown> {
-    if (this.buckets().includes(name)) return this.cluster.bucket(name)
+    const exists = this.cluster.hasBucket(name) || this.stored.includes(name)
+    if (exists && (isBucketName(name) || isDatabaseBucket(name))) return this.cluster.storedBucket(name, {})
     throw new RingspunError('bucket-invalid', `no bucket ${JSON.stringify(name)} is in use`, { bucket: name })
   }
 
-  async keys(bucket: string, prefix: string, cursor?: string): Promise<KeyPage> {
-    const options = { prefix: prefix === '' ? undefined : prefix, cursor, limit: keysMax, values: false }
-    const page = await this.bucket(bucket).scan(options)
-    const keys = page.entries.map(({ key }) => ({
-      id: Buffer.from(key).toString('base64url'),
-      text: textOf(key).slice(0, textCharactersMax),
-    }))
-    return { keys, cursor: page.cursor }
+  async keys(name: string, prefix: string, cursor?: string): Promise<KeyPage> {
+    const bucket = this.bucket(name)
+    // If a long key was deleted since the last page, the next page starts at its prefix.
+    const from = cursor === undefined ? undefined : ((await keyOf(bucket, cursor)) ?? prefixOf(cursor))
+    let smallest: Uint8Array[] = []
+    let count = 0
+    let bytes = 0
+    let isPartial = false
+    for await (const key of bucket.keys({ prefix: prefix === '' ? undefined : prefix })) {
+      isPartial = count === this.sortedKeysMax || bytes > sortedBytesMax
+      if (isPartial) break
+      count++
+      bytes += key.length
+      if (from !== undefined && Buffer.compare(key, from) <= 0) continue
+      if (smallest.push(key) > 10 * keysMax) smallest = smallest.sort(Buffer.compare).slice(0, keysMax + 1)
+    }
+    const page = smallest.sort(Buffer.compare).slice(0, keysMax)
+    const keys = page.map((key) => ({ id: idOf(key), ...labelOf(key) }))
+    const next = smallest.length > keysMax ? keys.at(-1)?.id : undefined
+    return { keys, cursor: next, ...(isPartial && { sampleSize: count }) }
   }
 
-  async value(bucket: string, key: string): Promise<StoredValue> {
-    const { values, expiresAt } = await this.bucket(bucket).get(Buffer.from(key, 'base64url'))
+  async value(name: string, id: string): Promise<StoredValue> {
+    const bucket = this.bucket(name)
+    const key = await keyOf(bucket, id)
+    if (key === undefined) return { siblings: [], expiresAt: 0 }
+    const { values, expiresAt } = await bucket.get(key)
     const siblings = values.map((value) => {
       const text = textOf(value)
       return { text: text.slice(0, textCharactersMax), isCut: text.length > textCharactersMax }
     })
-    return { siblings, expiresAt }
+    return { siblings, expiresAt, ...(labelOf(key).isCut && { key: textOfBytes(key) }) }
   }
 }
 
-const utf8 = new TextDecoder('utf-8', { fatal: true })
+/** Returns undefined when the id names a long key that does not exist. */
+async function keyOf(bucket: Bucket<unknown>, id: string): Promise<Buffer | undefined> {
+  const prefix = prefixOf(id)
+  if (!isLongId(id)) return prefix
+  for await (const key of bucket.keys({ prefix })) {
+    if (idOf(key) === id) return Buffer.from(key)
+  }
+  return undefined
+}
 
-/** Bytes that are no text are shown in hex. */
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value
-  if (value instanceof Uint8Array) {
-    try {
-      return utf8.decode(value)
-    } catch {
-      return `0x${Buffer.from(value.subarray(0, textCharactersMax)).toString('hex')}`
-    }
-  }
+  if (value instanceof Uint8Array) return textOfBytes(value, textCharactersMax)
   return inspect(value, {
     depth: shownDepth,
     maxArrayLength: 1_000,

@@ -65,19 +65,33 @@ export interface Copies {
 
 /** Reads what users have stored. It changes nothing. */
 export interface KeyBrowser {
-  buckets(): readonly string[]
-  /** `cursor`: of the page before. Keys come in no order. */
+  /** All buckets by name, then the Redis databases 1 to 15 as `@1` to `@15`. */
+  buckets(): Promise<readonly string[]>
+  /** Returns keys in the order of their bytes. `cursor` comes from the previous page. */
   keys(bucket: string, prefix: string, cursor?: string): Promise<KeyPage>
-  /** `key`: a `KeyPage` has it as `id`. */
-  value(bucket: string, key: string): Promise<StoredValue>
+  /** `id` comes from a `KeyPage`. */
+  value(bucket: string, id: string): Promise<StoredValue>
+}
+
+export interface KeyLabel {
+  /** The key as text, or in hex if it is not UTF-8. */
+  readonly text: string
+  /** True when `text` is only the start of a long key. */
+  readonly isCut?: boolean
+  /** Tells the key apart from others whose text looks the same. A plain ASCII key has none. */
+  readonly detail?: string
 }
 
 export interface KeyPage {
-  readonly keys: readonly { readonly id: string; readonly text: string }[]
+  readonly keys: readonly ({ readonly id: string } & KeyLabel)[]
   readonly cursor: string | undefined
+  /** Set when too many keys match to sort them all: the pages show only this many of them. */
+  readonly sampleSize?: number
 }
 
 export interface StoredValue {
+  /** The whole key, if its label is cut. */
+  readonly key?: string
   /** Several, the last written at the end, after concurrent writes. None: the key does not exist. */
   readonly siblings: readonly { readonly text: string; readonly isCut: boolean }[]
   /** In milliseconds since 1970. 0: never. */

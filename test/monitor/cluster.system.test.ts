@@ -95,7 +95,7 @@ test('the page opens on a free port, keys are shown as text, and wrong options a
   await carts.put('ann', { milk: 1 }, { ttl: 60_000 })
   await carts.put('ann', new Uint8Array([0xff]))
   const keys = new ClusterKeys(cluster)
-  expect(keys.buckets()).toContain('carts')
+  expect(await keys.buckets()).toContain('carts')
   const page = await keys.keys('carts', 'a')
   expect(page).toMatchObject({ keys: [{ text: 'ann' }], cursor: undefined })
   const { siblings, expiresAt } = await keys.value('carts', page.keys[0]?.id as string)

@@ -1,87 +1,120 @@
-// The browser of keys: a bucket, the keys that begin with a text, and the value of one of them.
+// The key browser: choose a bucket, list the keys with a prefix, and show the value of one of them.
 //
-// Invariant: what users have stored becomes text nodes, never markup.
+// Invariant: stored data becomes text nodes, never markup.
 
-import type { KeyPage, StoredValue } from '../source.js'
+import type { KeyLabel, KeyPage, StoredValue } from '../source.js'
 
 const byId = <E extends HTMLElement>(id: string) => document.getElementById(id) as E
 
-async function ask<A>(path: string, query: Readonly<Record<string, string>>): Promise<A> {
-  // An address with a password is no base for other addresses.
+async function fetchJson<A>(path: string, query: Readonly<Record<string, string>>): Promise<A> {
+  // A URL that contains a password cannot be the base of a relative one.
   const response = await fetch(`${location.origin}${path}?${new URLSearchParams(query)}`)
   if (!response.ok) throw new Error(await response.text())
   return (await response.json()) as A
 }
 
-function line(tag: string, text: string): HTMLElement {
-  const made = document.createElement(tag)
-  made.textContent = text
-  return made
+function element(tag: string, text: string): HTMLElement {
+  const created = document.createElement(tag)
+  created.textContent = text
+  return created
 }
 
-/** The last question. Answers to earlier ones come too late. */
-let asked = 0
-
-/** Shows what `made` resolves with in this place, or why it failed. */
-async function fill(place: HTMLElement, isMore: boolean, made: () => Promise<HTMLElement[]>): Promise<void> {
-  const own = ++asked
-  const found = await made().catch((error: Error) => [line('p', error.message)])
-  if (own !== asked) return
-  if (isMore) place.lastElementChild?.remove()
-  else place.replaceChildren()
-  place.append(...found)
+function labelled(tag: string, { text, isCut, detail }: KeyLabel): HTMLElement {
+  const created = element(tag, isCut === true ? `${text}…` : text)
+  if (detail !== undefined) created.append(element('small', detail))
+  return created
 }
 
-function showKeys(bucket: string, prefix: string, cursor = ''): void {
-  void fill(byId('keys-list'), cursor !== '', async () => {
-    const page = await ask<KeyPage>('/keys', { bucket, prefix, cursor })
-    const found = page.keys.map(({ id, text }) => button(text, () => showValue(bucket, id, text)))
-    const next = page.cursor
-    if (next !== undefined) found.push(button('more keys', () => showKeys(bucket, prefix, next), 'more'))
-    return found.length === 0 && cursor === '' ? [line('li', 'There are no such keys.')] : found
-  })
+/** The latest request for each pane. Responses to earlier requests are ignored. */
+const latest = new Map<HTMLElement, Promise<HTMLElement[]>>()
+
+/** Shows the content, or the reason why it failed. `isMore` appends it in place of the "More keys" button. */
+async function fill(pane: HTMLElement, isMore: boolean, content: Promise<HTMLElement[]>): Promise<void> {
+  latest.set(pane, content)
+  const children = await content.catch((error: Error) => [element('p', error.message)])
+  if (latest.get(pane) !== content) return
+  if (isMore) pane.lastElementChild?.remove()
+  else pane.replaceChildren()
+  pane.append(...children)
 }
 
-function button(text: string, press: () => void, name = ''): HTMLElement {
+function listItem(button: HTMLElement, onClick: () => void): HTMLElement {
   const item = document.createElement('li')
-  const made = line('button', text)
-  made.className = name
-  made.addEventListener('click', press)
-  item.append(made)
+  button.addEventListener('click', onClick)
+  item.append(button)
   return item
 }
 
-function showValue(bucket: string, key: string, text: string): void {
-  void fill(byId('keys-value'), false, async () => {
-    const { siblings, expiresAt } = await ask<StoredValue>('/value', { bucket, key })
-    const count = siblings.length
-    const state = [
-      count === 0 ? 'The key does not exist any more.' : '',
-      count > 1
-        ? `${count} values, which were written at the same time. The last written stands at the end.`
-        : '',
-      expiresAt > 0 ? `Expires at ${new Date(expiresAt).toLocaleString()}.` : '',
-    ]
-    return [
-      line('h3', text),
-      ...state.filter((each) => each !== '').map((each) => line('p', each)),
-      ...siblings.map((each) => line('pre', each.isCut ? `${each.text}…` : each.text)),
-    ]
+async function keyItems(bucket: string, prefix: string, cursor: string): Promise<HTMLElement[]> {
+  const page = await fetchJson<KeyPage>('/keys', { bucket, prefix, cursor })
+  const items = page.keys.map((key) => {
+    const button = labelled('button', key)
+    return listItem(button, () => {
+      byId('keys-list').querySelector('[aria-current]')?.removeAttribute('aria-current')
+      button.setAttribute('aria-current', 'true')
+      void fill(byId('keys-value'), false, valueItems(bucket, key))
+    })
   })
+  if (page.sampleSize !== undefined && cursor === '') {
+    const size = page.sampleSize.toLocaleString()
+    items.unshift(
+      element('li', `This is a sample of ${size} keys. Enter a longer prefix to see all matches.`),
+    )
+  }
+  const next = page.cursor
+  if (next !== undefined) {
+    const more = element('button', 'More keys')
+    more.className = 'more'
+    items.push(listItem(more, () => void fill(byId('keys-list'), true, keyItems(bucket, prefix, next))))
+  }
+  return items.length === 0 && cursor === '' ? [element('li', 'No keys match.')] : items
 }
 
-/** Call it at each connection: buckets may be new. */
-export async function openKeys(isThere: boolean): Promise<void> {
-  byId('keys-section').hidden = !isThere
-  if (!isThere) return
-  const select = byId<HTMLSelectElement>('keys-bucket')
-  const names = await ask<readonly string[]>('/buckets', {})
-  const chosen = select.value
-  select.replaceChildren(...names.map((name) => line('option', name)))
-  if (names.includes(chosen)) select.value = chosen
-  byId('keys-form').onsubmit = (event) => {
-    event.preventDefault()
-    byId('keys-value').replaceChildren()
-    showKeys(select.value, byId<HTMLInputElement>('keys-prefix').value)
+async function valueItems(bucket: string, label: KeyPage['keys'][number]): Promise<HTMLElement[]> {
+  const { key, siblings, expiresAt } = await fetchJson<StoredValue>('/value', { bucket, key: label.id })
+  const items = [labelled('h3', label)]
+  if (key !== undefined) {
+    const whole = element('details', '')
+    whole.append(element('summary', 'Whole key'), element('pre', key))
+    items.push(whole)
   }
+  if (siblings.length === 0) items.push(element('p', 'This key has been deleted or has expired.'))
+  if (siblings.length > 1)
+    items.push(element('p', `${siblings.length} siblings were written concurrently. The latest is last.`))
+  if (expiresAt > 0) items.push(element('p', `Expires at ${new Date(expiresAt).toLocaleString()}.`))
+  return [...items, ...siblings.map(({ text, isCut }) => element('pre', isCut ? `${text}…` : text))]
+}
+
+function titleOf(bucket: string): string {
+  if (bucket === 'default') return 'default (Redis database 0)'
+  return bucket.startsWith('@') ? `Redis database ${bucket.slice(1)}` : bucket
+}
+
+async function refreshBuckets(select: HTMLSelectElement): Promise<void> {
+  // The page's status line already reports a server that does not respond.
+  const names = await fetchJson<readonly string[]>('/buckets', {}).catch(() => undefined)
+  if (names === undefined || names.join() === [...select.options].map(({ value }) => value).join()) return
+  const chosen = select.value
+  select.replaceChildren(...names.map((name) => new Option(titleOf(name), name, false, name === chosen)))
+}
+
+/** Called each time that the page connects. */
+export async function openKeys(isEnabled: boolean): Promise<void> {
+  byId('keys-section').hidden = !isEnabled
+  if (!isEnabled) return
+  const select = byId<HTMLSelectElement>('keys-bucket')
+  const showKeys = (event: Event): void => {
+    event.preventDefault()
+    void fill(byId('keys-value'), false, Promise.resolve([]))
+    void fill(
+      byId('keys-list'),
+      false,
+      keyItems(select.value, byId<HTMLInputElement>('keys-prefix').value, ''),
+    )
+  }
+  byId('keys-form').onsubmit = showKeys
+  select.onchange = showKeys
+  // The application may have created buckets since the page was loaded.
+  select.onfocus = () => void refreshBuckets(select)
+  await refreshBuckets(select)
 }
