@@ -185,6 +185,19 @@ function refuseAfter(close: () => Promise<void>): (error: unknown) => Promise<ne
   }
 }
 
+function newStatistics(): Statistics {
+  return {
+    connections: 0,
+    connectionsRejected: 0,
+    commands: 0,
+    errors: 0,
+    hits: 0,
+    misses: 0,
+    bytesIn: 0,
+    bytesOut: 0,
+  }
+}
+
 function makeState(
   options: RedisServerOptions,
   bound: { host: string; port: number },
@@ -196,16 +209,7 @@ function makeState(
   const handles = new Map<string, ByteBucket>()
   const databases: ByteBucket[] = []
   const reads: (ValueReads | undefined)[] = []
-  const statistics: Statistics = {
-    connections: 0,
-    connectionsRejected: 0,
-    commands: 0,
-    errors: 0,
-    hits: 0,
-    misses: 0,
-    bytesIn: 0,
-    bytesOut: 0,
-  }
+  const statistics = newStatistics()
   return {
     cluster,
     tracking: new Tracking(cluster, sessions),
