@@ -4,7 +4,7 @@ import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api.js'
 import { checkedBucket, lifetime } from './checked-bucket.js'
 
-/** What BentoCache calls. */
+/** The driver interface that BentoCache calls. */
 export interface BentocacheDriver {
   readonly type: 'l2'
   namespace(name: string): BentocacheDriver
@@ -18,8 +18,8 @@ export interface BentocacheDriver {
 }
 
 /**
- * For `useL2Layer`: `bentostore().useL2Layer(bentocacheDriver(cluster.bucket('cache')))`. Keys are kept as `prefix:namespace:key`. The
- * cluster stays open when BentoCache disconnects.
+ * Creates a second-layer driver: `bentostore().useL2Layer(bentocacheDriver(cluster.bucket('cache')))`. Keys
+ * are stored as `prefix:namespace:key`. The cluster stays open when BentoCache disconnects.
  */
 export function bentocacheDriver(of: Bucket<unknown>): {
   readonly options: Record<string, unknown>

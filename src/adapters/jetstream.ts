@@ -22,15 +22,22 @@ import {
 } from './jetstream-home/stream.js'
 import { type StreamMessage, StreamWatch } from './jetstream-home/stream-watch.js'
 
+/** Options for `jetstream`. */
 export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
-  /** Hosts share their buckets when this name and the servers are the same. 1 to 32 characters of A-Z a-z 0-9 _ -. */
+  /**
+   * The application's name: 1 to 32 of the characters A-Z a-z 0-9 _ -. Hosts with the same name and servers
+   * share their buckets.
+   */
   readonly name: string
   /**
-   * Opens a connection, for instance by `connect` of @nats-io/transport-node. It is called again when the connection has closed. The cluster
-   * closes the connection with itself.
+   * Opens a NATS connection, for example with `connect` from `@nats-io/transport-node`. It is called again if
+   * the connection closes. The cluster closes the connection when it shuts down.
    */
   readonly connect: () => NatsConnection | Promise<NatsConnection>
-  /** Servers that keep each entry, from 1 to 5, if the home is new. Default 3, or 1 where the server belongs to no cluster. */
+  /**
+   * The number of NATS servers that store each entry, from 1 to 5. It applies when the stream is created.
+   * @defaultValue 3, or 1 if the server is not part of a NATS cluster
+   */
   readonly replicas?: number | undefined
 }
 
@@ -46,7 +53,7 @@ const shape: Shape<JetstreamOptions> = {
 }
 
 /**
- * The home of buckets in NATS JetStream, for `Cluster.open`.
+ * Creates the `home` option for `Cluster.open`, which replicates buckets through NATS JetStream.
  * @example
  * const home = jetstream({ name: 'shop', host: 'web-1', connect: () => connect({ servers }) })
  * const cluster = await Cluster.open({ dir: './data', home })

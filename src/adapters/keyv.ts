@@ -5,9 +5,9 @@ import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api.js'
 import { checkedBucket, lifetime } from './checked-bucket.js'
 
-/** What Keyv calls. Keyv 6 turns its instants into the times to live that this takes. */
+/** The store interface that Keyv calls. Keyv 6 converts its expiry timestamps to the TTLs used here. */
 export interface KeyvStore {
-  /** Keyv sets it. Keys of other namespaces are neither seen nor cleared. */
+  /** The namespace, which Keyv sets. Keys in other namespaces are neither visible nor cleared. */
   namespace: string | undefined
   readonly opts: Record<string, unknown>
   get(key: string): Promise<unknown>
@@ -24,8 +24,9 @@ export interface KeyvStore {
 }
 
 /**
- * A store for one Keyv: `new Keyv({ store: keyvStore(cluster.bucket('cache')) })`. Make another for each Keyv, of the same bucket if you
- * like. Keys are kept as `namespace::key`, values as the text that Keyv makes of them.
+ * Creates a store for one Keyv instance: `new Keyv({ store: keyvStore(cluster.bucket('cache')) })`. Each
+ * instance needs its own store, but the stores can share a bucket. Keys are stored as `namespace::key`, and
+ * values as the strings that Keyv serializes.
  */
 export function keyvStore(of: Bucket<unknown>): KeyvStore {
   const bucket = checkedBucket<unknown>(of, 'keyvStore')

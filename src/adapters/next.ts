@@ -18,20 +18,23 @@ export interface NextCacheEntry {
   revalidate: number
 }
 
-/** What Next.js calls for 'use cache'. */
+/** The handler interface that Next.js calls for 'use cache'. */
 export interface NextCacheHandler {
   get(key: string, softTags: string[]): Promise<NextCacheEntry | undefined>
   set(key: string, pending: Promise<NextCacheEntry>): Promise<void>
   refreshTags(): Promise<void>
   getExpiration(tags: string[]): Promise<number>
   updateTags(tags: string[], durations?: Durations): Promise<void>
-  /** What Next.js 15 calls instead of `updateTags`. */
+  /** Called by Next.js 15 instead of `updateTags`. */
   expireTags(...tags: string[]): Promise<void>
 }
 
 type StoredEntry = Omit<NextCacheEntry, 'value'> & { readonly value: Uint8Array }
 
-/** The default export of a file that `cacheHandlers` of next.config names, as `default` or `remote`. */
+/**
+ * Creates the handler for 'use cache'. Make it the default export of a file that `cacheHandlers` in
+ * next.config lists as `default` or `remote`.
+ */
 export function nextCacheHandler(of: Bucket<unknown>): NextCacheHandler {
   const bucket = checkedBucket<StoredEntry>(of, 'nextCacheHandler')
   const tags = new RevalidatedTags(checkedBucket(of, 'nextCacheHandler'))
@@ -78,7 +81,7 @@ export function nextCacheHandler(of: Bucket<unknown>): NextCacheHandler {
 // biome-ignore lint/suspicious/noExplicitAny: Next.js does not export the types of these values.
 type Any = any
 
-/** What Next.js makes for each request. */
+/** The handler that Next.js instantiates for each request. */
 export interface NextIncrementalCacheHandler {
   get(key: string, context: Any): Promise<Any>
   set(key: string, data: Any, context: Any): Promise<void>
@@ -86,7 +89,10 @@ export interface NextIncrementalCacheHandler {
   resetRequestCache(): void
 }
 
-/** The default export of a file that `cacheHandler` of next.config names. */
+/**
+ * Creates the handler class for rendered routes and fetched data. Make it the default export of the file that
+ * `cacheHandler` in next.config points to.
+ */
 export function nextIncrementalCacheHandler(
   of: Bucket<unknown>,
 ): new (

@@ -5,8 +5,9 @@ import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api.js'
 import { type Count, hit, msLeft, RateCounts } from './rate-counts.js'
 
+/** Options for a rate limit store. */
 export interface RateLimitOptions {
-  /** What the keys begin with. Give each limiter its own, or a bucket. */
+  /** The prefix of the limiter's keys. Give each limiter its own prefix or its own bucket. */
   readonly prefix?: string | undefined
 }
 
@@ -19,10 +20,13 @@ interface Hits {
   resetTime: Date | undefined
 }
 
-/** What express-rate-limit calls. */
+/** The store interface that express-rate-limit calls. */
 export interface ExpressRateLimitStore {
   readonly localKeys: false
-  /** What tells its counts from those of other stores. express-rate-limit warns when a request counts twice. */
+  /**
+   * Distinguishes this store's counts from those of other stores, so that express-rate-limit does not warn
+   * about double counting.
+   */
   readonly prefix: string
   init(options: { readonly windowMs: Millis }): void
   get(key: string): Promise<Hits | undefined>
@@ -37,8 +41,8 @@ function hitsOf({ hits, endsAt }: Count): Hits {
 }
 
 /**
- * `rateLimit({ windowMs: 60_000, limit: 100, store: expressRateLimitStore(cluster.bucket('limits')) })`. A window begins with the first
- * request of a client.
+ * Creates a store for express-rate-limit: `rateLimit({ windowMs: 60_000, limit: 100, store:
+ * expressRateLimitStore(cluster.bucket('limits')) })`. A client's window starts with its first request.
  */
 export function expressRateLimitStore(
   bucket: Bucket<unknown>,
@@ -81,7 +85,7 @@ interface Parameters {
   readonly routeInfo?: { readonly method?: unknown; readonly url?: string }
 }
 
-/** What @fastify/rate-limit calls. */
+/** The store interface that `@fastify/rate-limit` calls. */
 export interface FastifyRateLimitStore {
   incr(key: string, answer: Answer, timeWindow?: Millis, max?: number): void
   read(key: string, answer: Answer): void
@@ -147,8 +151,8 @@ function reply(counted: Promise<Count | undefined>, answer: Answer): void {
 }
 
 /**
- * `app.register(rateLimit, { max: 100, timeWindow: 60_000, store: fastifyRateLimitStore(cluster.bucket('limits')) })`. The plugin takes a
- * class, and makes the store of it.
+ * Creates the store class that `@fastify/rate-limit` instantiates: `app.register(rateLimit, { max: 100,
+ * timeWindow: 60_000, store: fastifyRateLimitStore(bucket) })`.
  */
 export function fastifyRateLimitStore(
   bucket: Bucket<unknown>,
@@ -166,7 +170,7 @@ export function fastifyRateLimitStore(
 
 // -- rate-limiter-flexible --------------------------------------------------------------------------------
 
-/** The part of an ioredis client that `RateLimiterRedis` of rate-limiter-flexible calls. */
+/** The subset of an ioredis client that rate-limiter-flexible's `RateLimiterRedis` calls. */
 export interface RateLimiterClient {
   readonly status: 'ready'
   defineCommand(): void
@@ -175,7 +179,7 @@ export interface RateLimiterClient {
   del(key: string): Promise<number>
 }
 
-/** Commands for one key. */
+/** A batch of commands for one key. */
 export interface RateLimiterBatch {
   set(key: string, points: number, unit?: 'EX', seconds?: number): this
   incrby(key: string, points: number): this
@@ -222,8 +226,8 @@ class Batch implements RateLimiterBatch {
 }
 
 /**
- * `new RateLimiterRedis({ storeClient: rateLimiterClient(cluster.bucket('limits')), points: 5, duration: 1 })`, of rate-limiter-flexible. No
- * Redis takes part: the limiter keeps its counts in the bucket.
+ * Creates a client for rate-limiter-flexible: `new RateLimiterRedis({ storeClient: rateLimiterClient(bucket),
+ * points: 5, duration: 1 })`. The counts are stored in the bucket, and no Redis server is involved.
  */
 export function rateLimiterClient(bucket: Bucket<unknown>): RateLimiterClient {
   const counts = new RateCounts(bucket, 'rateLimiterClient')

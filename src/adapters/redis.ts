@@ -20,16 +20,24 @@ import { Watcher } from './redis-tier/watcher.js'
 
 export type { RedisClient }
 
+/** Options for `redisTier`. */
 export interface RedisTierOptions {
-  /** What all keys of this cache in Redis begin with, such as 'users:'. Each cache needs its own, and no prefix may begin with another. */
+  /**
+   * The prefix of this cache's keys in Redis, such as `'users:'`. Each cache needs its own, and no prefix may
+   * start with another cache's prefix.
+   */
   readonly prefix: string
-  /** How long the cache waits for an answer of Redis. 1 to 3,600,000 milliseconds. Default 1,000. */
+  /**
+   * How long the cache waits for a reply from Redis, in milliseconds, from 1 to 3,600,000.
+   * @defaultValue 1000
+   */
   readonly timeout?: Millis | undefined
 }
 
 /**
- * The tier for one cache. `client`: of ioredis or node-redis, for one server or a cluster. The tier opens a connection more for each thread
- * and server, and hears on it what other hosts change. The server must be Redis 6 or later, or Valkey.
+ * Creates a Redis tier for one cache. `client` is an ioredis or node-redis client, for a single server or a
+ * cluster. The tier opens one additional connection per thread and server, on which it receives the changes
+ * made by other hosts. The server must be Redis 6 or later, or Valkey.
  * @example cluster.cache('users', { tier: redisTier(new Redis(url), { prefix: 'users:' }) })
  */
 export function redisTier<T>(client: RedisClient, options: RedisTierOptions): Tier<T> {

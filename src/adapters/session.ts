@@ -120,7 +120,7 @@ class StoredSession {
 // biome-ignore lint/suspicious/noExplicitAny: requests and sessions have the types of the framework, which the application extends.
 type Any = any
 
-/** What express-session and @fastify/session call. */
+/** The store interface that express-session and `@fastify/session` call. */
 export interface SessionStore extends EventEmitter {
   get(id: string, callback: (error: Any, session?: Any) => void): void
   set(id: string, session: Any, callback?: (error?: Any) => void): void
@@ -139,8 +139,9 @@ export interface SessionStore extends EventEmitter {
 const browserSessionMs: Millis = 86_400_000
 
 /**
- * `session({ store: sessionStore(cluster.bucket('sessions')), secret, ... })`. A session is JSON text under its id, and expires with its
- * cookie. Where the cookie ends with the browser, the session expires when it was not used for the `ttl` of the bucket, or for a day.
+ * Creates a session store: `session({ store: sessionStore(cluster.bucket('sessions')), secret })`. A session
+ * is stored as JSON under its id, and expires with its cookie. If the cookie has no expiry date, the session
+ * expires after it has been idle for the bucket's `ttl`, or for one day if the bucket has none.
  */
 export function sessionStore(of: Bucket<unknown>): SessionStore {
   const bucket = checkedBucket<string>(of, 'sessionStore')

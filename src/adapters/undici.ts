@@ -14,7 +14,7 @@ import { boundedKey, checkedBucket, expiryAfter, warnOnce } from './checked-buck
 
 type Headers = Record<string, string | string[]>
 
-/** A request, as undici asks for it. */
+/** The request for which undici looks up a response. */
 export interface UndiciCacheKey {
   readonly origin: string
   readonly method: string
@@ -35,7 +35,7 @@ export interface UndiciCacheValue {
   readonly deleteAt: Millis
 }
 
-/** What undici calls. */
+/** The cache store interface that undici calls. */
 export interface UndiciStore {
   // biome-ignore lint/suspicious/noExplicitAny: the types of undici 7 and 8 differ in details.
   get(key: UndiciCacheKey): any
@@ -66,14 +66,19 @@ interface Unacknowledged {
   removal: Promise<void> | undefined
 }
 
+/** Options for `undiciStore`. */
 export interface UndiciStoreOptions {
-  /** Longer bodies are not kept. Default 1,000,000. With more, open the cluster with a larger `valueBytesMax`. */
+  /**
+   * The size of the largest response body that is cached, in bytes. To raise it, also open the cluster with a
+   * larger `valueBytesMax`.
+   * @defaultValue 1000000
+   */
   readonly bodyBytesMax?: number
 }
 
 /**
- * `interceptors.cache({ store: undiciStore(cluster.bucket('http')) })`. Responses come from memory at once where that can answer, and
- * expire when undici has no use for them.
+ * Creates an HTTP cache store: `interceptors.cache({ store: undiciStore(cluster.bucket('http')) })`.
+ * Responses are read synchronously from memory when possible, and expire when undici can no longer use them.
  */
 export function undiciStore(of: Bucket<unknown>, options: UndiciStoreOptions = {}): UndiciStore {
   const responses = new Responses(of)

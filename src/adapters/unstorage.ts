@@ -11,7 +11,7 @@ interface SetOptions {
 /** Text, or what was set raw. */
 type Item = string | object | null
 
-/** What unstorage calls. */
+/** The driver interface that unstorage calls. */
 export interface UnstorageDriver {
   readonly name: 'ringspun'
   hasItem(key: string): Promise<boolean>
@@ -26,8 +26,9 @@ export interface UnstorageDriver {
 }
 
 /**
- * `createStorage({ driver: unstorageDriver(cluster.bucket('storage')) })`. Text is kept as text, raw items as bytes or plain data. The
- * option `ttl` of `setItem` is in seconds, as with other drivers.
+ * Creates a driver: `createStorage({ driver: unstorageDriver(cluster.bucket('storage')) })`. Strings are
+ * stored as strings, and raw items as bytes or plain data. As with other drivers, the `ttl` option of
+ * `setItem` is in seconds.
  */
 export function unstorageDriver(of: Bucket<unknown>): UnstorageDriver {
   const bucket = checkedBucket<string | object>(of, 'unstorageDriver')

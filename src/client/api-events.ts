@@ -1,38 +1,46 @@
-// What an application is told: changes of buckets, and messages of channels. Types only.
+// The public types for bucket change events and publish/subscribe messages.
 
-/** What has happened to the keys of a bucket. */
+/** A change to the keys of a bucket. */
 export type BucketEvent<Key> =
   /**
-   * The key was written, deleted, or its value has expired. A read with the bucket's `r` sees that. The last event of a key is that of its
-   * last write; a write that another one overtakes at once may have none. After the failure of a node an event may come twice.
+   * The key was written or deleted, or its value expired. A read with the bucket's `r` sees the change. The
+   * last event for a key corresponds to its last write, but a write that is overwritten immediately may
+   * produce no event. After a node failure, an event may be delivered twice.
    */
   | { readonly type: 'put' | 'delete' | 'expire'; readonly key: Key }
   /** All keys were removed by `clear`. */
   | { readonly type: 'clear' }
   /**
-   * Events may be missing here: read again what you keep. 'begun' is the first event of each watch: what happens from now on is told.
-   * 'slow': this thread or the loop has not kept up. 'node-ended': a node has ended, and what it had to tell is lost.
+   * Events may have been lost, so reload any derived state. `'begun'` is the first event of every watch.
+   * `'slow'` means that this thread or the loop fell behind. `'node-ended'` means that a node crashed.
    */
   | { readonly type: 'missed'; readonly reason: 'begun' | 'slow' | 'node-ended' }
 
+/** The types in which a watch returns keys. */
 export interface WatchedKeys {
   readonly bytes: Uint8Array
   readonly text: string
 }
 
+/** Options for `watch`. */
 export interface WatchOptions<K extends keyof WatchedKeys = 'bytes'> {
-  /** Only keys that begin with this. Default: all keys. */
+  /** Watches only keys that start with this prefix. By default, all keys are watched. */
   readonly prefix?: string | Uint8Array | undefined
-  /** 'bytes' (default) returns keys as Uint8Arrays, 'text' as strings. */
+  /**
+   * Whether keys are returned as Uint8Arrays (`'bytes'`) or as strings (`'text'`).
+   * @defaultValue 'bytes'
+   */
   readonly keyType?: K | undefined
-  /** Aborting it ends the watch. */
+  /** Ends the watch when it is aborted. */
   readonly signal?: AbortSignal | undefined
 }
 
+/** The change feed of a bucket. */
 export interface Watchable {
   /**
-   * Tells what happens to the keys of the bucket, by writes of any thread. It ends when the loop is left, with its signal, or with the
-   * cluster. It keeps up to 16,384 events for the loop; beyond, it drops them and says so.
+   * Iterates over the changes that any thread or process makes to the bucket. The watch ends when you leave
+   * the loop, abort its signal or close the cluster. It buffers up to 16,384 events; beyond that, it drops
+   * them and emits a `missed` event.
    * @example
    * for await (const event of settings.watch({ prefix: 'ui:', keyType: 'text' }))
    *   if (event.type === 'put') show(event.key, await settings.get(event.key))
@@ -42,16 +50,18 @@ export interface Watchable {
   ): AsyncIterableIterator<BucketEvent<WatchedKeys[K]>>
 }
 
+/** A message received from a subscription. */
 export interface ChannelMessage {
   readonly channel: string
-  /** A Buffer: `String(message)` is its text. */
+  /** The payload, as a Buffer. `String(message)` decodes it as UTF-8. */
   readonly message: Uint8Array
 }
 
+/** The publish/subscribe methods of a cluster. */
 export interface Messaging {
   /**
-   * Sends a message to all subscribers of a channel, in all threads and by the Redis protocol. Resolves with their number. A subscriber
-   * gets it once or, when a node ends meanwhile, not at all.
+   * Sends a message to all subscribers of a channel, including other threads and Redis clients, and resolves
+   * to their number. Delivery is at most once: the message is lost if a node crashes while relaying it.
    */
   publish(
     channel: string,
@@ -59,8 +69,9 @@ export interface Messaging {
     options?: { readonly timeout?: number | undefined; readonly signal?: AbortSignal | undefined },
   ): Promise<number>
   /**
-   * Resolves when all further messages of these channels will come. The loop ends as that of `watch`; it fails with `overloaded` when it
-   * is 16,384 messages behind.
+   * Subscribes to channels, and resolves once the subscription is active. The iterator ends when you leave
+   * the loop, abort the signal or close the cluster. It fails with `overloaded` if it falls 16,384 messages
+   * behind.
    * @example for await (const { message } of await cluster.subscribe('news')) console.log(String(message))
    */
   subscribe(

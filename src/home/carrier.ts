@@ -257,26 +257,30 @@ const shown = (key: HomedKey) => JSON.stringify(key.slice(0, 60).replace('\0', '
 
 // What `Cluster.open({ home })` takes: a home, and how this host uses it. `jetstream(...)` of ringspun/jetstream returns such an object.
 
+/** The connection between a host and its home, as returned by `jetstream`. */
 export interface HomeSettings {
-  /** The cluster connects it, and closes it with itself. */
+  /** The upstream store. The cluster connects to it, and closes it when the cluster closes. */
   readonly home: Home
-  /** The name of this host in the home: 1 to 32 characters of A-Z a-z 0-9 _ -. Each host has its own, and keeps it. */
+  /** A unique, permanent name for this host: 1 to 32 of the characters A-Z a-z 0-9 _ -. */
   readonly host: string
-  /** What messages call the home. */
+  /** The name by which log and error messages refer to the home. */
   readonly name?: string | undefined
   /**
-   * True lets a data directory that belongs to another home join this one: the buckets of both become one. Default false: the cluster does
-   * not open then (`home-mismatch`).
+   * Allows a data directory that belongs to a different home to join this one, which merges the buckets of
+   * both. Otherwise, opening such a directory fails with `home-mismatch`.
+   * @defaultValue false
    */
   readonly join?: boolean | undefined
   /**
-   * How long deleted and expired keys of buckets with a home leave a tombstone, in milliseconds: longer than a backup of the home is old
-   * when it is restored. Default 604,800,000 (7 days).
+   * How long deleted and expired keys of replicated buckets leave a tombstone, in milliseconds. It must
+   * exceed the age of any backup of the home that you might restore.
+   * @defaultValue 604800000 (7 days)
    */
   readonly forgetAfterMs?: Millis | undefined
   /**
-   * Deleted keys are forgotten without a host that was silent for so long, in milliseconds. When it returns, it takes everything from the
-   * home anew. Default 2,592,000,000 (30 days).
+   * How long tombstones are retained for an offline host, in milliseconds. A host that returns later
+   * downloads everything from the home again.
+   * @defaultValue 2592000000 (30 days)
    */
   readonly hostAwayMs?: Millis | undefined
 }

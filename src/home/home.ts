@@ -7,18 +7,22 @@ import type { ErrorCode } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Stamp, StoredObject } from '../versions/object.js'
 
-/** Names a key in the home: 22 characters of A-Z a-z 0-9 _ - (entry.ts). */
+/** Identifies a key in the home: 22 of the characters A-Z a-z 0-9 _ - (entry.ts). */
 export type HomeKey = string
 
-/** The number of a stored entry. Later entries have greater ones, over all keys. 0: none. */
+/** The sequence number of a stored entry, which increases across all keys. 0 means no entry. */
 export type Revision = number
 
+/** An entry stored in a home. */
 export interface HomeEntry {
   readonly revision: Revision
   readonly bytes: Uint8Array
 }
 
-/** What a watch tells. `pending`: entries that are stored and not told yet; 0: it has caught up. */
+/**
+ * An entry or heartbeat delivered by a watch. `pending` is the number of stored entries not yet delivered, so
+ * 0 means that the watch has caught up.
+ */
 export type HomeNews =
   | { readonly type: 'entry'; readonly key: HomeKey; readonly entry: HomeEntry; readonly pending: number }
   | {
@@ -31,31 +35,39 @@ export type HomeNews =
       readonly pending: number
     }
 
+/** An open watch on a home. */
 export interface HomeWatch {
-  /** True: nothing later was stored when the watch began. It says so sooner than its silence does. */
+  /**
+   * True if there was nothing to deliver when the watch started. This saves waiting for the watch to go
+   * quiet.
+   */
   readonly isAtEnd?: boolean
   close(): void
 }
 
+/** The interface of an upstream store through which hosts replicate buckets. */
 export interface Home {
-  /** An entry may have so many bytes. Known after `join`. */
+  /** The maximum size of an entry in bytes. It is known after `join`. */
   readonly entryBytesMax: number
 
   /**
-   * Connects. Returns the text that describes the home (record.ts); writes `proposed` if it has none, and has got none within `patienceMs`
-   * (default 0). Throws `home-invalid` for a home that would forget entries by itself.
+   * Connects, and returns the home's descriptor (record.ts). If the home has none, and gets none within
+   * `patienceMs` (default 0), `proposed` is stored as the descriptor. Throws `home-invalid` if the store
+   * could discard entries on its own.
    */
   join(proposed: string, patienceMs?: Millis): Promise<string>
 
-  /** Stores an entry if the last one of the key has the revision `expected`; 0: if there is none. */
+  /** Stores an entry if the key's latest revision is `expected`. Pass 0 if the key should have no entry. */
   put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'>
 
+  /** Returns the latest entry of a key, if there is one. */
   get(key: HomeKey): Promise<HomeEntry | undefined>
 
   /**
-   * Tells the last entry of each key, and each beat, that are later than `after`, in the order of their revisions; then all new ones. While a
-   * promise that `tell` has returned is open, the home holds back what it has not sent yet, as far as it can. `interrupted`: the connection was
-   * lost, and the home may have been set back meanwhile.
+   * Delivers the latest entry of each key and each heartbeat with a revision above `after`, in revision
+   * order, followed by all new ones. While a promise returned by `tell` is pending, the home applies
+   * backpressure as far as it can. `interrupted` is called if the connection was lost, since the home may
+   * have been rolled back in the meantime.
    */
   watch(
     after: Revision,
@@ -63,10 +75,10 @@ export interface Home {
     interrupted?: () => void,
   ): Promise<HomeWatch>
 
-  /** Forgets the key's entries up to this revision. A later one stays. */
+  /** Purges the key's entries up to this revision. A later entry is kept. */
   forget(key: HomeKey, revision: Revision): Promise<void>
 
-  /** Stores the host's beat, in place of its last one, if that has the revision `expected`. */
+  /** Replaces this host's heartbeat, if the previous one has the revision `expected`. */
   beat(text: string, expected: Revision): Promise<Revision | 'changed'>
 
   close(): Promise<void>

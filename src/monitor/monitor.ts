@@ -14,23 +14,40 @@ import { exposition } from './exposition.js'
 import { type Monitor, startMonitor } from './http-server.js'
 import { ClusterReader } from './reading.js'
 
+/** Options for `monitorCluster`. */
 export interface PageOptions {
-  /** Default 9464. 0: any free port. */
+  /**
+   * The port to listen on, or 0 to pick a free one.
+   * @defaultValue 9464
+   */
   readonly port?: number
-  /** Address to listen on. Default 127.0.0.1. */
+  /**
+   * The address to listen on.
+   * @defaultValue '127.0.0.1'
+   */
   readonly host?: string
-  /** Further names by which browsers and Prometheus call that address. */
+  /** Additional host names that browsers and Prometheus use to reach that address. */
   readonly names?: readonly string[]
-  /** The heading of the page. Default 'ringspun'. */
+  /**
+   * The heading of the dashboard.
+   * @defaultValue 'ringspun'
+   */
   readonly title?: string
-  /** Browsers and Prometheus need it, with any user name. Default: none. */
+  /** A password that browsers and Prometheus must send, with any user name. By default, none is required. */
   readonly password?: string
-  /** True: the page shows keys and values of all buckets, and needs a `password`. Default false. */
+  /**
+   * Shows the keys and values of all buckets in the dashboard. Requires `password`.
+   * @defaultValue false
+   */
   readonly keys?: boolean
-  /** Certificate and private key in PEM form, for HTTPS. With `ca` each client needs a certificate that this authority has signed. */
+  /** Enables HTTPS. */
   readonly tls?: PageTls
 }
 
+/**
+ * A certificate and private key, as PEM strings. With `ca`, every client must present a certificate signed by
+ * that authority.
+ */
 export interface PageTls {
   readonly cert: string
   readonly key: string
@@ -51,8 +68,8 @@ const shape: Shape<PageOptions> = {
 }
 
 /**
- * Serves a live page at `/` and metrics for Prometheus at `/metrics`. It does not keep the process alive.
- *
+ * Serves a live dashboard at `/` and Prometheus metrics at `/metrics`. The server does not keep the process
+ * alive.
  * @example
  * const monitor = await monitorCluster(cluster, { port: 9464 })
  */
@@ -86,7 +103,7 @@ export async function monitorCluster(
 
 const readers = new WeakMap<AttachedCluster, ClusterReader>()
 
-/** The metrics in Prometheus' text format 0.0.4, for a server of your own. */
+/** Returns the metrics in the Prometheus text format 0.0.4, so that you can serve them yourself. */
 export function metricsOf(cluster: Cluster | AttachedCluster): string {
   checkCluster(cluster)
   let reader = readers.get(cluster)

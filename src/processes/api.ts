@@ -1,17 +1,20 @@
-// The public interface of a cluster that several processes share. Types only.
+// The public types of a cluster that several processes share.
 
 import type { Millis } from '../base/units.js'
 import type { AnyCluster, Cluster, ClusterOptions } from '../client/api.js'
 
-/** Options of `Cluster.open` for a cluster that several processes of one machine share. */
+/** Options for `Cluster.open` when several processes on one machine share the cluster. */
 export interface SharedClusterOptions extends ClusterOptions {
-  /** The same for all processes. */
+  /** The path of the data directory, which must be the same in all processes. */
   readonly dir: string
   /**
-   * True: the nodes are in a process of their own, which all processes use that open this directory so. `lingerMs` is how long that
-   * process stays when this one was the last to leave, in milliseconds, up to a day. Default 60,000. `memory: 'socket'`: this process uses
-   * the cluster by messages alone, as on systems without shared memory. `http`: the port of a live page and of metrics, on 127.0.0.1; 0: any
-   * free one, which the log names. False opens the cluster in this process alone.
+   * If true, the nodes run in a background holder process, which is shared by all processes that open this
+   * directory with `shared`. If false, the cluster runs in this process alone. An object enables sharing with
+   * these settings:
+   *
+   * `lingerMs` is how long the holder keeps running if this process is the last to leave, in milliseconds, up
+   * to one day (default 60,000). `memory: 'socket'` makes this process use messages instead of shared memory.
+   * `http` is the port of the dashboard and metrics on 127.0.0.1; with 0, a free port is chosen and logged.
    */
   readonly shared:
     | boolean
@@ -25,8 +28,8 @@ export interface SharedClusterOptions extends ClusterOptions {
 type Sharing = SharedClusterOptions['shared']
 
 /**
- * What `Cluster.open` takes when its option `shared` has the type `Shared`. With overloads in place of this type, the compiler would name
- * `shared` whatever option is wrong.
+ * The options of `Cluster.open`, where `Shared` is the type of the `shared` option. This is not expressed as
+ * overloads, because the compiler would then blame `shared` for any invalid option.
  */
 export type OpenOptions<Shared> = ClusterOptions & { readonly shared?: Shared | Sharing } & ([
     Shared,
@@ -34,5 +37,5 @@ export type OpenOptions<Shared> = ClusterOptions & { readonly shared?: Shared | 
     ? unknown
     : { readonly dir: string })
 
-/** What it answers then. */
+/** The result of `Cluster.open`, where `Shared` is the type of the `shared` option. */
 export type OpenedCluster<Shared> = [Shared] extends [false | undefined] ? Cluster : AnyCluster

@@ -6,19 +6,22 @@ import { moveClock, threadWall } from '../runtime/threads/clock.js'
 import { wallMax } from '../versions/stamp.js'
 
 /**
- * The time by which clusters of this process judge expiry, on all their threads. It is that of the machine until a test moves it.
- * Timeouts of requests go by real time.
+ * The clock that all clusters and threads of this process use for expiry. It follows the system clock until a
+ * test advances it. Request timeouts always use real time.
  */
 export const clock = {
-  /** The time now, in milliseconds since 1970. Use it in place of `Date.now()` to make an `expiresAt`. */
+  /**
+   * Returns the current time in milliseconds since 1970. Use it instead of `Date.now()` to compute an
+   * `expiresAt`.
+   */
   now(): Millis {
     return threadWall()
   },
 
   /**
-   * Lets so many milliseconds pass at once, for clusters that are open and for those that are opened later. Time does not go back,
-   * because the last write wins by it. Fails with `option-invalid` for a negative number, and after the year 2099.
-   *
+   * Advances the clock by this many milliseconds, for open clusters and for those opened later. The clock
+   * cannot move backwards, because last-write-wins depends on it. Fails with `option-invalid` for a negative
+   * number, or beyond the year 2099.
    * @example
    * await sessions.put('ann', 'Oslo', { ttl: 60_000 })
    * clock.advance(60_000)

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { RingspunError } from '../base/errors.js'
 
-/** Makes one value of two concurrent ones. */
+/** Merges two concurrent values into one. */
 export type Merge<T> = (a: T, b: T) => T
 
 /** Undefined would tell a reader that the key is absent, and its next put would overwrite the siblings. */
@@ -34,10 +34,9 @@ export function mergeAll<T>(merge: Merge<T>, values: readonly T[], bucket: strin
 }
 
 /**
- * Checks a merge function on samples. Throws `merge-invalid` with the law and the samples that break it. Call it in a test of
- * your application, with values as varied as yours.
- *
- * @param equal Compares values; deep equality by default.
+ * Checks on sample values that a merge function is commutative, associative and idempotent. Throws
+ * `merge-invalid`, naming the violated law and the samples. Call it in a test, with values as varied as your
+ * real ones. `options.equal` compares values, and defaults to deep equality.
  * @example
  * const union = (a: string[], b: string[]) => [...new Set([...a, ...b])].sort()
  * checkMerge(union, [[], ['milk'], ['bread', 'milk']])

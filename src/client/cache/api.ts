@@ -1,191 +1,236 @@
-// The interface of a cache: what an application passes to `cluster.cache` and gets back, with units, ranges and defaults. Types only.
+// The public types of caches, with units, ranges and defaults.
 
 import type { Millis } from '../../base/units.js'
 import type { Explanation } from '../api-reports.js'
 
-/** Text, or bytes. */
+/** A cache key, given as a string or as bytes. */
 type CacheKey = string | Uint8Array
 
 /**
- * How long an entry is of use. It is kept for `ttl` and the longer of `stale` and `grace`. Each time is a number of milliseconds from
- * 0, or Infinity. All default to the cache's.
+ * How long a cache entry can be used. It is kept for `ttl` plus the longer of `stale` and `grace`. Each
+ * period is in milliseconds, from 0 to Infinity. For a single entry, omitted periods default to the cache's
+ * settings.
  */
 export interface Lifetime {
-  /** So long the entry is fresh: calls are answered from memory, and nothing else happens. Default 60,000. */
+  /**
+   * How long the entry is fresh, in milliseconds. A fresh entry is returned without calling the loader.
+   * @defaultValue 60000
+   */
   readonly ttl?: Millis | undefined
   /**
-   * So long after the end of `ttl` calls are answered at once with the old value, while one thread loads a new one (HTTP:
-   * stale-while-revalidate). Default 0.
+   * How long after `ttl` the old value is still returned immediately while one thread reloads it, in
+   * milliseconds. This corresponds to HTTP's stale-while-revalidate.
+   * @defaultValue 0
    */
   readonly stale?: Millis | undefined
   /**
-   * So long after the end of `ttl` calls are answered with the old value when the load fails or takes longer than `patience` (HTTP:
-   * stale-if-error). Default 0.
+   * How long after `ttl` the old value is returned if the loader fails or exceeds `patience`, in
+   * milliseconds. This corresponds to HTTP's stale-if-error.
+   * @defaultValue 0
    */
   readonly grace?: Millis | undefined
 }
 
+/** The tags of a cache entry. */
 export interface Tagged {
-  /** Names by which `invalidate` finds the entry. At most 64. */
+  /** Up to 64 tags by which `invalidate` can find the entry. */
   readonly tags?: readonly string[] | undefined
 }
 
+/** Options for `cluster.cache`. */
 export interface CacheOptions<T> extends Lifetime {
   /**
-   * Bytes that the cache may take on all nodes together, 1 MiB or more, with keys and a head of some 130 bytes for each entry. Beyond,
-   * it evicts its own entries, and it never takes room from other caches and buckets. Default: it shares what those with a `memory`
-   * leave.
+   * The cache's memory budget in bytes across all nodes, at least 1 MiB. It includes keys and about 130 bytes
+   * of overhead per entry. The cache evicts its own entries to stay within the budget, and never takes memory
+   * from other caches or buckets. Without a budget, it shares the unreserved memory.
    */
   readonly memory?: number | undefined
   /**
-   * Up to this share of `ttl` is taken off at random, so that values that were loaded together do not expire together. 0 to 1.
-   * Default 0.1.
+   * Shortens each `ttl` by a random fraction up to this value, from 0 to 1, so that values loaded together do
+   * not expire together.
+   * @defaultValue 0.1
    */
   readonly jitter?: number | undefined
-  /** How long a call waits for a load when it has a value in `grace`. Default: until the load has ended. */
+  /**
+   * How long a call waits for the loader before it returns a value that is within `grace`, in milliseconds.
+   * @defaultValue Infinity
+   */
   readonly patience?: Millis | undefined
-  /** A load that takes longer is aborted, and has failed with `loader-timeout`. 1 to 3,600,000. Default 30,000. */
+  /**
+   * How long a loader may run before it is aborted and fails with `loader-timeout`, in milliseconds, from 1
+   * to 3,600,000.
+   * @defaultValue 30000
+   */
   readonly timeout?: Millis | undefined
   /**
-   * So long after a failed load no other load of the key begins. Calls are answered with the value in `grace`, or with the same
-   * error. Default 1,000.
+   * How long to wait after a loader fails before calling it again for the same key, in milliseconds. Until
+   * then, callers receive the expired value if it is within `grace`, and otherwise the loader's error.
+   * @defaultValue 1000
    */
   readonly retryAfter?: Millis | undefined
   /**
-   * 'process' (default): the cache is empty when the cluster is opened again. 'restart': entries are on disk within a moment, and
-   * there again. This needs a cluster with a data directory.
+   * With `'process'`, the cache is empty when the cluster is reopened. With `'restart'`, entries are written
+   * to disk shortly after they are stored, and survive a restart. That requires a data directory.
+   * @defaultValue 'process'
    */
   readonly keep?: 'process' | 'restart' | undefined
-  /** How values become bytes, as for a bucket. Default 'auto'. */
+  /**
+   * How values are serialized. `'auto'` accepts bytes, strings and plain data, and `'bytes'` accepts only
+   * Uint8Arrays.
+   * @defaultValue 'auto'
+   */
   readonly codec?: 'auto' | 'bytes' | undefined
   /**
-   * Whose the objects are that calls return. 'own' (default): each call gets a copy, and may change it. 'shared': calls of a thread may get
-   * the same object, which is frozen with all that is in it. Its hits are much faster. Only a `Date` and bytes can still be changed: each
-   * call gets a copy of a value that has them. Like `codec`, it belongs to the object that `cluster.cache` returns.
+   * With `'own'`, each call gets a copy of the value that it may modify. With `'shared'`, calls in a thread
+   * may get the same deeply frozen object, which makes hits much faster. Values that contain a `Date` or
+   * bytes are always copied. The setting applies only to the object that `cluster.cache` returns.
+   * @defaultValue 'own'
    */
   readonly values?: 'own' | 'shared' | undefined
-  /** What lies behind this cache, such as a Redis server that several hosts share. It is read before the loader. */
+  /**
+   * A second-level store, such as a Redis server shared by several hosts. It is read before the loader is
+   * called.
+   */
   readonly tier?: Tier<T> | undefined
 }
 
-/** What a loader decides about the value that it returns. */
+/** How a loader wants its result to be cached. */
 export interface KeepOptions extends Lifetime, Tagged {
-  /** False: the value goes to the calls that wait for it, and is not kept. Default true. */
+  /**
+   * If false, the value is returned to the waiting calls but not cached.
+   * @defaultValue true
+   */
   readonly store?: boolean | undefined
 }
 
-/** What a loader receives. */
+/** The argument passed to a loader. */
 export interface Load<T> {
-  /** The key as text. Of a key of bytes: one character a byte. */
+  /** The key as a string. A key given as bytes has one character per byte. */
   readonly key: string
   /**
-   * Aborted by `timeout`, by the end of the cluster, and when no call waits for the load any more. A load in the background has no
-   * calls that wait, and goes on.
+   * Aborted when the loader exceeds `timeout`, when the cluster closes, or when all waiting calls have been
+   * aborted. A background refresh continues even though no call is waiting for it.
    */
   readonly signal: AbortSignal
-  /** The value that has expired, if it is still kept. Return it when the origin answers "not modified". */
+  /** The expired value, if the cache still has it. Return it if the origin responds "not modified". */
   readonly previous: T | undefined
   /**
-   * Decides how long the value is kept, and under which tags.
+   * Sets the lifetime and tags of the value that the loader returns.
    * @example load.keep({ ttl: response.maxAgeMs, tags: [`author:${article.author}`] })
    */
   keep(options: KeepOptions): void
 }
 
-/** What the loader of `getOrSetMany` receives. `keep` holds for all values that it returns. */
+/** The second argument passed to the loader of `getOrSetMany`. `keep` applies to all returned values. */
 export type LoadMany = Pick<Load<unknown>, 'signal' | 'keep'>
 
 /**
- * The values of many keys: a Map or a plain object by key, or an array with exactly one value for each key, in the order of the keys.
- * A key that has no value there fails with `loader-empty`; the others are stored.
+ * The result of a batch loader: a Map or plain object indexed by key, or an array with exactly one value per
+ * key, in order. A key without a value fails with `loader-empty`, and the other values are still cached.
  */
 export type LoadedMany<T> = ReadonlyMap<string | number, T> | Readonly<Record<string, T>> | readonly T[]
 
+/** Loads the values of the keys that `getOrSetMany` did not find in the cache. */
 export type ManyLoader<T> = (
   keys: readonly string[],
   load: LoadMany,
 ) => LoadedMany<T> | Promise<LoadedMany<T>>
 
-/** Returns the value of a key. `null` is a value like any other. A loader that returns undefined has failed, with `loader-empty`. */
+/** Loads the value of a key. `null` can be cached, but returning `undefined` fails with `loader-empty`. */
 export type Loader<T> = (load: Load<T>) => T | Promise<T>
 
+/** Options for `getOrSet` and `getOrSetMany`. */
 export interface CacheGetOptions extends Lifetime, Tagged {
-  /** Ends the wait of this call. The load goes on while other calls wait for it. */
+  /** Cancels this call's wait. The loader keeps running as long as other calls are waiting for it. */
   readonly signal?: AbortSignal | undefined
   /**
-   * 'load': loads as if the key had no value. 'bypass': calls the loader and leaves the cache alone, so that other calls may load
-   * the key at the same time. Default 'normal'.
+   * `'load'` calls the loader even if a value is cached. `'bypass'` calls the loader without reading or
+   * writing the cache, so other calls may load the same key concurrently.
+   * @defaultValue 'normal'
    */
   readonly mode?: 'normal' | 'load' | 'bypass' | undefined
-  /** For `getOrSet`: gets an explanation of this call, before the value is returned. */
+  /** Receives a trace of a `getOrSet` call before the value is returned. */
   readonly explain?: ((explanation: Explanation) => void) | undefined
 }
 
+/** The lifetime and tags of a value that is stored with `set`. */
 export interface CacheSetOptions extends Lifetime, Tagged {}
 
-/** An entry, as `peek` finds it. */
+/** A cache entry, as returned by `peek`. */
 export interface Hit<T> {
   readonly value: T
-  /** 'fresh': within `ttl`. 'stale' and 'grace': within that time after it. 'stale' goes first. */
+  /**
+   * The period that the entry is in: `ttl` (`'fresh'`), `stale` or `grace`. Where the last two overlap, the
+   * state is `'stale'`.
+   */
   readonly state: 'fresh' | 'stale' | 'grace'
-  /** Since the value was loaded or set. */
+  /** The time since the value was loaded or set, in milliseconds. */
   readonly ageMs: Millis
-  /** How much of `ttl` is left. 0 or less: the value has expired. */
+  /** The remaining `ttl` in milliseconds. It is 0 or negative if the value has expired. */
   readonly freshForMs: Millis
 }
 
 /**
- * Values that all threads of the process share, and that one of them loads when they are missing. Values are copies, yours to change.
- * Failures of the cache are `RingspunError`s; errors of a loader come as they are, in other threads as a copy of their name, message
- * and code.
+ * A cache shared by all threads and processes of a cluster, with single-flight loading. By default, values
+ * are returned as copies that you may modify.
+ *
+ * Failures of the cache are `RingspunError`s. A loader's error is rethrown unchanged in its own thread; other
+ * threads get a copy with the same name, message and code.
  */
 export interface Cache<T = unknown> {
   readonly name: string
   /**
-   * The value of a key, or what the loader makes of it. One loader runs for a key, however many threads ask. When its thread ends,
-   * another call loads.
+   * Returns the cached value, or calls the loader and caches its result. Only one loader runs per key,
+   * however many threads ask. If its thread exits, another caller takes over.
    * @example const user = await users.getOrSet(id, () => db.findUser(id))
    */
   getOrSet(key: CacheKey, load: Loader<T>, options?: CacheGetOptions): Promise<T>
   /**
-   * The values of up to 100,000 keys, in their order. One call of the loader gets all keys that are missing, and returns their values
-   * by key. Keys that another call is loading are not among them.
+   * Returns the values of up to 100,000 keys, in order. The loader is called once with all missing keys,
+   * except those that another call is already loading.
    * @example await users.getOrSetMany(ids, async (missing) => new Map((await db.findUsers(missing)).map((row) => [row.id, row])))
    */
   getOrSetMany(keys: readonly CacheKey[], load: ManyLoader<T>, options?: CacheGetOptions): Promise<T[]>
-  /** The value, if it is fresh or stale. */
+  /**
+   * Returns the value if it is fresh or within `stale`, and otherwise `undefined`. It never calls a loader.
+   */
   get(key: CacheKey): Promise<T | undefined>
-  /** The entry, from shared memory. Undefined: the key has none, or memory cannot tell. */
+  /**
+   * Reads an entry synchronously from shared memory. Returns `undefined` if there is no entry, or if memory
+   * alone cannot answer.
+   */
   peek(key: CacheKey): Hit<T> | undefined
-  /** Stores a value. A load that is under way does not replace it. */
+  /** Stores a value. A loader that is already running will not overwrite it. */
   set(key: CacheKey, value: T, options?: CacheSetOptions): Promise<void>
   /**
-   * Removes a value in all threads. A load that is under way is not stored; calls that wait for it get its value. Returns whether
-   * there was a value.
+   * Removes a value for all threads, and returns whether there was one. If a loader is running, its waiting
+   * calls get its result, but the result is not cached.
    */
   delete(key: CacheKey): Promise<boolean>
   /**
-   * Invalidates all entries with one of these tags, whatever their number, in all threads. 'stale' (default) treats them as expired:
-   * they can still be answered within `stale` and `grace`. 'gone' removes them.
+   * Invalidates all entries with any of these tags, for all threads, in constant time. `'stale'` (the
+   * default) marks them as expired, so they can still be served within `stale` and `grace`. `'gone'` removes
+   * them.
    */
   invalidate(tags: string | readonly string[], how?: 'stale' | 'gone'): Promise<void>
-  /** Invalidates all entries. 'gone' (default) removes them, 'stale' treats them as expired. */
+  /** Invalidates all entries. `'gone'` (the default) removes them, and `'stale'` marks them as expired. */
   clear(how?: 'stale' | 'gone'): Promise<void>
   /**
-   * The function with its results cached: an entry for each list of arguments. Functions with the same name share their entries.
+   * Memoizes a function, with one entry per argument list. Functions with the same `name` share their
+   * entries.
    * @example const findUser = cache.cached((id: string) => db.findUser(id), { name: 'findUser', ttl: 5_000 })
    */
   cached<A extends readonly unknown[], R extends T>(
     run: (...args: A) => R | Promise<R>,
     options: CachedOptions<A>,
   ): CachedFunction<A, R>
-  /** A part of this cache with keys of its own, and a `clear` of its own. */
+  /** Returns a part of this cache that has its own keys and can be cleared separately. */
   namespace(name: string): Cache<T>
-  /** Counts of all threads since the cluster was opened. */
+  /** Returns the counts of all threads since the cluster was opened. */
   stats(): CacheStats
 }
 
-/** A cache that was opened without a type: the type of a value follows from its loader. */
+/** A cache opened without a type argument. The type of each value is inferred from its loader. */
 export interface UntypedCache extends Cache {
   getOrSet<V>(
     key: CacheKey,
@@ -196,90 +241,123 @@ export interface UntypedCache extends Cache {
   namespace(name: string): UntypedCache
 }
 
+/** Options for `cache.cached`. */
 export interface CachedOptions<A extends readonly unknown[]> extends CacheGetOptions {
-  /** Tells functions of the same cache apart, in all threads. */
+  /** Identifies the function within the cache, across all threads. */
   readonly name: string
-  /** Makes the key. Default: of all arguments, which must be plain data. The order of an object's properties does not matter. */
+  /**
+   * Computes the cache key. By default, it is derived from all arguments, which must be plain data. The order
+   * of an object's properties does not matter.
+   */
   readonly key?: ((...args: A) => string | number | bigint) | undefined
 }
 
+/** A function memoized by `cache.cached`. */
 export interface CachedFunction<A extends readonly unknown[], R> {
   (...args: A): Promise<R>
   /** Removes the result for these arguments. */
   delete(...args: A): Promise<boolean>
 }
 
-/** `hits`, `staleHits`, `misses` and `joined` add up to the calls of `get` and `getOrSet`. */
+/**
+ * Cache statistics. `hits`, `staleHits`, `misses` and `joined` add up to the calls of `get` and `getOrSet`.
+ */
 export interface CacheStats {
   /** Calls that found a fresh value. */
   readonly hits: number
-  /** Calls that were answered at once with a stale value. */
+  /** Calls that immediately returned a stale value. */
   readonly staleHits: number
-  /** Calls that found no usable value, and did not wait for the load of another call. */
+  /** Calls that found no usable value, and did not join another call's loader. */
   readonly misses: number
-  /** Calls that waited for the load of another call, in this thread or another. */
+  /** Calls that waited for another call's loader, in any thread. */
   readonly joined: number
+  /** Loader calls. */
   readonly loads: number
+  /** Loader calls that failed. */
   readonly loadFailures: number
-  /** Failed loads that took longer than `timeout`. */
+  /** Loader calls that failed because they exceeded `timeout`. */
   readonly loadTimeouts: number
-  /** The time that all loads took together. */
+  /** The total time spent in loaders, in milliseconds. */
   readonly loadMs: Millis
-  /** Entries in memory. Undefined for a cache without `memory`, as are the next two. */
+  /** Entries in memory, or `undefined` if the cache has no `memory` budget. */
   readonly entries: number | undefined
-  /** The part of `memory` that they take. */
+  /** The bytes of the `memory` budget that are in use, or `undefined` if the cache has no budget. */
   readonly bytes: number | undefined
-  /** Entries that had to go before their time was over. */
+  /** Entries evicted before they expired, or `undefined` if the cache has no `memory` budget. */
   readonly evictions: number | undefined
-  /** Heap that this thread uses for decoded values of the cache, about (`decodedBytesMax` of `Cluster.open`). */
+  /**
+   * The approximate heap that this thread uses for the cache's decoded values, in bytes. The cluster's
+   * `decodedBytesMax` limits it.
+   */
   readonly decodedBytes: number
 }
 
 /**
- * A store behind a cache. Loads go on when `get` or `set` fail; `set`, `delete`, `invalidate` and `clear` of the cache fail with it.
- * Keys are texts with one character a byte.
+ * A second-level store behind a cache. If its `get` or `set` fails during a load, the load continues. The
+ * cache's own `set`, `delete`, `invalidate` and `clear` fail if the tier does. Keys are strings with one
+ * character per byte.
  */
 export interface Tier<T> {
-  /** `expiresAt`: the end of `ttl`, in milliseconds since 1970. */
+  /** Reads an entry, or returns `undefined` on a miss. */
   get(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined>
+  /** Stores a value that was loaded or set on this host. */
   set?(key: string, value: T, options: TierSetOptions): Promise<void>
+  /** Removes one entry. */
   delete?(key: string): Promise<void>
-  /** Removes all entries with one of these tags; without tags, all entries. `invalidate` and `clear` of the cache need it. */
+  /**
+   * Invalidates all entries with any of these tags, or all entries if `tags` is undefined. The cache's
+   * `invalidate` and `clear` require this method.
+   */
   invalidate?(tags: readonly string[] | undefined, how: 'stale' | 'gone'): Promise<void>
   /**
-   * Calls `changed` for each change by another process, and `lost` when changes may have been missed: when the connection ends, and when
-   * there is a new one. The whole cache is stale then. `process` is the same text in all threads of this process. Returns a function that
-   * ends this.
+   * Subscribes to changes, and returns a function that unsubscribes. The tier calls `changed` for each change
+   * made by another process. It calls `lost` when changes may have been missed, both on disconnect and on
+   * reconnect, which marks the whole cache as stale. `process` is an identifier shared by all threads of this
+   * process.
    */
   watch?(changed: (what: TierChange) => void, lost: () => void, process: string): () => void
   /**
-   * 'through' (default): `set` ends when the tier has answered. 'behind': the tier gets the last value of a key within so many
-   * milliseconds. What is removed is removed there at once.
+   * With `'through'`, the cache's `set` waits for the tier. With `{ behind }`, the tier receives a key's
+   * latest value within that many milliseconds. Removals are always applied immediately.
+   * @defaultValue 'through'
    */
   readonly writes?: 'through' | { readonly behind: Millis } | undefined
 }
 
+/** The metadata that is passed to a tier's `set`. */
 export interface TierSetOptions {
-  /** The end of `ttl`. */
+  /** When the value's `ttl` ends, in milliseconds since 1970. */
   readonly expiresAt: Millis | undefined
   readonly tags: readonly string[]
-  /** The value was loaded after `get` of the key. It must not replace one that another host has written since. */
+  /**
+   * True if the value was loaded after a `get` of this key. It must then not overwrite a value that another
+   * host has written since.
+   */
   readonly isLoaded: boolean
 }
 
+/** A change that another process has made to a tier. */
 export interface TierChange {
-  /** Their values were replaced or removed. */
+  /** Keys whose values were replaced or removed. */
   readonly keys?: readonly string[] | undefined
-  /** The tier has no values for them any more, maybe because they have expired. What has expired here too stays for `stale` and `grace`. */
+  /**
+   * Keys that the tier no longer has, possibly because they expired. Local entries that have also expired
+   * remain available for `stale` and `grace`.
+   */
   readonly missing?: readonly string[] | undefined
-  /** All entries with one of these tags were invalidated, or all entries. */
+  /** The tags that were invalidated, or `'all'` if every entry was. */
   readonly tags?: readonly string[] | 'all' | undefined
-  /** Of `tags`. Default 'stale'. */
+  /**
+   * How the entries matched by `tags` were invalidated.
+   * @defaultValue 'stale'
+   */
   readonly how?: 'stale' | 'gone' | undefined
 }
 
+/** An entry returned by a tier. */
 export interface TierEntry<T> {
   readonly value: T
+  /** When the value's `ttl` ends, in milliseconds since 1970. */
   readonly expiresAt?: Millis | undefined
   readonly tags?: readonly string[] | undefined
 }

@@ -1,86 +1,118 @@
-// The public interface of data types: values that many writers change at once, by operations that add up. Types only.
+// The public types of counters, maps and sets: CRDTs that many writers can change concurrently.
 
 import type { Millis } from '../../base/units.js'
 
-/** Text, or bytes. */
+/** A key, field or set member, given as a string or as bytes. */
 type Name = string | Uint8Array
 
-/** As with `get` and `put` of a bucket. */
+/** Options that limit the wait for an operation on a counter, map or set. */
 interface WaitOptions {
+  /**
+   * How long to wait before failing with `deadline`, in milliseconds.
+   * @defaultValue 5000
+   */
   readonly timeout?: Millis | undefined
+  /** Cancels the wait. An operation that was already sent may still take effect. */
   readonly signal?: AbortSignal | undefined
 }
 
+/** Options for reading a counter, map or set. */
 interface LookOptions extends WaitOptions {
+  /**
+   * The number of replicas that must respond, from 1 to n.
+   * @defaultValue the bucket's `r`
+   */
   readonly r?: number | undefined
 }
 
 /**
- * Options of a change. A failure is a `RingspunError`, as with `put`: 'refused' had no effect, 'indeterminate' may have happened.
+ * Options for changing a counter, map or set. A refused change had no effect, and an indeterminate one may
+ * have been applied.
  */
 export interface ChangeOptions extends WaitOptions {
   /**
-   * Time to live of a key that this change creates, in milliseconds. A key that exists keeps its expiry (`bucket.expire` changes it).
-   * Default: the bucket's `ttl`.
+   * The time to live of a key that this change creates, in milliseconds. An existing key keeps its expiry;
+   * use `bucket.expire` to change that.
+   * @defaultValue the bucket's `ttl`
    */
   readonly ttl?: Millis | undefined
-  /** The same as an instant, in milliseconds since 1970. */
+  /** When a key that this change creates expires, in milliseconds since 1970. An alternative to `ttl`. */
   readonly expiresAt?: Millis | undefined
-  /** As with `put`. */
+  /**
+   * The number of replicas that must store the change, from 1 to n.
+   * @defaultValue the bucket's `w`
+   */
   readonly w?: number | undefined
+  /**
+   * How many of the `w` replicas must store the change durably, from 0 to w.
+   * @defaultValue the bucket's `dw`
+   */
   readonly dw?: number | undefined
+  /**
+   * How many of the `w` replicas must be primaries, from 0 to w.
+   * @defaultValue 0
+   */
   readonly pw?: number | undefined
 }
 
+/** Options for incrementing a counter or a numeric field. */
 export interface AddOptions extends ChangeOptions {
-  /** Refuse with `condition-failed` what would make the number less than this: `add(-1, { min: 0 })` sells one if there is one. */
+  /**
+   * Fails with `condition-failed` if the result would be below this bound. For example, `add(-1, { min: 0 })`
+   * takes an item only if one is left.
+   */
   readonly min?: number | undefined
-  /** The same for more than this. */
+  /** Fails with `condition-failed` if the result would be above this bound. */
   readonly max?: number | undefined
   /**
-   * Names the addition: 1 to 64 bytes. One that is repeated with the same name counts once, so it may be tried again after an
-   * indeterminate failure. Repeat it soon: a key remembers the last 64 names of each node, for ten minutes.
+   * An idempotency key of 1 to 64 bytes. Increments with the same id count once, so you can retry after an
+   * indeterminate failure. Retry promptly: a key remembers the last 64 ids per node, for ten minutes.
    */
   readonly id?: string | undefined
 }
 
-/** A number that any number of writers add to. */
+/** An integer that any number of writers can increment concurrently. */
 export interface Counter {
   /**
-   * Adds a whole number, 1 by default, and returns the new number. Creates the key. Fails with `number-invalid` when the key holds
-   * something else, or the number would exceed 2^53.
+   * Adds an integer (1 by default) and returns the new value, creating the key if necessary. Fails with
+   * `number-invalid` if the key does not hold an integer, or if the result would exceed 2^53.
    * @example await bucket.counter('visits').add()
    */
   add(amount?: number, options?: AddOptions): Promise<number>
-  /** The number; 0 for an absent key. */
+  /** Returns the current value, or 0 if the key is missing. */
   get(options?: LookOptions): Promise<number>
 }
 
 /**
- * Fields and values. Of two writes of a field the last one stays; writes of different fields both count. The whole map is stored as one
- * value, at most `valueBytesMax`, and each change writes it.
+ * A map whose fields can be changed concurrently. The last write to a field wins, and writes to different
+ * fields do not conflict. The map is stored as one value of at most `valueBytesMax`, which every change
+ * rewrites.
  */
 export interface DataMap<T = unknown> {
-  /** Undefined for an absent field. */
+  /** Returns the value of a field, or `undefined` if it is missing. */
   get(field: Name, options?: LookOptions): Promise<T | undefined>
-  /** All fields. Empty for an absent key. */
+  /** Returns all fields, or an empty object if the key is missing. */
   all(options?: LookOptions): Promise<Record<string, T>>
   /**
    * Writes fields, and returns how many of them are new.
    * @example await bucket.map('ann').put({ city: 'Oslo', age: 33 })
    */
   put(fields: Readonly<Record<string, T>>, options?: ChangeOptions): Promise<number>
-  /** Deletes fields, and returns how many there were. Without fields, the key is absent. */
+  /** Deletes fields, and returns how many of them existed. An empty map counts as a missing key. */
   delete(fields: Name | readonly Name[], options?: ChangeOptions): Promise<number>
-  /** Adds to a field that is a number, as `Counter.add` does. */
+  /** Adds an integer (1 by default) to a numeric field, and returns the new value. */
   add(field: Name, amount?: number, options?: AddOptions): Promise<number>
-  /** Adds members to a field that is a set, and returns how many are new. `get` gives an array of them. */
+  /**
+   * Adds members to a set-valued field, and returns how many are new. `get` returns such a field as an array.
+   */
   addTo(field: Name, members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
+  /** Removes members from a set-valued field, and returns how many of them existed. */
   deleteFrom(field: Name, members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
 }
 
 /**
- * Different members, each text or bytes. An addition wins over a removal that runs beside it. Stored as one value, as a map is.
+ * A set of strings or byte arrays, in which an add wins over a concurrent delete. The set is stored as one
+ * value of at most `valueBytesMax`, which every change rewrites.
  */
 export interface DataSet {
   /**
@@ -88,18 +120,25 @@ export interface DataSet {
    * @example await bucket.set('tags').add(['red', 'green'])
    */
   add(members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
-  /** Removes members, and returns how many there were. Without members, the key is absent. */
+  /** Removes members, and returns how many of them existed. An empty set counts as a missing key. */
   delete(members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
+  /** Checks whether the set contains the member. */
   has(member: Name, options?: LookOptions): Promise<boolean>
-  /** All members as text, in the order of their bytes. */
+  /** Returns all members as strings, sorted by their bytes. */
   all(options?: LookOptions): Promise<string[]>
+  /** Returns the number of members. */
   size(options?: LookOptions): Promise<number>
 }
 
-/** Methods of a bucket for values that many writers change at once. `get` of such a key gives a number, an object or an array. */
+/**
+ * A bucket's access to CRDTs. `bucket.get` returns a counter as a number, a map as an object, and a set as an
+ * array.
+ */
 export interface DataTypes {
+  /** Returns the counter stored under this key. */
   counter(key: Name): Counter
+  /** Returns the map stored under this key. */
   map<F = unknown>(key: Name): DataMap<F>
-  /** A set of members. To write a value, use `put`. */
+  /** Returns the set stored under this key. To write a plain value, use `put` instead. */
   set(key: Name): DataSet
 }
