@@ -2,6 +2,7 @@
 
 export { type ErrorCode, type ErrorDetails, type Outcome, RingspunError } from './base/errors.js'
 export type {
+  AnyCluster,
   AttachedCluster,
   Bucket,
   BucketOptions,
@@ -39,7 +40,7 @@ export type {
   RangeResult,
   Ranges,
 } from './client/api-listings.js'
-export type { Admin, Faults, JoinOptions, PlanOptions } from './client/api-operator.js'
+export type { Admin, AttachedAdmin, Faults, JoinOptions, PlanOptions } from './client/api-operator.js'
 export type {
   ChangeReport,
   ClusterStatus,

@@ -87,6 +87,7 @@ export const errorTable = {
     'raise the `timeout`, or reduce the number of concurrent requests: the deadline passed before processing started',
   ),
   'handle-invalid': refused('pass the value returned by cluster.handle(), from the same version of ringspun'),
+  'owner-only': refused('run the command named in the message, or open the cluster without `shared`'),
   'too-many-clients': refused(
     'close an attached cluster that is no longer used, or reuse one cluster object per thread',
   ),

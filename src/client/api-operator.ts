@@ -110,3 +110,11 @@ export interface Admin {
   /** Deletes the hints for this node, a member or not. Comparing replicas repairs the node later. */
   dropHints(owner: NodeId): Promise<void>
 }
+
+type MembershipCall = 'ring' | 'plan' | 'commit' | 'transfers'
+
+/**
+ * `cluster.admin` in an attached thread, or with `shared: true`. The four membership calls throw `owner-only`
+ * there, and the compiler rejects them. The `ringspun` commands of the same names work on any open directory.
+ */
+export type AttachedAdmin = Omit<Admin, MembershipCall> & Readonly<Record<MembershipCall, never>>

@@ -18,7 +18,7 @@ import type {
   ScanOptions,
   ScanPage,
 } from './api-listings.js'
-import type { Admin, Faults } from './api-operator.js'
+import type { Admin, AttachedAdmin, Faults } from './api-operator.js'
 import type { ClusterStatus, Comparison, Explanation, StatusOptions } from './api-reports.js'
 import type { Cache, CacheOptions, UntypedCache } from './cache/api.js'
 import type { DataTypes } from './types/api.js'
@@ -419,14 +419,18 @@ export interface ClusterHandle {
 
 /**
  * A cluster that another thread has opened, in this process or in one of its own. `close` detaches this thread; the cluster stays open.
- * Members, hints and faults belong to the thread that has opened it.
+ * Membership changes and faults belong to the thread that has opened it.
  */
 export type AttachedCluster = Omit<Cluster, OpenersOnly>
 
 type OpenersOnly = 'admin' | 'faults' | 'handle'
 
-/** The same for functions that take a `Cluster`. What belongs to the opener is undefined, and the compiler refuses its use. */
-export type AnyCluster = AttachedCluster & Readonly<Record<OpenersOnly, never>>
+/**
+ * What `Cluster.attach` and `Cluster.open({ shared: true })` return. It can be passed wherever a `Cluster` is
+ * expected. `faults` and `handle` are undefined, and the compiler rejects their use.
+ */
+export type AnyCluster = AttachedCluster &
+  Readonly<Record<'faults' | 'handle', never> & { admin: AttachedAdmin }>
 
 export interface Cluster extends AsyncDisposable, Messaging {
   /** The options in force, defaults included. */

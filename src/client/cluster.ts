@@ -124,6 +124,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       messageBytesMax,
       buckets: this.buckets_,
       core: this.core,
+      admin: () => this.admin,
       ring: () => this.host.gateway.ring ?? this.ring,
       view: () => this.host.view,
     })

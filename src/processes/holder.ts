@@ -9,14 +9,17 @@ import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { ClusterOptions } from '../client/api.js'
+import { attach } from '../client/attach/attached-cluster.js'
 import type { LocalCluster } from '../client/cluster.js'
 import { openCluster } from '../client/open-cluster.js'
 import { giveBackup } from '../client/operator/backup-thread.js'
 import { writeError } from '../client/standard-error.js'
 import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
 import { prepareThreads, type ReadyThread } from '../runtime/threads/ready-threads.js'
+import type { SharedClusterOptions } from './api.js'
 import type { HolderOptions, Report } from './begin-holder.js'
 import { HolderListener } from './holder-listener.js'
+import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
 
 /** How long a new holder waits for the process that has begun it. */
@@ -72,7 +75,9 @@ export async function holdDirectory(
 
 /** A thread that makes a backup loads this program too, because it has all that such a thread needs. */
 export function makeBackup(task: Parameters<typeof giveBackup>[0]): Promise<void> {
-  return giveBackup(task)
+  return giveBackup(task, (source) =>
+    'kind' in source ? attach(source) : openShared({ ...(source as SharedClusterOptions), log: () => {} }),
+  )
 }
 
 function failureOf(error: unknown): Report {

@@ -15,7 +15,8 @@ import type { OpenedCluster, OpenOptions, SharedClusterOptions } from './api.js'
 import { checkOpening, openAloneFolder, openHolderFolder, removeAloneFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
 import { endUnusedHolder } from './reach-holder.js'
-import { SharedCluster } from './shared-cluster.js'
+import type { SharedCluster } from './shared-cluster.js'
+import { openHandle } from './thread-links.js'
 
 /**
  * Opens a cluster in this process or in one of its own, or attaches to one that another thread has opened.
@@ -35,7 +36,8 @@ export const Cluster: {
    * With `shared: true` the cluster is used together with other processes of this machine: each calls this with the same `dir`. The first
    * call begins a process that holds the nodes. It ends some time after the last process has called `close()` or ended. When it ends
    * earlier, another is begun, and requests go on. Fails as above, and with `holder-version` when the others use another version of
-   * ringspun.
+   * ringspun. A thread may open the same directory any number of times: the results share one attachment, and
+   * each is closed separately.
    *
    * @example
    * await using cluster = await Cluster.open({ dir: './data', shared: true })
@@ -131,7 +133,7 @@ export async function openShared(options: SharedClusterOptions): Promise<SharedC
   // The holder has another working directory.
   const given = { ...options, dir: resolve(options.dir), ...(home !== undefined && { home }) }
   const folder = openHolderFolder(given.dir)
-  const cluster = await new SharedCluster({ given, settings, folder, ...sharing }).begin()
+  const cluster = await openHandle({ given, settings, folder, ...sharing })
   const differing = differences(given, cluster.options)
   if (differing.length > 0) {
     const text = `the nodes of ${given.dir} run already, and keep their options until their process ends: ${differing.join(', ')}`

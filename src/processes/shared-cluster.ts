@@ -1,192 +1,95 @@
-// What `Cluster.open({ shared: true })` returns: a cluster whose nodes are in the holder, a process of their own. When the holder ends,
-// this thread attaches to the next one, and goes on.
+// The object that `Cluster.open({ shared: true })` returns: a handle on this thread's attachment to the holder
+// process (holder-link.ts). Every call returns a new handle, and the handles of one thread share the attachment.
 //
-// Invariant: a request waits while there are no nodes, and ends by its deadline. A write that was on its way when the holder ended is
-// never sent a second time.
+// Invariant: closing a handle ends everything that was created through it (buckets, caches, tiers, watches and
+// subscriptions), and nothing that was created through another handle.
 
-import { existsSync } from 'node:fs'
-import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
+import type { BucketProperties } from '../client/api.js'
 import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
-import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
-import { setImmediate, setTimeout } from '../runtime/threads/clock.js'
-import { noExchange } from '../runtime/threads/exchange.js'
+import type { ClusterCore } from '../client/core.js'
+import { firstPropertiesOf } from '../client/databases.js'
+import { now, setTimeout } from '../runtime/threads/clock.js'
 import { within } from '../runtime/threads/within.js'
-import { collectSharedMemorySoon } from '../system/shared-memory.js'
 import type { SharedClusterOptions } from './api.js'
-import type { HolderOptions } from './begin-holder.js'
-import { attachToHolder } from './reach-holder.js'
 
-/** Pauses between attempts to attach, when they fail. */
-const firstPauseMs: Millis = 20
-const pauseMsMax: Millis = 1_000
-/** How long `close` waits for the next holder, when requests need it. */
+/** How long `close` waits for requests in flight, and for tiers to write what they have buffered. */
 const closeMsMax: Millis = 10_000
+const closePollMs: Millis = 5
 
-interface SharedClusterPlace {
-  readonly given: SharedClusterOptions
-  readonly settings: ClusterSettings
-  /** DIR/processes. */
-  readonly folder: string
-  readonly lingerMs: Millis
-  /** 'socket': this process does not want the holder's memory. */
-  readonly memory: 'socket' | undefined
-  /** Port of the live page. */
-  readonly http: number | undefined
+/** What a handle needs from the link that it belongs to. */
+export interface HandleOwner {
+  /** The cache is reopened whenever a new holder takes over. */
+  cacheOpened(cache: ReopenedCache, handle: SharedCluster): void
+  /** For the last handle, returns a promise that resolves when the thread has detached. */
+  removeHandle(handle: SharedCluster): Promise<void> | undefined
+  /** Options with which another thread opens the same cluster. They can be cloned. */
+  optionsForThread(): SharedClusterOptions
 }
 
 export class SharedCluster extends AttachedCluster {
-  private readonly place: SharedClusterPlace
-  /** Those that the application still has. */
-  private readonly caches = new Set<WeakRef<ReopenedCache>>()
-  private readonly dropped = new FinalizationRegistry<WeakRef<ReopenedCache>>((cache) =>
-    this.caches.delete(cache),
-  )
-  /** While there is no holder: resolves when this thread is attached again. */
-  private attaching: Promise<void> | undefined
+  private readonly owner: HandleOwner
+  /** The subscribers of `core.atClose`. */
+  private readonly onClose = new Set<() => void>()
   private closing: Promise<void> | undefined
   private isClosed = false
 
-  constructor(place: SharedClusterPlace) {
-    super()
-    this.place = place
+  constructor(owner: HandleOwner) {
+    super(() => owner.optionsForThread())
+    this.owner = owner
   }
 
-  /** Call it once, before anything else. */
-  async begin(): Promise<this> {
-    return this.use(await this.attach())
+  override use(attachment: Attachment): this {
+    super.use(attachment)
+    this.replace({ caches: this.core.caches.forHandle(), atClose: (end) => this.atClose(end) })
+    return this
   }
 
-  private attach(): Promise<Attachment> {
-    const { given, settings, folder, lingerMs, memory, http } = this.place
-    const { dir } = given
-    const meeting = { dir, folder, lingerMs, memory, http, holderOptions: () => this.holderOptions() }
-    return attachToHolder(meeting, {
-      exchange: noExchange,
-      log: settings.log,
-      routing: settings.routing,
-      decodedBytesMax: settings.decodedBytesMax,
-      closing: (attachment) => {
-        attachment.hold()
-        void attachment.leave()
-      },
-      closed: (attachment) => this.holderEnded(attachment),
-    })
+  /** Buckets and caches keep a reference to the core, so its parts are replaced in place. */
+  private replace(parts: Partial<ClusterCore>): void {
+    Object.assign(this.core, parts)
   }
 
-  /** What this process asks for, and for everything else what the last holder had. */
-  private holderOptions(): HolderOptions {
-    const { dir, log: _log, routing: _routing, shared: _shared, ...given } = this.place.given
-    if (this.attachment === undefined) return given
-    // The directory knows the number of nodes, which may have changed since.
-    const { dir: _sameDir, routing: _ownRouting, nodes: _nodes, ...last } = this.attachment.options
-    const all = { ...last, ...given }
-    try {
-      checkClusterOptions({ ...all, dir })
-      return all
-    } catch {
-      // Together they contradict each other, as a small `n` of this process and a large `w` of the last holder.
-      return given
-    }
-  }
-
-  private holderEnded(last: Attachment): void {
-    if (this.isClosed) return last.end()
-    last.hold()
-    this.attaching = this.attachAgain(last)
-  }
-
-  private async attachAgain(last: Attachment): Promise<void> {
-    // The next holder begins while the last answers of this one are received.
-    const attaching = this.attachAtLast()
-    await last.loseNodes()
-    const next = await attaching
-    if (next === undefined) return last.end()
-    this.use(next)
-    this.attaching = undefined
-    const { log } = this.place.settings
-    next.client.core.events.takeOver(last.client.core.events)
-    this.openCaches()
-    if (next.welcome.id === last.welcome.id) last.moveTo(next)
-    else {
-      // Requests that wait are for the keys of the other cluster.
-      log('warn', `${this.place.given.dir} has another cluster than before`)
-      last.end()
-    }
-    this.dropMemory()
+  private atClose(end: () => void): () => void {
+    if (this.isClosed) end()
+    else this.onClose.add(end)
+    return () => this.onClose.delete(end)
   }
 
   cacheOpened(cache: ReopenedCache): void {
-    const held = new WeakRef(cache)
-    this.caches.add(held)
-    this.dropped.register(cache, held)
+    if (!this.isClosed) this.owner.cacheOpened(cache, this)
   }
 
-  /** One that cannot be opened again goes on by messages. */
-  private openCaches(): void {
-    for (const cache of this.caches) {
-      try {
-        cache.deref()?.open()
-      } catch (error) {
-        this.place.settings.log('warn', `slower from now on: ${(error as Error).message}`)
-      }
-    }
-  }
-
-  /** That of the last holder, as soon as nothing uses it any more. */
-  private dropMemory(): void {
-    const { memory, nodes } = this.options
-    setImmediate(() => collectSharedMemorySoon(memory * nodes)).unref()
-  }
-
-  /** Undefined: the cluster was closed meanwhile. */
-  private async attachAtLast(): Promise<Attachment | undefined> {
-    let pauseMs = firstPauseMs
-    let told = ''
-    while (!this.isClosed) {
-      try {
-        const next = await this.attach()
-        if (!this.isClosed) return next
-        await next.close()
-      } catch (error) {
-        const { given, folder } = this.place
-        const { message } = error as Error
-        const isGone = !existsSync(folder)
-        const what = isGone ? 'the directory was deleted or renamed' : 'requests wait'
-        const text = `no process holds the nodes of ${given.dir}, and ${what}: ${message}`
-        if (isGone)
-          this.core.requests.refuseHeld(new RingspunError('storage-unavailable', text, { dir: given.dir }))
-        if (message !== told) this.place.settings.log('error', text)
-        told = message
-        const waitMs = pauseMs
-        await new Promise((resolve) => setTimeout(resolve, waitMs))
-        pauseMs = Math.min(pauseMsMax, 2 * pauseMs)
-      }
-    }
-    return undefined
+  protected override useBucket(name: string, properties: Partial<BucketProperties>): void {
+    if (!this.isClosed) super.useBucket(name, properties)
   }
 
   override close(): Promise<void> {
-    this.closing ??= this.closeAll()
+    // Gets that were called earlier are read first. Their merge functions may call `close` too.
+    if (!this.isClosed) this.core.group?.read()
+    this.closing ??= this.closeHandle()
     return this.closing
   }
 
-  private async closeAll(): Promise<void> {
-    await this.nextHolder()
+  private async closeHandle(): Promise<void> {
+    const { core, buckets_: buckets, options } = this
+    const haveEnded = core.requests.snapshot()
     this.isClosed = true
-    const { attachment } = this
-    if (this.attaching === undefined) await attachment.close()
-    else this.core.caches.retire()
-    attachment.end()
-    this.dropMemory()
+    this.replace({
+      requests: core.requests.closedCopy(),
+      // A closed handle must not create a bucket in the table that it shares with open ones.
+      propertiesOf: (name) => (buckets.has(name) ? buckets.get(name) : firstPropertiesOf(options, name)),
+    })
+    for (const end of [...this.onClose]) end()
+    const released = core.caches.release(core.requests.refuseNew()).catch(() => {})
+    const finished = this.owner.removeHandle(this) ?? pollUntil(haveEnded)
+    await Promise.all([finished, within(released, { ms: closeMsMax })])
   }
+}
 
-  /** Waits for it while requests do. */
-  private async nextHolder(): Promise<void> {
-    if (this.attaching === undefined || !this.attachment.isAwaiting) return
-    this.core.requests.refuseNew()
-    await within(this.attaching, { ms: closeMsMax })
-  }
+async function pollUntil(isDone: () => boolean): Promise<void> {
+  const until = now() + closeMsMax
+  while (!isDone() && now() < until) await new Promise((resolve) => setTimeout(resolve, closePollMs))
 }

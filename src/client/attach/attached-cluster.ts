@@ -9,24 +9,37 @@ import type { Ring } from '../../ring/ring.js'
 import { exchangeOver } from '../../runtime/threads/exchange.js'
 import { call, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import type { AnyCluster, BucketProperties, RequestOptions } from '../api.js'
+import type { AttachedAdmin } from '../api-operator.js'
 import type { ClusterStatus, Comparison, StatusOptions } from '../api-reports.js'
 import type { Buckets } from '../buckets.js'
 import type { ClientThread } from '../client-thread.js'
 import { ClusterBase } from '../cluster-base.js'
 import type { ClusterCore } from '../core.js'
 import { checkBucketName } from '../keys.js'
+import type { BackupSource } from '../operator/backup-thread.js'
 import { verifyReplicas } from '../operator/compare.js'
 import { statusOf } from '../operator/status.js'
 import { checkBucketOptions, logToStandardError } from '../options.js'
+import { ForwardingAdmin } from './attached-admin.js'
 import { type Attachment, attachOver } from './attachment.js'
 import { checkHandle } from './handle.js'
 
 export class AttachedCluster extends ClusterBase implements AnyCluster {
-  declare readonly admin: never
+  readonly admin: AttachedAdmin
   declare readonly faults: never
   declare readonly handle: never
   core!: ClusterCore
   protected attachment!: Attachment
+
+  /** `backupSource` tells the thread that makes a backup how to reach the same cluster. */
+  constructor(backupSource: () => BackupSource) {
+    super()
+    this.admin = new ForwardingAdmin({
+      core: () => this.core,
+      attachment: () => this.attachment,
+      backupSource,
+    })
+  }
 
   /** Uses these nodes from now on. Call it before anything else. */
   use(attachment: Attachment): this {
@@ -58,6 +71,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
 
   async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
     checkBucketName(name)
+    this.core.requests.check(undefined)
     await this.attachment.setProperties(name, checkBucketOptions(properties))
     return this.buckets_.get(name)
   }
@@ -78,7 +92,8 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
 }
 
 export async function attach(handle: unknown): Promise<AttachedCluster> {
-  const { thread, name } = checkHandle(handle)
+  const checked = checkHandle(handle)
+  const { thread, name } = checked
   if (thread === ownThreadId) {
     throw new RingspunError(
       'handle-invalid',
@@ -96,5 +111,5 @@ export async function attach(handle: unknown): Promise<AttachedCluster> {
     },
     closed: (attachment) => attachment.end(),
   })
-  return new AttachedCluster().use(attachment)
+  return new AttachedCluster(() => checked).use(attachment)
 }

@@ -18,6 +18,7 @@ import type { Machine } from '../../runtime/threads/machine.js'
 import { type MessagePort, offer, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import { addClient, type SharedState, wireBetween } from '../../runtime/threads/shared-state.js'
 import type { ClusterHandle } from '../api.js'
+import type { Admin } from '../api-operator.js'
 import { memoryUse } from '../bucket-memory.js'
 import type { Buckets } from '../buckets.js'
 import type { ClusterCore } from '../core.js'
@@ -53,6 +54,7 @@ export interface AttachedThreadsOptions {
   readonly messageBytesMax: number
   readonly buckets: Buckets
   readonly core: ClusterCore
+  readonly admin: () => Admin
   readonly ring: () => Ring
   readonly view: () => NodesChanged | undefined
 }
@@ -199,10 +201,14 @@ export class AttachedThreads {
   }
 
   private carryOut(wanted: Wanted): unknown {
-    const { core } = this.options
+    const { core, admin } = this.options
     if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket)
     if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
     if (wanted.type === 'declare-types') return core.declareTypes()
+    if (wanted.type === 'admin') {
+      const { call } = wanted
+      return 'owner' in call ? admin()[call.method](call.owner) : admin()[call.method]()
+    }
     if (core.home === undefined) throw new Error('the cluster has no home')
     return wanted.type === 'carry' ? core.home.carried(wanted.key) : core.home.refresh(wanted.key)
   }

@@ -272,7 +272,7 @@ export class Attachment {
   }
 
   /** Fails when the opener cannot do it, or when the cluster is closed before the opener has answered. */
-  private askOpener<R = void>(wanted: Wanted, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
+  askOpener<R = void>(wanted: Wanted, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
     return new Promise((resolve, reject) =>
       this.pass({ wanted, code, details, resolve: resolve as OpenCall['resolve'], reject }),
     )

@@ -81,6 +81,11 @@ export interface Welcome {
   readonly relay: RelayStart | undefined
 }
 
+/** A method of `cluster.admin` that the owning thread runs for an attached one. */
+export type AdminCall =
+  | { readonly method: 'flush' | 'hints' }
+  | { readonly method: 'pauseHints' | 'resumeHints' | 'dropHints'; readonly owner: NodeId }
+
 /** What only the opener can do, for every thread that asks. */
 export type Wanted =
   /** The result is undefined, or a `NotStored`. */
@@ -88,6 +93,7 @@ export type Wanted =
   /** Clears a bucket by a new generation. Answered with false when that is not possible, and nothing has happened. */
   | { readonly type: 'clear'; readonly bucket: string }
   | { readonly type: 'declare-types' }
+  | { readonly type: 'admin'; readonly call: AdminCall }
   /** Waits until the home has what this host has of the key, or the other way round. */
   | { readonly type: 'carry' | 'refresh'; readonly key: HomedKey }
 

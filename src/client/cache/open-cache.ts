@@ -45,6 +45,8 @@ function openAt<T>(
   cache: ClusterCache<T>,
 ): void {
   const { core } = host
+  // The handle was closed. The cache keeps its context, and refuses every call.
+  if (core.requests.refuses(undefined)) return
   const settings = new CacheSettings(core.caches.options, name, options.codec)
   const keep = options.keep ?? settings.keep ?? keepOfBucket(host, bucket)
   if (keep === 'restart') checkDisk("a cache with keep 'restart'", core.diskless)
@@ -73,6 +75,8 @@ function openAt<T>(
     counts: new CacheCounts(tables, name),
     valueBytesMax: core.valueBytesMax,
     tier: () => {
+      // Every write asks for the tier first. After `close` it must reach neither the tier nor other loads.
+      core.requests.check(undefined)
       const link = tables.tiers.get(name) as TierLink<T> | undefined
       if (link !== undefined || !settings.hasTier) return link
       const reason = `another thread has opened the cache ${name} with a tier, which cannot pass between threads: give this thread a tier of its own, by cluster.cache('${name}', { tier })`

@@ -30,6 +30,8 @@ export class CacheTables {
   /** The tier of each cache that has one in this thread. Closed with the caches. */
   readonly tiers = new Map<string, { close(): Promise<void> }>()
   private readonly relay: ClientRelay | undefined
+  /** The tables that `forHandle` has returned, until they are released. They all share this set. */
+  private readonly ofHandles = new Set<CacheTables>()
   private areNodesEnding = false
 
   constructor(
@@ -66,7 +68,14 @@ export class CacheTables {
   /** The caches of this thread use other tables from now on. Loads that are under way go on, and wait for no other load. */
   retire(): void {
     this.leases.close()
-    for (const tier of this.tiers.values()) void tier.close()
+    for (const { tiers } of [this, ...this.ofHandles]) for (const tier of tiers.values()) void tier.close()
+  }
+
+  /** The same tables for one of several handles of this thread, with loads and tiers of its own. */
+  forHandle(): CacheTables {
+    const own: CacheTables = Object.create(this, { loads: { value: new Set() }, tiers: { value: new Map() } })
+    this.ofHandles.add(own)
+    return own
   }
 
   /**
@@ -82,10 +91,17 @@ export class CacheTables {
     return this.relay?.sync()
   }
 
-  /** Ends all loads with this error. Resolves when the tiers have what was written. */
-  async close(reason: RingspunError): Promise<void> {
+  /** Cancels the loads of these tables with this error. Resolves when their tiers have written everything. */
+  async release(reason: RingspunError): Promise<void> {
+    this.ofHandles.delete(this)
     for (const load of [...this.loads]) load.cancel(reason)
-    this.leases.close()
     await Promise.all(Array.from(this.tiers.values(), (tier) => tier.close()))
+  }
+
+  /** Like `release`, and also ends every wait of this thread for a lease. */
+  close(reason: RingspunError): Promise<void> {
+    const released = this.release(reason)
+    this.leases.close()
+    return released
   }
 }

@@ -124,7 +124,7 @@ export class LocalAdmin implements Admin {
   }
 
   backup(stream: ByteStream): Promise<BackupReport> {
-    return writeBackup(this.cluster, stream)
+    return writeBackup(() => this.cluster.handle(), stream)
   }
 
   async flush(): Promise<void> {

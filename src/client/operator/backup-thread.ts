@@ -1,32 +1,32 @@
-// The thread that makes a backup. To read and compress a million objects takes seconds of processor time, which the threads of the application
-// keep for requests. Its program is that of a holder, which has all of this.
+// The thread that makes a backup. Reading and compressing a million objects takes seconds of CPU time, which
+// the application's threads need for requests. It runs the holder's program, which contains all of this code.
 
 import type { Summary } from '../../backup/frames.js'
 import { givePieces } from '../../runtime/threads/aside.js'
 import type { MessagePort } from '../../runtime/threads/rendezvous.js'
-import type { ClusterHandle } from '../api.js'
-import { attach } from '../attach/attached-cluster.js'
-import { backupOf } from './backup.js'
+import type { ClusterHandle, ClusterOptions } from '../api.js'
+import { type BackedUp, backupOf } from './backup.js'
+
+/** A handle to attach to, or the options with which to open a shared cluster. */
+export type BackupSource = ClusterHandle | ClusterOptions
 
 export interface BackupTask {
-  readonly handle: ClusterHandle
+  readonly source: BackupSource
   readonly only: string | undefined
 }
 
-export function giveBackup({
-  handle,
-  only,
-  port,
-}: BackupTask & { readonly port: MessagePort }): Promise<void> {
-  return givePieces(port, framesOf(handle, only, port))
+type Open = (source: BackupSource) => Promise<BackedUp & { close(): Promise<void> }>
+
+export function giveBackup(task: BackupTask & { readonly port: MessagePort }, open: Open): Promise<void> {
+  return givePieces(task.port, framesOf(task, task.port, open))
 }
 
 async function* framesOf(
-  handle: ClusterHandle,
-  only: string | undefined,
+  { source, only }: BackupTask,
   port: MessagePort,
+  open: Open,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
-  const cluster = await attach(handle)
+  const cluster = await open(source)
   // The reader may have stopped, and never ask for more.
   const forget = cluster.core.atClose(() => port.close())
   try {

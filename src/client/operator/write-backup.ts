@@ -10,21 +10,25 @@ import { now, wall } from '../../runtime/threads/clock.js'
 import type { Cluster } from '../api.js'
 import type { BackupReport, ByteStream } from '../api-operator.js'
 import { describe } from '../keys.js'
-import type { BackupTask } from './backup-thread.js'
+import type { BackupSource, BackupTask } from './backup-thread.js'
 
 /** The bytes of a backup, a frame at a time, as fast as they are taken. `only`: this bucket alone, also one that is in memory only. */
 export function backupAside(
   cluster: Pick<Cluster, 'handle'>,
   only?: string,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
-  const task: BackupTask = { handle: cluster.handle(), only }
+  return framesOf({ source: cluster.handle(), only })
+}
+
+function framesOf(task: BackupTask): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
   return takePieces(holderRest, 'makeBackup', task)
 }
 
-/** Ends the stream. */
+/** Writes a backup to the stream and ends it. An abort of `signal` destroys the stream. */
 export async function writeBackup(
-  cluster: Pick<Cluster, 'handle'>,
+  source: () => BackupSource,
   stream: ByteStream,
+  signal?: AbortSignal,
 ): Promise<BackupReport> {
   if (typeof (stream as Partial<ByteStream> | null | undefined)?.write !== 'function') {
     const reason = `backup needs a stream to write to, such as createWriteStream(FILE), got ${describe(stream)}`
@@ -34,8 +38,8 @@ export async function writeBackup(
   const begun = new Date(wall())
   let made = { keys: 0, buckets: 0, bytes: 0 }
   const backup = async function* () {
-    made = yield* backupAside(cluster)
+    made = yield* framesOf({ source: source(), only: undefined })
   }
-  await pipeline(backup, stream as Writable)
+  await pipeline(backup, stream as Writable, { signal })
   return { ...made, ms: Math.round(now() - begunAt), begun }
 }

@@ -35,6 +35,7 @@ export async function publish(
   }
   const bytes = typeof message === 'string' ? Buffer.from(message) : message
   checkMessageBytes(bytes, core.valueBytesMax)
+  core.requests.check(undefined)
   return core.events.publish(name, bytes, options)
 }
 

@@ -1,0 +1,99 @@
+// `cluster.admin` in a thread that does not own the nodes: an attached thread, or a process that opened the
+// cluster with `shared: true`. Backups and repairs run from here. Flushes and hints are forwarded to the owner.
+//
+// Invariant: every forwarded call is idempotent, because it is sent again when a new holder takes over.
+
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import { within } from '../../runtime/threads/within.js'
+import type { AttachedAdmin, BackupReport, ByteStream } from '../api-operator.js'
+import type { Comparison, HintReport } from '../api-reports.js'
+import type { ClusterCore } from '../core.js'
+import type { BackupSource } from '../operator/backup-thread.js'
+import { type CompareOptions, repairReplicas } from '../operator/compare.js'
+import { writeBackup } from '../operator/write-backup.js'
+import { checkInteger } from '../option-checks.js'
+import type { Attachment } from './attachment.js'
+import type { AdminCall } from './handle.js'
+
+/** Somewhat longer than the owner itself waits for its nodes. */
+const flushMsMax: Millis = 610_000
+const hintsMsMax: Millis = 30_000
+
+export interface AdminPorts {
+  readonly core: () => ClusterCore
+  readonly attachment: () => Attachment
+  readonly backupSource: () => BackupSource
+}
+
+export class ForwardingAdmin implements AttachedAdmin {
+  readonly ring = ownerOnly('ring')
+  readonly plan = ownerOnly('plan')
+  readonly commit = ownerOnly('commit')
+  readonly transfers = ownerOnly('transfers')
+  private readonly ports: AdminPorts
+
+  constructor(ports: AdminPorts) {
+    this.ports = ports
+  }
+
+  async backup(stream: ByteStream): Promise<BackupReport> {
+    const core = this.ports.core()
+    core.requests.check(undefined)
+    // The backup thread has an attachment of its own, which would outlive this one.
+    const closing = new AbortController()
+    const unsubscribe = core.atClose(() => closing.abort())
+    try {
+      return await writeBackup(this.ports.backupSource, stream, closing.signal)
+    } catch (error) {
+      if (!closing.signal.aborted) throw error
+      throw new RingspunError('closed', 'the cluster was closed before the backup was complete')
+    } finally {
+      unsubscribe()
+    }
+  }
+
+  repair(options: CompareOptions = {}): Promise<Comparison> {
+    return repairReplicas(this.ports.core(), this.ports.attachment().buckets.copiesMax(), options)
+  }
+
+  flush(): Promise<void> {
+    return this.forward({ method: 'flush' }, flushMsMax)
+  }
+
+  hints(): Promise<readonly HintReport[]> {
+    return this.forward({ method: 'hints' }, hintsMsMax)
+  }
+
+  pauseHints(owner: NodeId): Promise<void> {
+    return this.operateHints('pauseHints', owner)
+  }
+
+  resumeHints(owner: NodeId): Promise<void> {
+    return this.operateHints('resumeHints', owner)
+  }
+
+  dropHints(owner: NodeId): Promise<void> {
+    return this.operateHints('dropHints', owner)
+  }
+
+  private async operateHints(method: `${'pause' | 'resume' | 'drop'}Hints`, owner: NodeId): Promise<void> {
+    await this.forward({ method, owner: checkInteger('node', owner, 1, limits.nodesMax) }, hintsMsMax)
+  }
+
+  private async forward<R>(call: AdminCall, ms: Millis): Promise<R> {
+    this.ports.core().requests.check(undefined)
+    const late = () => new RingspunError('deadline', `admin.${call.method} got no response in ${ms} ms`)
+    return within(this.ports.attachment().askOpener<R>({ type: 'admin', call }), { ms, late })
+  }
+}
+
+/** Three of the membership calls are synchronous, and so cannot be forwarded. The fourth needs their plan. */
+function ownerOnly(method: string): never {
+  const refuse = () => {
+    const reason = `admin.${method} is only available in the thread that owns the nodes: run \`ringspun ${method} --dir DIR\``
+    throw new RingspunError('owner-only', reason, { method })
+  }
+  return refuse as never
+}

@@ -1,0 +1,218 @@
+// The attachment of one thread to the holder process, shared by all handles (`SharedCluster`) that the thread
+// has opened on one directory. When the holder exits, the link attaches to the next one and moves every handle.
+//
+// Invariants: while there are no nodes, a request waits until its deadline. A write that was in flight when the
+// holder exited is never sent again. The link detaches when its last handle is closed.
+
+import { existsSync } from 'node:fs'
+import { RingspunError } from '../base/errors.js'
+import type { Millis } from '../base/units.js'
+import type { Attachment } from '../client/attach/attachment.js'
+import type { ReopenedCache } from '../client/cache/cache.js'
+import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
+import { setImmediate, setTimeout } from '../runtime/threads/clock.js'
+import { noExchange } from '../runtime/threads/exchange.js'
+import { within } from '../runtime/threads/within.js'
+import { collectSharedMemorySoon } from '../system/shared-memory.js'
+import type { SharedClusterOptions } from './api.js'
+import type { HolderOptions } from './begin-holder.js'
+import { attachToHolder } from './reach-holder.js'
+import { type HandleOwner, SharedCluster } from './shared-cluster.js'
+
+/** Pauses between attempts to attach, when they fail. */
+const firstPauseMs: Millis = 20
+const pauseMsMax: Millis = 1_000
+/** How long `close` waits for the next holder, when requests need it. */
+const closeMsMax: Millis = 10_000
+
+/** The checked options of one `Cluster.open` call. */
+export interface Opening {
+  readonly given: SharedClusterOptions
+  readonly settings: ClusterSettings
+  /** DIR/processes. */
+  readonly folder: string
+  readonly lingerMs: Millis
+  /** 'socket': this process does not want the holder's memory. */
+  readonly memory: 'socket' | undefined
+  /** The port of the dashboard. */
+  readonly http: number | undefined
+}
+
+export class HolderLink implements HandleOwner {
+  /** The options of the newest open handle. Its `log` receives the log, and it configures the next holder. */
+  private opening: Opening
+  private readonly handles = new Map<SharedCluster, Opening>()
+  /** The caches that the application still references, oldest first, each with its handle. */
+  private readonly caches = new Map<WeakRef<ReopenedCache>, SharedCluster>()
+  private readonly dropped = new FinalizationRegistry<WeakRef<ReopenedCache>>((cache) =>
+    this.caches.delete(cache),
+  )
+  private readonly onClose: () => void
+  private attachment: Attachment | undefined
+  /** While there is no holder: resolves when this thread is attached again. */
+  private attaching: Promise<void> | undefined
+  private isClosed = false
+
+  /** `onClose` is called when the last handle starts to close. */
+  constructor(opening: Opening, onClose: () => void) {
+    this.opening = opening
+    this.onClose = onClose
+  }
+
+  /** Attaches to the holder and returns the first handle. Call it once, before anything else. */
+  async start(): Promise<SharedCluster> {
+    this.attachment = await this.attach()
+    return this.addHandle(this.opening)
+  }
+
+  /** True while another handle can be added: the link is open, and has a holder. */
+  get isShareable(): boolean {
+    return this.handles.size > 0 && this.attaching === undefined
+  }
+
+  addHandle(opening: Opening): SharedCluster {
+    const handle = new SharedCluster(this).use(this.attachment as Attachment)
+    this.handles.set(handle, opening)
+    this.opening = opening
+    return handle
+  }
+
+  removeHandle(handle: SharedCluster): Promise<void> | undefined {
+    this.handles.delete(handle)
+    for (const [cache, owner] of this.caches) {
+      if (owner !== handle) continue
+      // On a closed handle this drops the decoded values, which would otherwise still be served.
+      cache.deref()?.open()
+      this.caches.delete(cache)
+    }
+    this.opening = [...this.handles.values()].at(-1) ?? this.opening
+    return this.handles.size === 0 ? this.close(this.attachment as Attachment) : undefined
+  }
+
+  optionsForThread(): SharedClusterOptions {
+    const { given, lingerMs, memory } = this.opening
+    return { ...this.holderOptions(), dir: given.dir, shared: { lingerMs, memory } }
+  }
+
+  private attach(): Promise<Attachment> {
+    const { given, settings, folder, lingerMs, memory, http } = this.opening
+    const { dir } = given
+    const meeting = { dir, folder, lingerMs, memory, http, holderOptions: () => this.holderOptions() }
+    return attachToHolder(meeting, {
+      exchange: noExchange,
+      log: (level, text) => this.opening.settings.log(level, text),
+      routing: settings.routing,
+      decodedBytesMax: settings.decodedBytesMax,
+      closing: (attachment) => {
+        attachment.hold()
+        void attachment.leave()
+      },
+      closed: (attachment) => this.holderEnded(attachment),
+    })
+  }
+
+  /** The options that this process has given. All others are taken from the previous holder. */
+  private holderOptions(): HolderOptions {
+    const { dir, log: _log, routing: _routing, shared: _shared, ...given } = this.opening.given
+    if (this.attachment === undefined) return given
+    // The directory knows the number of nodes, which may have changed since.
+    const { dir: _sameDir, routing: _ownRouting, nodes: _nodes, ...last } = this.attachment.options
+    const all = { ...last, ...given }
+    try {
+      checkClusterOptions({ ...all, dir })
+      return all
+    } catch {
+      // Together they contradict each other, as a small `n` of this process and a large `w` of the last holder.
+      return given
+    }
+  }
+
+  private holderEnded(last: Attachment): void {
+    if (this.isClosed) return last.end()
+    last.hold()
+    this.attaching = this.attachAgain(last)
+  }
+
+  private async attachAgain(last: Attachment): Promise<void> {
+    // The next holder begins while the last answers of this one are received.
+    const attaching = this.attachAtLast(last)
+    await last.loseNodes()
+    const next = await attaching
+    if (next === undefined) return last.end()
+    this.attachment = next
+    for (const handle of this.handles.keys()) handle.use(next)
+    this.attaching = undefined
+    const { log } = this.opening.settings
+    next.client.core.events.takeOver(last.client.core.events)
+    this.openCaches()
+    if (next.welcome.id === last.welcome.id) last.moveTo(next)
+    else {
+      // Requests that wait are for the keys of the other cluster.
+      log('warn', `${this.opening.given.dir} has another cluster than before`)
+      last.end()
+    }
+    dropMemory(next)
+  }
+
+  cacheOpened(cache: ReopenedCache, handle: SharedCluster): void {
+    const held = new WeakRef(cache)
+    this.caches.set(held, handle)
+    this.dropped.register(cache, held)
+  }
+
+  /** A cache that cannot be reopened continues over messages. */
+  private openCaches(): void {
+    for (const cache of this.caches.keys()) {
+      try {
+        cache.deref()?.open()
+      } catch (error) {
+        this.opening.settings.log('warn', `slower from now on: ${(error as Error).message}`)
+      }
+    }
+  }
+
+  /** Undefined: the cluster was closed meanwhile. */
+  private async attachAtLast(last: Attachment): Promise<Attachment | undefined> {
+    let pauseMs = firstPauseMs
+    let told = ''
+    while (!this.isClosed) {
+      try {
+        const next = await this.attach()
+        if (!this.isClosed) return next
+        await next.close()
+      } catch (error) {
+        const { given, folder } = this.opening
+        const { message } = error as Error
+        const isGone = !existsSync(folder)
+        const what = isGone ? 'the directory was deleted or renamed' : 'requests wait'
+        const text = `no process holds the nodes of ${given.dir}, and ${what}: ${message}`
+        if (isGone)
+          last.client.core.requests.refuseHeld(
+            new RingspunError('storage-unavailable', text, { dir: given.dir }),
+          )
+        if (message !== told) this.opening.settings.log('error', text)
+        told = message
+        const waitMs = pauseMs
+        await new Promise((resolve) => setTimeout(resolve, waitMs))
+        pauseMs = Math.min(pauseMsMax, 2 * pauseMs)
+      }
+    }
+    return undefined
+  }
+
+  private async close(last: Attachment): Promise<void> {
+    this.onClose()
+    if (this.attaching !== undefined && last.isAwaiting) await within(this.attaching, { ms: closeMsMax })
+    this.isClosed = true
+    const attachment = this.attachment ?? last
+    if (this.attaching === undefined) await attachment.close()
+    else attachment.client.core.caches.retire()
+    attachment.end()
+    dropMemory(attachment)
+  }
+}
+
+/** Releases the memory of a former holder as soon as nothing uses it. */
+function dropMemory({ options: { memory, nodes } }: Attachment): void {
+  setImmediate(() => collectSharedMemorySoon(memory * nodes)).unref()
+}
