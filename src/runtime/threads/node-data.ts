@@ -98,9 +98,7 @@ export class NodeData {
   }
 
   private get storeOptions(): RocksOptions {
-    const { ring, shared, node } = this.task
-    const memoryBytes = shared.memories[node]?.byteLength ?? 0
-    return storeOptions(ring.nodes.length, availableParallelism(), memoryBytes)
+    return storeOptions(this.task.ring.nodes.length, availableParallelism())
   }
 
   get onlyReads(): boolean {
@@ -246,18 +244,9 @@ export interface OpenedStore {
   readonly damage: Error | undefined
 }
 
-const writeBufferBytesMin = 4 * 1024 * 1024
-const writeBufferBytesMax = 32 * 1024 * 1024
-
-/**
- * All nodes share the background threads of RocksDB: two, and more where many nodes have a core each. Write buffers are in
- * proportion to the object buffer. RocksDB keeps at most three of them.
- */
-function storeOptions(nodes: number, cores: number, memoryBytes: number): RocksOptions {
-  return {
-    backgroundJobs: Math.max(2, Math.ceil(Math.min(nodes, cores) / 2)),
-    writeBufferBytes: Math.min(writeBufferBytesMax, Math.max(writeBufferBytesMin, memoryBytes >>> 3)),
-  }
+/** All nodes share RocksDB's background threads: two, or more where many nodes have a core each. */
+function storeOptions(nodes: number, cores: number): RocksOptions {
+  return { backgroundJobs: Math.max(2, Math.ceil(Math.min(nodes, cores) / 2)) }
 }
 
 /** Opens the store in `dir`. A store too damaged to open is set aside, if another node has an intact one. */

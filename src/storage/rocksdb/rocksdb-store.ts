@@ -19,6 +19,7 @@ import {
 } from '../redo-log/logged-store.js'
 import { type CommitLevel, isDamage, type Row, type RowKey, type Store, type Write } from '../store.js'
 import { type Database, type DatabaseOptions, iterate, rocksDB } from './binding.js'
+import { trimManifest, trimWal } from './preallocation.js'
 
 export interface RocksOptions {
   /**
@@ -95,6 +96,7 @@ async function open(dir: string, options: RocksOptions): Promise<OpenedStore> {
     database = new RocksDB(dir, settings(options, POINT_IN_TIME))
     await database.ready()
   }
+  await trimManifest(database, dir)
   const wal = await WalSync.open(database, dir).catch(async (error) => {
     await database.close()
     throw error
@@ -128,7 +130,8 @@ function settings(options: RocksOptions, walRecoveryMode: number): DatabaseOptio
   return {
     maxBackgroundJobs: options.backgroundJobs ?? 2,
     // A full memtable of small objects is replayed in under a second. Three of them: one being filled, one
-    // being flushed, one to spare before writes stall.
+    // being flushed, one to spare before writes stall. The size does not depend on the node's `memory`: every
+    // table spans all partitions, so each compaction rewrites the next level, and 4 MiB tripled the writes.
     writeBufferSize: options.writeBufferBytes ?? 32 * 1024 * 1024,
     maxWriteBufferNumber: 3,
     // Objects are read one at a time. Small blocks waste less of each read, and need a larger index.
@@ -153,9 +156,9 @@ function explain(dir: string, error: Error): RingspunError {
   return new RingspunError('storage-unavailable', `${dir} cannot be opened: ${error.message}`, { dir }, error)
 }
 
-type Wal = Pick<WalSync, 'size' | 'sync' | 'close'>
+type Wal = Pick<WalSync, 'size' | 'sync' | 'trim' | 'close'>
 /** Of a store that is only read. */
-const noWal: Wal = { size: () => 0, sync: async () => {}, close: async () => {} }
+const noWal: Wal = { size: () => 0, sync: async () => {}, trim: () => {}, close: async () => {} }
 
 class RocksRows implements Rows {
   private readonly database: Database
@@ -179,6 +182,7 @@ class RocksRows implements Rows {
     }
     const before = level === 'disk' ? this.wal.size() : 0
     await batch.flush()
+    this.wal.trim()
     if (level === 'disk') await this.wal.sync(this.wal.size() > before)
   }
 
@@ -282,6 +286,7 @@ class WalSync {
   private readonly dir: string
   /** Kept open between commits: opening it would cost as much as a small fsync. */
   private wal: OpenWal
+  private isTrimmed = false
 
   private constructor(database: Database, dir: string, wal: OpenWal) {
     this.database = database
@@ -302,6 +307,12 @@ class WalSync {
   /** Bytes written to the open WAL. Space that RocksDB has reserved does not count. */
   size(): number {
     return fstatSync(this.wal.file).size
+  }
+
+  /** Releases the space that RocksDB has reserved for the first WAL. Call it after each batch. */
+  trim(): void {
+    if (!this.isTrimmed) trimWal(this.wal.file)
+    this.isTrimmed = true
   }
 
   /** `isHere`: the last batch is in the open WAL, so no newer one has anything. */

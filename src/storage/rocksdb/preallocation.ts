@@ -1,0 +1,49 @@
+// Releases the disk space that RocksDB reserves when it opens a store: 1.1 write buffers for the write-ahead
+// log (WAL) and 4 MiB for the manifest, about 39 MB in all. The binding has no option for this. Truncating a
+// file to its own size frees the blocks beyond its end. Once a store has filled its first write buffer, RocksDB
+// starts another WAL, whose reservation stays.
+//
+// Invariant: a file is truncated only while RocksDB cannot append to it.
+
+import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Database } from './binding.js'
+
+/** RocksDB preallocates with `fallocate`, which only Linux has. */
+const preallocates = process.platform === 'linux'
+
+/**
+ * Background work is the only other writer of the manifest. The order matters: work that is no longer pending
+ * is either still running or has changed the size of the manifest.
+ */
+const backgroundWork = [
+  'rocksdb.mem-table-flush-pending',
+  'rocksdb.compaction-pending',
+  'rocksdb.num-running-flushes',
+  'rocksdb.num-running-compactions',
+]
+
+/** Call it between two batches. RocksDB reserves the space when it writes the first one. */
+export function trimWal(file: number): void {
+  try {
+    if (preallocates) ftruncateSync(file, fstatSync(file).size)
+  } catch {
+    // The space stays reserved until the store is closed.
+  }
+}
+
+/** Call it before the first batch, so that no new background work can become necessary. */
+export async function trimManifest(database: Database, dir: string): Promise<void> {
+  if (!preallocates) return
+  let file: number | undefined
+  try {
+    file = openSync(join(dir, readFileSync(join(dir, 'CURRENT'), 'latin1').trim()), 'r+')
+    const { size } = fstatSync(file)
+    for (const property of backgroundWork) if ((await database.getProperty(property)) !== '0') return
+    if (fstatSync(file).size === size) ftruncateSync(file, size)
+  } catch {
+    // The space stays reserved until the store is closed.
+  } finally {
+    if (file !== undefined) closeSync(file)
+  }
+}
