@@ -49,6 +49,8 @@ export type RareBranch =
   | 'hint-alone'
   /** A page of catching up or handoff has one row. */
   | 'page-of-one'
+  /** A sync lists the leaves that differ in full, as if they had no recently written keys. */
+  | 'recent-keys-unknown'
   /** A replica answers that its copy is unreadable. */
   | 'fetch-unreadable'
   /** A reaper puts off a dead object although all nodes agree. */
@@ -148,6 +150,12 @@ export interface Turn {
   walk(wanted: RowsWanted): void
   /** Lists keys and signatures of a partition. The host answers with `listing-read`. */
   list(wanted: ListWanted): void
+  /** The keys in these leaves of the partition's hash tree that this node has written or deleted recently. */
+  recentKeys(partition: Partition, leaves: ReadonlySet<number>): readonly Key[]
+  /** No durable object of the partition was deleted, or expires, before this wall clock time. */
+  earliestDeath(partition: Partition): Millis
+  /** Reads a page of dead objects. The host answers with `rows-read` and `wanted.request`. */
+  walkDead(wanted: DeadWanted): void
   /** The hash tree over this node's objects of the partition with an n of at least `copiesMin`. Read-only. */
   tree(partition: Partition, copiesMin: number): VersionTree
   /** True when this node has an object of the partition with `copiesMin <= n <= copiesMax`. */
@@ -165,8 +173,6 @@ export interface Turn {
   readonly travelMsMax: Millis
   /** The least time for which tombstones and expired values are kept; 0: for ever. */
   readonly reapAfterMs: Millis
-  /** Grows with each write of an object that is dead or expires. 0: the node has none. */
-  readonly mortalWrites: number
   /** Mean pause between two syncs of anti-entropy; 0: it does not run by itself. */
   readonly antiEntropyEveryMs: Millis
   /** No client has written for a minute, and none asks now: what repeats without need should repeat seldom, so that an idle process uses no processor. */
@@ -213,16 +219,34 @@ export interface ListWanted {
   readonly copiesMin: number
   /** Only keys in these leaves of the hash tree; undefined: all. */
   readonly leaves: ReadonlySet<number> | undefined
+  /** Only these keys, with the remainders of the leaves (protocol/sync.ts); undefined for a full listing. */
+  readonly keys: readonly Key[] | undefined
   /** Only keys greater than this. */
   readonly after: string
   readonly limit: number
   /** Verify checksums. */
   readonly deep: boolean
   readonly begunAt: Millis
+  /** When the requester gives up, and the host stops reading; 0 for never. */
+  readonly deadline: Millis
+}
+
+export interface DeadWanted {
+  readonly asker: Address<'reaper'>
+  readonly request: RequestId
+  readonly partition: Partition
+  /** The `next` of the previous page; '' for the first page. */
+  readonly after: string
+  /** Only objects that were dead at this wall clock time. */
+  readonly diedBy: Millis
+  /** Keys that the reaper is already working on. Their objects are not read. */
+  readonly known: Pick<ReadonlySet<Key>, 'has'>
+  /** When the reaper's round started. */
+  readonly begunAt: Millis
 }
 
 export interface RowsWanted {
-  readonly asker: Address<'vnode'> | Address<'hinted-handoff'> | Address<'reaper'> | Address<'anti-entropy'>
+  readonly asker: Address<'vnode'> | Address<'hinted-handoff'> | Address<'anti-entropy'>
   readonly partition: Partition
   /** Hints for this node, of all partitions; 0: the objects of `partition`. */
   readonly owner: NodeId
@@ -246,6 +270,8 @@ export interface RowsWanted {
   readonly form?: ListedForm
   readonly n?: number
   readonly asOf?: Millis
+  /** A background page that is still waiting at this time fails without being read; 0 for never. */
+  readonly deadline?: Millis
 }
 
 /** The first request number of a life. It differs from life to life, since answers to an earlier life may still arrive. */

@@ -9,7 +9,7 @@ import type { Millis, RequestId } from '../base/units.js'
 import type { RowsRead } from '../protocol/pages.js'
 import type { RowsWanted, Turn } from './actor.js'
 
-/** A page that takes longer is lost. */
+/** Hinted handoff starts a new round if a page has not been delivered within this time. */
 export const pageMsMax: Millis = 10_000
 
 export interface PageWalk {

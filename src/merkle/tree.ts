@@ -69,6 +69,12 @@ export class VersionTree {
     return this.words[2 * ((this.starts[this.depth] as number) + leaf)] as number
   }
 
+  /** A copy of the hash of a leaf. */
+  leaf(leaf: number): Signature {
+    const word = 2 * ((this.starts[this.depth] as number) + leaf)
+    return { high: this.words[word] as number, low: this.words[word + 1] as number }
+  }
+
   isLeafEmpty(leaf: number): boolean {
     const word = 2 * ((this.starts[this.depth] as number) + leaf)
     return this.words[word] === 0 && this.words[word + 1] === 0

@@ -3,7 +3,7 @@
 //
 //   anti-entropy | gateway --sync--> vnode <--synced--
 //   vnode --fetch-hashes--> peer --hashes-fetched-->       level by level, below the nodes that differ
-//   vnode --fetch-listing--> peer --listing-fetched-->     keys and signatures in the leaves that differ
+//   vnode --fetch-listing--> peer --listing-fetched-->     recent keys in the leaves that differ, then all
 //   vnode --fetch--> peer --fetched-->                     objects that the peer alone has, or has in another version
 //   vnode --replicate--> peer                              objects that the peer lacks
 //
@@ -82,9 +82,11 @@ export interface FetchListing {
   readonly leaves: readonly number[]
   readonly after: string
   readonly deep: boolean
+  /** If set, the peer lists only these keys and those that it has itself written recently in the leaves. */
+  readonly keys?: readonly Key[]
 }
 
-/** A page of keys, in key order. */
+/** A page of keys in key order, or named keys. A named key without an object has the signature 0 and 0. */
 export interface Listing {
   readonly keys: readonly Key[]
   /** The number of copies of each object. */
@@ -95,6 +97,8 @@ export interface Listing {
   readonly damaged: readonly number[]
   /** `after` of the next page; undefined at the end of the partition. */
   readonly next: string | undefined
+  /** Only with named keys: the hash of each requested leaf without the listed keys, two words each. */
+  readonly remainders?: readonly number[]
 }
 
 export interface ListingFetched extends Listing {

@@ -35,11 +35,13 @@ import { hashOf, partitionOf } from '../ring/ring.js'
 import { Accounts, tellAccounts } from './accounts/accounts.js'
 import { Census } from './accounts/census.js'
 import { Admission } from './background/admission.js'
+import { DeadObjects } from './background/dead-objects.js'
 import { Drops } from './background/drops.js'
 import { Listings } from './background/listings.js'
 import { Walks } from './background/walks.js'
 import { Warming } from './background/warming.js'
 import { Journal } from './commit/journal.js'
+import { RowCensus } from './derived/row-census.js'
 import { ListMaker } from './lists/list-maker.js'
 import { fetchEntries, Lists } from './lists/lists.js'
 import { type KeptHints, NodeActors, Vnodes } from './node-actors.js'
@@ -98,12 +100,21 @@ export class Host {
         (hash) => partitionOf(this.knownRing(), hash),
         () => (this.catchingUp ? (ports.life.catchUp?.since ?? lostCopy) : undefined),
       )
-      const accounts = new Accounts(storage.memory, storage.trees.partitions, ports.wall(), storage.accounts)
+      const accounts = new Accounts(
+        storage.memory,
+        storage.trees.partitions,
+        ports.wall(),
+        storage.accounts ?? storage.rowAccounts,
+      )
       const walks = new Walks(ports, storage, journal, this.hashOf, deliver, this.admission, accounts)
-      const listings = new Listings(walks, storage.trees, this.hashOf, deliver)
+      const isDeleted = (key: Key) => journal.isDeleted(key)
+      const { derived } = storage
+      const parts = { walks, admission: this.admission, hashOf: this.hashOf, isDeleted, deliver }
+      const listings = new Listings(ports, storage, parts)
       const lists = new Lists(ports)
       const turn = new HostTurn(ports, this.timers, journal, walks, listings, accounts)
       turn.lists = lists
+      turn.deadObjects = derived && new DeadObjects(ports, storage, { ...parts, derived })
       const { incarnation } = ports.life
       journal.lastRows = (sequence) => accounts.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys)
       accounts.onVanish = (entry) => lists.evicted(entry)
@@ -117,7 +128,7 @@ export class Host {
       this.lists = lists
       this.turn = turn
       this.prefetch = new TurnPrefetch(storage)
-      this.pendingReads = new PendingReads(ports, storage, (key) => journal.isDeleted(key))
+      this.pendingReads = new PendingReads(ports, storage, isDeleted)
       this.tasks = this.tasksOf(storage, journal, accounts, walks, lists)
     }
     const { turn } = this
@@ -147,7 +158,10 @@ export class Host {
       generations && new Drops(ports, storage, { journal, turn, admission, accounts, hashOf, generations })
     const census = new Census(ports, accounts, walks, hashOf, warming)
     const listMaker = new ListMaker(ports, storage, lists, walks, accounts, hashOf)
-    return [warming, ...(drops === undefined ? [] : [drops]), census, listMaker]
+    const { store, derived } = storage
+    const mayRun = () => warming.isOver && !journal.isEnding
+    const rowCensus = derived && new RowCensus(ports, { store, derived, admission, hashOf, mayRun })
+    return [warming, drops, census, rowCensus, listMaker].filter((task) => task !== undefined)
   }
 
   private readonly hashOf = (key: Key): number => hashOf(this.knownRing(), key)

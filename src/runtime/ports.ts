@@ -13,9 +13,10 @@ import type { Explain, Step } from '../protocol/explain.js'
 import type { NodesChanged, RingChanged } from '../protocol/nodes.js'
 import type { Store } from '../storage/store.js'
 import type { Stamp } from '../versions/object.js'
-import type { StoredAccounts } from './accounts/account.js'
+import type { RowAccounts, StoredAccounts } from './accounts/account.js'
 import type { Lateness } from './background/admission.js'
 import type { Trees } from './commit/trees.js'
+import type { DerivedRows } from './derived/derived-rows.js'
 import type { Generations, Homes } from './shared/generations.js'
 import type { ServingEntries, ServingTable } from './shared/serving-table.js'
 
@@ -43,6 +44,10 @@ export interface HostStorage {
   readonly sequence: number
   /** What the last life has left of its accounts, if it ended in order. */
   readonly accounts?: StoredAccounts | undefined
+  /** The accounts of the rows that no object in memory replaces, if memory holds only the restored redo log. */
+  readonly rowAccounts?: RowAccounts | undefined
+  /** The totals, the expiry index and the recent keys. */
+  readonly derived?: DerivedRows
   /** All unflushed objects in memory are in the redo log of the store. */
   readonly logged: boolean
   /** Why the store takes no writes in this life: the disk was full when it began. */

@@ -5,6 +5,7 @@
 
 import {
   type Counted,
+  type DeadWanted,
   type LeafSums,
   type ListWanted,
   type RareBranch,
@@ -22,12 +23,13 @@ import { type Envelope, type Message, PlainEnvelope, type Protocol } from '../pr
 import { isHintKey } from '../protocol/hint.js'
 import { type ReplicaSum, unknownSum } from '../protocol/pages.js'
 import type { Level } from '../protocol/write.js'
-import { isMortal, type Located, latestStamp, modeAt, modeOf } from '../versions/encoded-object.js'
+import { type Located, latestStamp, modeAt, modeOf } from '../versions/encoded-object.js'
 import { latestOf } from '../versions/merge.js'
 import { isVolatile } from '../versions/mode.js'
 import type { Stamp, StoredObject } from '../versions/object.js'
-import { decodeObject, encodeObject } from '../versions/object-codec.js'
+import { decodeObject, encodeObject, hasValidChecksum } from '../versions/object-codec.js'
 import type { Accounts } from './accounts/accounts.js'
+import type { DeadObjects } from './background/dead-objects.js'
 import type { Listings } from './background/listings.js'
 import type { Walks } from './background/walks.js'
 import { replicaSum } from './background/walks.js'
@@ -81,12 +83,12 @@ export class HostTurn implements Turn {
   readonly antiEntropyEveryMs: Millis
   readonly travelMsMax: Millis
   readonly reapAfterMs: Millis
-  mortalWrites: number
   bornInChange = 0
   /** Undefined while no client watches a bucket. */
   changes: ChangeLog | undefined
   /** Undefined without storage. */
   lists: Lists | undefined
+  deadObjects: DeadObjects | undefined
 
   constructor(
     ports: HostPorts,
@@ -106,9 +108,6 @@ export class HostTurn implements Turn {
     this.journal = journal
     this.walks = walks
     this.cleared = ports.generations && new ClearedKeys(ports.generations)
-    const memory = ports.storage?.memory
-    // The objects that a life starts with may expire, so the reaper must look at them once.
-    this.mortalWrites = memory?.hasAllRows === true && memory.objects === 0 ? 0 : 1
     this.incarnation = ports.life.incarnation
     this.catchUp = ports.life.catchUp
     this.deciders = ports.deciders
@@ -286,7 +285,8 @@ export class HostTurn implements Turn {
       stored = trees.update(hash, before, encoded, this.now)
       this.accounts?.update(partition, key, hash, before, encoded, stored, trees.signatureAfter)
       this.lists?.update(key, before, encoded)
-      if (isMortal(encoded)) this.mortalWrites++
+      if (before !== undefined) storage.derived?.replacing(key, hash, before)
+      if (!volatile) storage.derived?.written(partition, encoded)
     }
     this.lastRead.key = undefined
     if (!memory.put(key, hash, encoded, volatile ? 'volatile' : 'unflushed', stored)) {
@@ -306,11 +306,14 @@ export class HostTurn implements Turn {
    * or it would come back when memory is lost or the new one is evicted.
    */
   private deleteStored(partition: Partition, key: Key, hash: number, wasDurable: boolean): void {
-    const { memory, trees } = this.ports.storage as HostStorage
+    const { memory, trees, derived } = this.ports.storage as HostStorage
     const held = memory.staleRow(key, hash)
     const isHeld = held !== undefined && (held.high !== 0 || held.low !== 0)
     if (!isHeld && !wasDurable) return
-    if (isHeld && !isHintKey(key)) trees.deleteStored(hash, held)
+    if (isHeld && !isHintKey(key)) {
+      trees.deleteStored(hash, held)
+      derived?.deleting(key, hash, held)
+    }
     // The key has no row any more that would list it.
     this.walks?.volatileKeys.add(partition, key, hash)
     this.journal?.delete(partition, key)
@@ -326,6 +329,11 @@ export class HostTurn implements Turn {
       const { trees } = this.ports.storage as HostStorage
       trees.markUnsound(trees.partitionOf(hash))
       this.accounts?.markUnknown(trees.partitionOf(hash))
+    }
+    // The bytes of a corrupt row do not say how the derived rows have counted it.
+    if (read.found === 'unreadable' || (read.found === 'fetched' && !hasValidChecksum(read.bytes, hash))) {
+      const { trees, derived } = this.ports.storage as HostStorage
+      derived?.markUnknown(trees.partitionOf(hash))
     }
     return read
   }
@@ -343,7 +351,12 @@ export class HostTurn implements Turn {
       if (!isEvicted) {
         this.accounts?.update(partition, key, hash, was, undefined, stored, trees.signatureAfter)
         this.lists?.update(key, was, undefined)
-        trees.deleteStored(hash, memory.staleRow(key, hash) ?? stored)
+        if (was !== undefined) storage.derived?.replacing(key, hash, was)
+        if (found === undefined && known !== undefined && !hasValidChecksum(known, hash))
+          storage.derived?.markUnknown(partition)
+        const row = memory.staleRow(key, hash) ?? stored
+        trees.deleteStored(hash, row)
+        storage.derived?.deleting(key, hash, row)
       }
     }
     // In this order: a life that ends between the two steps has only logged a deletion too early.
@@ -370,6 +383,20 @@ export class HostTurn implements Turn {
 
   list(wanted: ListWanted): void {
     this.listings?.sendListing(wanted)
+  }
+
+  recentKeys(partition: Partition, leaves: ReadonlySet<number>): readonly Key[] {
+    return this.listings?.recentKeys(partition, leaves) ?? []
+  }
+
+  earliestDeath(partition: Partition): Millis {
+    const { storage } = this.ports
+    if (storage?.derived === undefined || storage.trees.isEmpty(partition)) return Number.POSITIVE_INFINITY
+    return storage.derived.expiries.earliest(partition)
+  }
+
+  walkDead(wanted: DeadWanted): void {
+    this.deadObjects?.sendPage(wanted)
   }
 
   tree(partition: Partition, copiesMin: number): VersionTree {

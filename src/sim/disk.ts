@@ -31,6 +31,8 @@ export interface DiskPorts {
   isOver(): boolean
   /** The longest commit of a healthy disk. */
   readonly commitMsMax: Millis
+  /** How long each page of objects takes throughout the run, as in a very large store or on a slow machine. */
+  readonly pageMs?: Millis | undefined
 }
 
 /** Only rows of objects rot: a hint has no second copy to repair it from. */
@@ -108,7 +110,7 @@ export class FaultyDisk implements Store {
     limit: number,
     done: (error: Error | undefined, rows: readonly Row[]) => void,
   ): void {
-    const answer = this.late(done)
+    const answer = this.late(done, after.startsWith(objectRows) ? this.ports.pageMs : 0)
     this.inner.walk(after, before, limit, (error, rows) => {
       if (!this.isRotten) return answer(error, rows)
       const seen: Row[] = []
@@ -140,12 +142,16 @@ export class FaultyDisk implements Store {
   }
 
   /** Delays the answer by the faults of the disk. */
-  private late<A extends unknown[]>(done: (...answer: A) => void): (...answer: A) => void {
+  private late<A extends unknown[]>(
+    done: (...answer: A) => void,
+    extraMs: Millis = 0,
+  ): (...answer: A) => void {
     const { faults, ports } = this
     const now = ports.now()
     let delay = 0
     if (now < faults.slowUntil) delay = faults.slowMs * ports.random()
     if (now < faults.stalledUntil) delay = Math.max(delay, faults.stalledUntil - now)
+    delay += extraMs
     const told = (...answer: A) => {
       if (!ports.isOver()) done(...answer)
     }

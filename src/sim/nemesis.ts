@@ -61,7 +61,7 @@ export class Nemesis {
   static wrapDisk(
     nemesis: () => Nemesis | undefined,
     world: () => World,
-    { seed, commitMsMax }: SimPlan,
+    { seed, commitMsMax, pageMs }: SimPlan,
   ): (node: NodeId, store: FaultyDisk['inner']) => FaultyDisk {
     let lives = 0
     return (node, store) => {
@@ -75,6 +75,7 @@ export class Nemesis {
         schedule: (delay, run) => world().scheduleFor(node, delay, run),
         isOver: () => life?.alive !== true || life.generation !== generation,
         commitMsMax,
+        pageMs,
       })
     }
   }

@@ -136,6 +136,8 @@ export interface SimPlan {
   readonly delayMsMax: Millis
   /** The longest commit of a healthy disk. */
   readonly commitMsMax: Millis
+  /** As in `PlanOptions`. */
+  readonly pageMs?: Millis | undefined
   /** True when the acknowledgements of a turn travel as one message, as between threads. */
   readonly gathers: boolean
   readonly hash: RingHash
@@ -156,6 +158,8 @@ export interface PlanOptions {
   /** Indexes of the faults and operations to keep. Default: all. */
   readonly faults?: ReadonlySet<number> | undefined
   readonly operations?: ReadonlySet<number> | undefined
+  /** How long a disk takes for each page of objects, even after the faults have ended. Default: no extra time. */
+  readonly pageMs?: Millis | undefined
   /** The kinds of faults. Default: drawn. */
   readonly kinds?: readonly FaultKind[] | undefined
   /** One style for all operations, and the options of its bucket. Default: a mix, with options drawn for each operation. */
@@ -236,6 +240,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   if (options.style === undefined) operations.push(...drawRanging(plan, bursts))
   return {
     ...plan,
+    ...(options.pageMs !== undefined && { pageMs: options.pageMs }),
     exact,
     faults: faults.filter(({ index, at }) => at >= peaceMs && (options.faults?.has(index) ?? true)),
     operations: operations

@@ -14,6 +14,7 @@ import type { StoredObject } from '../versions/object.js'
 import { hasValidChecksum } from '../versions/object-codec.js'
 import type { CheckName } from './check-name.js'
 import { keyOf } from './client.js'
+import { wrongDerivedRow } from './derived-check.js'
 import type { SimNode } from './node.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 
@@ -55,7 +56,7 @@ export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
   return held
 }
 
-/** The first account of the node that is wrong. */
+/** Describes the first account of the node that is wrong, in memory or on its disk. */
 export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
   const accounts = node.host?.accounts
   if (accounts === undefined) return undefined
@@ -68,7 +69,7 @@ export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring
     const bucket = counted.get(prefix) ?? new BucketAccounts(prefix, ring.partitions)
     counted.set(prefix, bucket)
     sign(object, hash, signature)
-    bucket.at(partition).change(1, ends, accounts.asOf, key.length + object.length, signature)
+    bucket.at(partition).change(1, ends, accounts.asOf, signature)
   }
   for (const prefix of new Set([...counted.keys(), ...(accounts.prefixes() ?? [])])) {
     for (let partition = 0; partition < ring.partitions; partition++) {
@@ -83,7 +84,7 @@ export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring
       return `${place}: ${JSON.stringify(kept)}, counted ${JSON.stringify(right)}`
     }
   }
-  return undefined
+  return wrongDerivedRow(node, ring)
 }
 
 /** The first list of the node that does not fit its objects. `isClockTrue`: no fault has moved a wall clock. */

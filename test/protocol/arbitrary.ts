@@ -285,8 +285,9 @@ export const generators = {
     leaves: numbers,
     after: binary(10),
     deep: fc.boolean(),
+    keys: listing.keys,
   }),
-  'listing-fetched': fc.record({ type: fc.constant('listing-fetched'), ...listing }),
+  'listing-fetched': fc.record({ type: fc.constant('listing-fetched'), ...listing, remainders: numbers }),
   audit: fc.record({
     type: fc.constant('audit'),
     partition: small,

@@ -16,7 +16,7 @@ import { hashOf, type Ring } from '../../ring/ring.js'
 import { modeOf } from '../../versions/encoded-object.js'
 import { hasValidChecksum } from '../../versions/object-codec.js'
 import { nextRequest, type Turn } from '../actor.js'
-import { askPage, awaitsPage, hasEnded, newWalk, pageMsMax, takePage } from '../page-walk.js'
+import { askPage, awaitsPage, hasEnded, newWalk, takePage } from '../page-walk.js'
 import type { AntiEntropyState, Raising } from './state.js'
 
 /** Pause between two pages, for the writes that a page causes. */
@@ -72,8 +72,8 @@ export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
   // A timer that an earlier one has replaced.
   if (timerAt === undefined || turn.now < timerAt) return
   raising.timerAt = undefined
-  // A page that has arrived sets another timer: this one is lost.
-  raising.walk.request = 0
+  // The host answers every page, however slow its disk is, and the answer sets the next timer.
+  if (raising.walk.request !== 0) return
   // `ring-changed` restarts the search when the change is over.
   if (ring === undefined || ring.change !== undefined) return
   if (turn.overloaded) return armRaising(state, roundEveryMs, turn)
@@ -82,7 +82,6 @@ export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
     if (!beginRound(raising, ring, turn)) return endRound(state, turn)
   }
   askPage(raising.walk, state.self, nextRequest(state), turn, limits.repairRowsMax)
-  armRaising(state, pageMsMax, turn)
 }
 
 /** False when no partition can hold an object to raise. */

@@ -17,7 +17,6 @@ import type { RowsRead } from '../../protocol/pages.js'
 import type { HintsChecked, ReapVoted } from '../../protocol/reap.js'
 import { preferenceList } from '../../ring/preference.js'
 import { hashOf, type Ring } from '../../ring/ring.js'
-import { isMortal } from '../../versions/encoded-object.js'
 import { copiesOf, isVolatile } from '../../versions/mode.js'
 import type { Stamp, StoredObject } from '../../versions/object.js'
 import { decodeObject } from '../../versions/object-codec.js'
@@ -25,7 +24,7 @@ import { contextOf } from '../../versions/read.js'
 import { stampMillis } from '../../versions/stamp.js'
 import { takesWrites } from '../active-preference.js'
 import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
-import { askPage, awaitsPage, hasEnded, newWalk, type PageWalk, pageMsMax, takePage } from '../page-walk.js'
+import { awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
 
 // State of a reaper: the dead objects that it is about to have deleted, each at one of three stages, and how far it has searched.
 // All of it may be lost at any time: the next round finds the objects again.
@@ -37,6 +36,8 @@ import { askPage, awaitsPage, hasEnded, newWalk, type PageWalk, pageMsMax, takeP
 export type Stage = 'voting' | 'agreed' | 'no-hints'
 
 export interface Candidate {
+  /** The request of its votes. */
+  readonly request: RequestId
   readonly partition: Partition
   readonly key: Key
   readonly hash: number
@@ -50,7 +51,7 @@ export interface Candidate {
   /** When this stage began. */
   since: Millis
   /** Nodes that have not voted yet. */
-  readonly waiting: Set<NodeId>
+  waiting: readonly NodeId[]
 }
 
 /** One `check-hints` to all nodes. */
@@ -72,17 +73,16 @@ export interface ReaperState {
   lastRequest: RequestId
   /** By the request of their votes. */
   readonly candidates: Map<RequestId, Candidate>
-  /** The keys of all candidates. */
+  /** The candidates at each stage, in the order in which they reached it. */
+  readonly stages: Readonly<Record<Stage, Set<Candidate>>>
+  /** The keys of all candidates, and their total length. */
   readonly keys: Set<Key>
+  keyBytes: number
   hintCheck: HintCheck | undefined
   /** The earliest time of the next hint check. */
   hintCheckDue: Millis
   /** The rest of this round of the search. */
   walk: PageWalk
-  /** This round has found an object that is dead or expires. */
-  hasFoundMortal: boolean
-  /** `turn.mortalWrites` when this round began. */
-  mortalsBefore: number
   roundDue: Millis
   /** Wall clock minus monotonic clock. It changes when the wall clock is set. */
   clockOffset: Millis | undefined
@@ -95,7 +95,9 @@ export interface ReaperState {
 
 function dropAllCandidates(state: ReaperState): void {
   state.candidates.clear()
+  for (const candidates of Object.values(state.stages)) candidates.clear()
   state.keys.clear()
+  state.keyBytes = 0
   state.hintCheck = undefined
 }
 
@@ -129,12 +131,12 @@ export const reaperActor: Actor<ReaperState, ReaperMessage> = {
       changedAt: 0,
       lastRequest: firstRequest(turn),
       candidates: new Map(),
+      stages: { voting: new Set(), agreed: new Set(), 'no-hints': new Set() },
       keys: new Set(),
+      keyBytes: 0,
       hintCheck: undefined,
       hintCheckDue: 0,
       walk: newWalk('objects'),
-      hasFoundMortal: false,
-      mortalsBefore: 0,
       roundDue: 0,
       clockOffset: undefined,
       pausedUntil: 0,
@@ -178,8 +180,6 @@ function nodesChanged(state: ReaperState, message: NodesChanged, turn: Turn): vo
 function ringChanged(state: ReaperState, message: RingChanged, turn: Turn): void {
   state.ring = message.ring
   state.walk = newWalk('objects')
-  // This node may now be the first replica of partitions that it has not searched, and a round may have been cut short.
-  state.hasFoundMortal = turn.mortalWrites > 0
   beginAgain(state, turn)
   arm(state, turn)
 }
@@ -197,14 +197,15 @@ function arm(state: ReaperState, turn: Turn): void {
 
 /** Time until the next step: a page to read, a candidate that has waited long enough, or a new round. */
 function pauseMs(state: ReaperState, turn: Turn): Millis {
-  const { candidates, hintCheckDue } = state
+  const { stages, hintCheckDue } = state
   const resumesAt = resumeTime(state, turn)
   if (turn.now < resumesAt) return Math.max(stepEveryMs, resumesAt - turn.now)
   if (!hasEnded(state.walk)) return stepEveryMs
   let due = state.roundDue
-  for (const { stage, since } of candidates.values()) {
-    const waitEnd = since + turn.travelMsMax
-    due = Math.min(due, stage === 'agreed' ? Math.max(waitEnd, hintCheckDue) : waitEnd)
+  for (const [oldest] of Object.values(stages)) {
+    if (oldest === undefined) continue
+    const waitEnd = oldest.since + turn.travelMsMax
+    due = Math.min(due, oldest.stage === 'agreed' ? Math.max(waitEnd, hintCheckDue) : waitEnd)
   }
   return Math.max(stepEveryMs, due - turn.now)
 }
@@ -238,54 +239,70 @@ function wasClockSet(state: ReaperState, turn: Turn): boolean {
   return Math.abs(offset - before) > clockJumpMs
 }
 
-// Finds dead objects: reads through the partitions of which this node is the first replica, page by page, with pauses so that
-// requests do not get slower. After a round without any object that is dead or expires, the next round waits until one is written.
+// Finds dead objects in the partitions of which this node is the first replica. The host knows when the first
+// object of each partition dies, so a round reads only partitions in which something is due, and there only
+// the dead objects. Pages are spaced out so that requests do not slow down.
 
 const roundEveryMsMax: Millis = 60_000
+/** Bounds the heap that candidates with very long keys take. */
+const keyBytesMax = 64 * 1024 * 1024
 
-/** Asks for the next page, unless one is being read, the candidates are too many, or the next round is not due yet. */
+/** Requests the next page, unless one is being read, there are too many candidates, or no round is due. */
 function readPage(state: ReaperState, turn: Turn): void {
-  const { ring, walk } = state
-  if (ring === undefined || (walk.request !== 0 && turn.now < walk.askedAt + pageMsMax)) return
-  walk.request = 0
-  if (state.candidates.size + limits.walkRowsMax > limits.reapsMax) return
-  if (hasEnded(walk) && !beginRound(state, ring, turn)) return
-  askPage(walk, state.self, nextRequest(state), turn, limits.walkRowsMax)
+  const { ring, self: asker, keys: known } = state
+  if (ring === undefined || state.walk.request !== 0) return
+  if (state.candidates.size + 2 * limits.walkRowsMax > limits.reapsMax || state.keyBytes > keyBytesMax) return
+  if (hasEnded(state.walk) && !beginRound(state, ring, turn)) return
+  const request = nextRequest(state)
+  state.walk.request = request
+  const { parts, after, begunAt = turn.now } = state.walk
+  const diedBy = turn.wall - turn.reapAfterMs
+  turn.walkDead({ asker, request, partition: parts[0] as Partition, after, diedBy, known, begunAt })
 }
 
-/** False when there is nothing to read. */
+/** Returns false if there is nothing to read. */
 function beginRound(state: ReaperState, ring: Ring, turn: Turn): boolean {
   if (turn.now < state.roundDue) return false
   state.roundDue = turn.now + Math.min(turn.reapAfterMs, roundEveryMsMax)
-  if (!state.hasFoundMortal && state.mortalsBefore === turn.mortalWrites) return false
-  state.hasFoundMortal = false
-  state.mortalsBefore = turn.mortalWrites
+  state.walk = newWalk('objects', [], turn.now)
   for (let partition = 0; partition < ring.partitions; partition++) {
-    if (preferenceList(ring, partition)[0] === state.self.node) state.walk.parts.push(partition)
+    const isDue = turn.earliestDeath(partition) + turn.reapAfterMs <= turn.wall
+    if (isDue && preferenceList(ring, partition)[0] === state.self.node) state.walk.parts.push(partition)
   }
   return !hasEnded(state.walk)
 }
 
 function rowsRead(state: ReaperState, envelope: Envelope, message: RowsRead, turn: Turn): void {
   const { walk, ring } = state
-  if (!awaitsPage(walk, envelope.request)) return
-  walk.request = 0
-  // A page that has failed is read again.
-  if (ring === undefined || message.failed) return
+  if (!awaitsPage(walk, envelope.request) || ring === undefined) return
+  // After a failed page the partition stays due, so the next round tries it again.
   const partition = takePage(walk, message)
+  const nodes = nodesToAsk(state)
+  if (nodes === undefined) return
   for (const { key, object } of message.rows) {
-    if (!isMortal(object) || turn.isCleared(key)) continue
-    state.hasFoundMortal = true
-    if (state.keys.has(key)) continue
+    if (state.keys.has(key) || turn.isCleared(key)) continue
     const hash = hashOf(ring, key)
     const dead = decodeDead(object, hash, turn)
     if (dead === undefined) continue
-    const signature: Signature = { high: 0, low: 0 }
-    sign(object, hash, signature)
     const { stamp } = contextOf(dead)
     if (turn.isKept(key, stamp)) continue
-    const copies = copiesOf(dead)
-    requestVotes(state, { partition, key, hash, ...signature, stamp, copies }, turn)
+    const signature: Signature = { high: 0, low: 0 }
+    sign(object, hash, signature)
+    const { high, low } = signature
+    const candidate: Candidate = {
+      request: nextRequest(state),
+      partition,
+      key,
+      hash,
+      high,
+      low,
+      stamp,
+      copies: copiesOf(dead),
+      stage: 'voting',
+      since: turn.now,
+      waiting: nodes,
+    }
+    requestVotes(state, ring, candidate, turn)
   }
 }
 
@@ -312,22 +329,32 @@ function decodeDead(bytes: Uint8Array, hash: number, turn: Turn): StoredObject |
 
 /** The least time between two hint checks. */
 const hintCheckEveryMs: Millis = 1_000
+/** The most objects that one step deletes, so that a burst does not fill the mailboxes. */
+const reapsPerStepMax = 1024
 
 /** Asks all nodes whether they keep hints, if a candidate has waited long enough for that. */
 function checkForHints(state: ReaperState, nodes: readonly NodeId[], turn: Turn): void {
   const { hintCheck } = state
   if (turn.now < state.hintCheckDue) return
   if (hintCheck !== undefined && turn.now < hintCheck.askedAt + turn.travelMsMax) return
-  if (![...state.candidates.values()].some((candidate) => hasWaited(candidate, 'agreed', turn))) return
+  const [oldest] = state.stages.agreed
+  if (oldest === undefined || !hasWaited(oldest, turn.now, turn)) return
   state.hintCheckDue = turn.now + hintCheckEveryMs
   const request = nextRequest(state)
   state.hintCheck = { request, askedAt: turn.now, waiting: new Set(nodes) }
   for (const node of nodes) turn.send(singleAddress('hinted-handoff', node), { type: 'check-hints' }, request)
 }
 
-/** The candidate has been at this stage for travelMsMax: copies that were under way have arrived, or never will. */
-function hasWaited(candidate: Candidate, stage: Stage, turn: Turn): boolean {
-  return candidate.stage === stage && turn.now >= candidate.since + turn.travelMsMax
+/** By `at`, copies that were in transit when the candidate reached its stage have arrived, or never will. */
+function hasWaited(candidate: Candidate, at: Millis, turn: Turn): boolean {
+  return at >= candidate.since + turn.travelMsMax
+}
+
+function advance(state: ReaperState, candidate: Candidate, stage: Stage, turn: Turn): void {
+  state.stages[candidate.stage].delete(candidate)
+  state.stages[stage].add(candidate)
+  candidate.stage = stage
+  candidate.since = turn.now
 }
 
 function hintsChecked(state: ReaperState, envelope: Envelope, message: HintsChecked, turn: Turn): void {
@@ -340,22 +367,24 @@ function hintsChecked(state: ReaperState, envelope: Envelope, message: HintsChec
   hintCheck.waiting.delete(envelope.from.node)
   if (hintCheck.waiting.size > 0) return
   state.hintCheck = undefined
-  for (const candidate of state.candidates.values()) {
-    const { stage, since } = candidate
-    if (stage !== 'agreed' || since + turn.travelMsMax > hintCheck.askedAt) continue
-    candidate.stage = 'no-hints'
-    candidate.since = turn.now
+  for (const candidate of state.stages.agreed) {
+    if (!hasWaited(candidate, hintCheck.askedAt, turn)) break
+    advance(state, candidate, 'no-hints', turn)
   }
 }
 
 /** Has all nodes delete the objects that have passed every stage. */
 function reapAgreed(state: ReaperState, nodes: readonly NodeId[], turn: Turn): void {
-  for (const [request, candidate] of state.candidates) {
+  for (const candidate of state.stages.voting) {
+    if (!hasWaited(candidate, turn.now, turn)) break
     // A vote or its request was lost.
-    if (hasWaited(candidate, 'voting', turn)) dropCandidate(state, request, candidate)
-    if (!hasWaited(candidate, 'no-hints', turn)) continue
+    dropCandidate(state, candidate)
+  }
+  let left = reapsPerStepMax
+  for (const candidate of state.stages['no-hints']) {
+    if (left-- === 0 || !hasWaited(candidate, turn.now, turn)) break
     const { partition, key, hash, high, low, stamp } = candidate
-    dropCandidate(state, request, candidate)
+    dropCandidate(state, candidate)
     // Its bucket may have got a home since it was found.
     if (turn.isKept(key, stamp)) continue
     for (const node of nodes) {
@@ -368,18 +397,12 @@ function reapAgreed(state: ReaperState, nodes: readonly NodeId[], turn: Turn): v
 // The vote on a dead object: each node says what it holds under the key. The object may go only if all its replicas hold just this
 // object, and all other nodes nothing.
 
-function requestVotes(
-  state: ReaperState,
-  found: Omit<Candidate, 'stage' | 'since' | 'waiting'>,
-  turn: Turn,
-): void {
-  const { ring } = state
-  const nodes = nodesToAsk(state)
-  if (ring === undefined || nodes === undefined) return
-  const request = nextRequest(state)
-  const { partition, key, hash, high, low, stamp } = found
-  state.candidates.set(request, { ...found, stage: 'voting', since: turn.now, waiting: new Set(nodes) })
+function requestVotes(state: ReaperState, ring: Ring, candidate: Candidate, turn: Turn): void {
+  const { request, partition, key, hash, high, low, stamp, waiting: nodes } = candidate
+  state.candidates.set(request, candidate)
+  state.stages.voting.add(candidate)
   state.keys.add(key)
+  state.keyBytes += key.length
   const question = { type: 'request-reap-vote', key, hash, high, low, stamp, epoch: ring.epoch } as const
   for (const node of nodes) turn.send(vnodeAddress(node, partition), question, request, turn.travelEnd)
 }
@@ -393,16 +416,16 @@ function reapVoted(state: ReaperState, envelope: Envelope, message: ReapVoted, t
   const { verdict } = message
   // The replicas differ, or one is in doubt: anti-entropy must repair them first.
   if (verdict === 'other' || (verdict === 'absent' && isReplica) || turn.rarely('reap-later')) {
-    return dropCandidate(state, envelope.request, candidate)
+    return dropCandidate(state, candidate)
   }
-  candidate.waiting.delete(node)
-  if (candidate.waiting.size > 0) return
-  candidate.stage = 'agreed'
-  candidate.since = turn.now
+  candidate.waiting = candidate.waiting.filter((other) => other !== node)
+  if (candidate.waiting.length === 0) advance(state, candidate, 'agreed', turn)
 }
 
 /** If the object is still there, the next round finds it again. */
-function dropCandidate(state: ReaperState, request: number, candidate: Candidate): void {
-  state.candidates.delete(request)
+function dropCandidate(state: ReaperState, candidate: Candidate): void {
+  state.candidates.delete(candidate.request)
+  state.stages[candidate.stage].delete(candidate)
   state.keys.delete(candidate.key)
+  state.keyBytes -= candidate.key.length
 }

@@ -13,6 +13,7 @@ import { answerPage } from './fetch.js'
 import { answerRelayed, forwardAnswered } from './handoff/giver.js'
 import { leftoverAnswered, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
+import { noteLateAnswer } from './patience.js'
 import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
 import type { Pending, RelayedRequest } from './pending.js'
 import type { VnodeState } from './state.js'
@@ -105,7 +106,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
 
 export function answered(state: VnodeState, envelope: Envelope, answer: Answer, turn: Turn): void {
   const pending = state.pending.get(envelope.request)
-  if (pending === undefined) return
+  if (pending === undefined) return noteLateAnswer(state.patience, envelope.request, turn.now)
   const { type } = answer
   // The host answers each read once. Other requests end when their handlers say so.
   if (type === 'rows-read' || type === 'listing-read') state.pending.delete(envelope.request)

@@ -81,7 +81,8 @@ export function catchUpAfterDamage(state: VnodeState, turn: Turn): void {
     for (const peer of catchingUp.peers) peer.isOptional = true
     return
   }
-  // Peers that the walk has passed may have had those siblings.
+  // Peers and keys that the walk has passed may have had those siblings.
+  walk.interrupted = undefined
   const copiesMin = receiving === undefined ? 0 : walk.place + 1
   for (const node of preference.slice(0, ring?.copies ?? 0)) {
     if (node === self.node || walk.peers.some((peer) => peer.node === node)) continue

@@ -85,6 +85,7 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
     form: message.form,
     n: message.n,
     asOf: message.asOf,
+    deadline: envelope.deadline,
   })
 }
 
@@ -98,7 +99,8 @@ export function answerPage(
 ): void {
   const requester = asked.from as Address<'gateway'> | Address<'vnode'>
   if (message.failed) {
-    turn.send(requester as Address<'gateway'>, { type: 'page-failed', code: 'unreadable' }, asked.request)
+    const code = asked.deadline !== 0 && turn.now > asked.deadline ? 'expired' : 'unreadable'
+    turn.send(requester as Address<'gateway'>, { type: 'page-failed', code }, asked.request)
     return
   }
   const { rows, next, keys = noPage.keys, count = 0, sum = unknownSum } = message

@@ -11,6 +11,14 @@ export interface WalkedPeer {
   isOptional: boolean
 }
 
+/** How far the full listing of a failed sync got. It holds only for this generation of this peer. */
+export interface InterruptedSync {
+  readonly peer: NodeId
+  readonly generation: number
+  readonly leaves: readonly number[]
+  readonly after: string
+}
+
 export interface PeerWalk {
   /** The current peer is copied page by page; false: it is compared by a sync. */
   copiesPages: boolean
@@ -27,6 +35,10 @@ export interface PeerWalk {
   request: RequestId
   askedAt: Millis
   generation: number
+  /** A page that has not arrived by then is requested again. */
+  pageDeadline: Millis
+  /** The next sync continues from here instead of starting again. */
+  interrupted: InterruptedSync | undefined
   /** Rows of the current page that are not stored yet. */
   outstanding: number
   readonly begunAt: Millis

@@ -16,14 +16,13 @@ import { hashOf } from '../../ring/ring.js'
 import { modeOf } from '../../versions/encoded-object.js'
 import { takesWrites } from '../active-preference.js'
 import { generationOf, type Turn } from '../actor.js'
+import { noteLatency, noteTimeout } from './patience.js'
 import type { PeerWalk, WalkedPeer } from './peer-walk-state.js'
 import { addPending } from './pending.js'
 import { noteUnheard, type VnodeState } from './state.js'
 
 /** Pause after a peer has failed to answer, or when none is up. */
 const retryMs: Millis = 250
-/** A page that has not come by then was lost, and is asked for again. */
-const answerMs: Millis = 10_000
 /** A disk error may pass within seconds. After so many tries the damaged object is left to the other peers. */
 const damagedTriesMax = 20
 /** For so long the walk waits for an optional peer that is down. */
@@ -41,7 +40,9 @@ export function startWalk(
     next: undefined,
     request: 0,
     askedAt: 0,
+    pageDeadline: 0,
     generation: 0,
+    interrupted: undefined,
     outstanding: 0,
     begunAt: turn.now,
     retryAt: 0,
@@ -62,8 +63,9 @@ export function closeRequest(state: VnodeState, walk: PeerWalk): void {
 export function continueWalk(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   if (walk.request !== 0) {
     // A sync always ends with `synced`, and rows that are being stored with an answer each. A page may be lost.
-    const isLost = walk.copiesPages && walk.outstanding === 0 && turn.now >= walk.askedAt + answerMs
+    const isLost = walk.copiesPages && walk.outstanding === 0 && turn.now >= walk.pageDeadline
     if (!isLost) return
+    noteTimeout(state.patience, walk.request, walk.askedAt)
     closeRequest(state, walk)
   }
   // Timers of earlier requests come here too. If each of them asked, their number would grow.
@@ -122,8 +124,11 @@ function askPeer(state: VnodeState, walk: PeerWalk, { node, copiesMin }: WalkedP
     begunAt,
     since: 0,
   } as const
-  turn.send(vnodeAddress(node, state.self.partition), page, walk.request, turn.now + answerMs)
-  turn.after(answerMs, state.self, { type: 'catch-up-due' })
+  // The rows inherit this deadline, and no copy may be in transit for longer than `travelMsMax`.
+  const timeoutMs = Math.min(state.patience.timeoutMs, limits.travelMsMax)
+  walk.pageDeadline = turn.now + timeoutMs
+  turn.send(vnodeAddress(node, state.self.partition), page, walk.request, walk.pageDeadline)
+  turn.after(timeoutMs, state.self, { type: 'catch-up-due' })
 }
 
 /** Sends each row of the page to this vnode itself. The next page follows when all are stored. */
@@ -136,6 +141,7 @@ export function storePage(
 ): void {
   // The same page may come twice.
   if (state.ring === undefined || walk.outstanding > 0) return
+  noteLatency(state.patience, turn.now - walk.askedAt)
   walk.next = message.next
   for (const { key, object } of message.rows) {
     // The peer may be an earlier replica: it also holds objects with fewer copies, which this node does not get.

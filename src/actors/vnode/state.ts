@@ -12,6 +12,7 @@ import type { Dot, Stamp } from '../../versions/object.js'
 import type { LineEnds } from '../../versions/read.js'
 import type { DeciderWord } from '../deciders.js'
 import type { LeftoverRun, Receiving, Transfer } from './handoff/state.js'
+import type { Patience } from './patience.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import type { Pending, PendingPut } from './pending.js'
 import type { SyncRun, SyncWanted } from './sync/state.js'
@@ -50,6 +51,8 @@ export interface VnodeState {
   /** The sync that is under way, and those that wait for its end. */
   run: SyncRun | undefined
   readonly syncsWaiting: SyncWanted[]
+  /** How long this vnode waits for a page or a listing. */
+  readonly patience: Patience
   receiving: Receiving | undefined
   /** This node has taken over a position in the current ring change. */
   hasReceived: boolean

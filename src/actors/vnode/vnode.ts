@@ -33,6 +33,7 @@ import {
   takeOverRefused,
   transferRetryDue,
 } from './handoff/receiver.js'
+import { newPatience } from './patience.js'
 import { walkPeersChanged } from './peer-walk.js'
 import { put } from './put.js'
 import { reap, requestReapVote } from './reap.js'
@@ -61,6 +62,7 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
       pending: new NumberMap(),
       run: undefined,
       syncsWaiting: [],
+      patience: newPatience(),
       receiving: undefined,
       hasReceived: false,
       transfers: [],

@@ -10,6 +10,8 @@ import type { Signature } from '../../merkle/tree.js'
 import type { RowKey } from '../../storage/store.js'
 
 export const never: Millis = Number.POSITIVE_INFINITY
+/** The end of an object that does not exist. Given to `endOf`, it makes tombstones end at once. */
+export const gone: Millis = Number.NEGATIVE_INFINITY
 
 export class Account {
   /** Keys with a live value. */
@@ -17,8 +19,6 @@ export class Account {
   /** Of these, the keys that expire, and the sum of the times at which they do. */
   expires = 0
   expirySum = 0
-  /** Of live objects: their keys and encoded values. */
-  bytes = 0
   /** The exclusive or of the signatures of all live objects. */
   high = 0
   low = 0
@@ -32,25 +32,52 @@ export class Account {
     if (ends < this.knownUntil) this.knownUntil = ends
   }
 
-  /** A live object that does not expire replaces another, and is longer by `grown` bytes. */
-  replace(grown: number, old: Signature, fresh: Signature): void {
-    this.bytes += grown
+  /** A live object that does not expire replaces another. */
+  replace(old: Signature, fresh: Signature): void {
     this.high ^= old.high ^ fresh.high
     this.low ^= old.low ^ fresh.low
   }
 
   /** Adds an object (`by` is 1), or removes it (-1). `ends`: when its last value expires. */
-  change(by: 1 | -1, ends: Millis, asOf: Millis, bytes: number, signature: Signature): void {
+  change(by: 1 | -1, ends: Millis, asOf: Millis, signature: Signature): void {
     this.objects += by
     if (ends <= asOf) return
     this.keys += by
-    this.bytes += by * bytes
     this.high ^= signature.high
     this.low ^= signature.low
     if (ends === never) return
     this.expires += by
     this.expirySum = this.expires === 0 ? 0 : this.expirySum + by * ends
   }
+}
+
+/**
+ * The account of a bucket's rows in one partition (derived/row-totals.ts). It does not follow the clock: every
+ * row that expires counts as live, and `knownUntil` says how long that is certain.
+ */
+export class Totals extends Account {
+  /** The exclusive or of the signatures of all rows, including tombstones. */
+  allHigh = 0
+  allLow = 0
+
+  changeRow(by: 1 | -1, ends: Millis, signature: Signature): void {
+    this.change(by, ends, 0, signature)
+    this.allHigh ^= signature.high
+    this.allLow ^= signature.low
+    if (this.expires === 0) this.knownUntil = never
+    else if (by === 1 && ends > 0) this.limit(ends)
+  }
+
+  toAccount(): Account {
+    const { allHigh: _high, allLow: _low, ...fields } = this
+    return Object.assign(new Account(), fields)
+  }
+}
+
+/** What a node knows after a crash: the accounts of its rows, except in the `unknown` partitions. */
+export interface RowAccounts {
+  readonly buckets: readonly BucketAccounts[]
+  readonly unknown: readonly Partition[]
 }
 
 /** The accounts of one bucket. */
@@ -121,21 +148,23 @@ export function encodeAccounts(
     for (const account of byPartition) if (account !== undefined) count++
     writer.varint(count)
     byPartition.forEach((account, partition) => {
-      if (account !== undefined) writeAccount(writer, partition, account, expiresFrom)
+      if (account === undefined) return
+      writer.varint(partition)
+      writeAccount(writer, account, expiresFrom)
     })
   }
   writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
   return writer.copy()
 }
 
-function writeAccount(writer: Writer, partition: number, account: Account, expiresFrom: Millis): void {
-  const { objects, keys, expires, expirySum, bytes, high, low, knownUntil } = account
-  writer.varint(partition)
+function writeAccount(writer: Writer, account: Account, expiresFrom: Millis): void {
+  const { objects, keys, expires, expirySum, high, low, knownUntil } = account
   writer.varint(objects)
   writer.varint(keys)
   writer.varint(expires)
   writer.f64(expirySum)
-  writer.f64(bytes)
+  // Earlier releases read a byte count here, which they never use.
+  writer.f64(0)
   writer.f64(high)
   writer.f64(low)
   writer.f64(expires === 0 ? never : Math.min(knownUntil, expiresFrom))
@@ -147,10 +176,8 @@ export function decodeAccounts(
   batch: Batch,
   partitions: number,
 ): StoredAccounts | undefined {
-  const end = row.length - 4
-  if (end < 0 || new Reader(row, end).u32() !== crc32(row.subarray(0, end))) return undefined
-  const reader = new Reader(row, 0, end)
-  if (reader.u8() !== format) return undefined
+  const reader = readerOf(row)
+  if (reader === undefined) return undefined
   if (reader.f64() !== batch.incarnation || reader.f64() !== batch.sequence) return undefined
   if (reader.u32() !== partitions) return undefined
   const asOf = reader.f64()
@@ -158,21 +185,53 @@ export function decodeAccounts(
   for (let left = reader.varint(); left > 0; left--) {
     const bucket = new BucketAccounts(reader.latin1(reader.varint()), partitions)
     const count = reader.varint()
-    for (let read = 0; read < count; read++) readAccount(reader, bucket)
+    for (let read = 0; read < count; read++)
+      bucket.objects += readAccount(reader, bucket.at(reader.varint())).objects
     buckets.push(bucket)
   }
   return { asOf, buckets }
 }
 
-function readAccount(reader: Reader, bucket: BucketAccounts): void {
-  const account = bucket.at(reader.varint())
+function readAccount(reader: Reader, account: Account): Account {
   account.objects = reader.varint()
   account.keys = reader.varint()
   account.expires = reader.varint()
   account.expirySum = reader.f64()
-  account.bytes = reader.f64()
+  reader.f64()
   account.high = reader.f64()
   account.low = reader.f64()
   account.knownUntil = reader.f64()
-  bucket.objects += account.objects
+  return account
+}
+
+const totalsWriter = new Writer(128)
+
+export function encodeTotals(totals: Totals): Uint8Array {
+  const writer = totalsWriter
+  writer.reset()
+  writer.u8(format)
+  writeAccount(writer, totals, never)
+  writer.u32(totals.allHigh >>> 0)
+  writer.u32(totals.allLow >>> 0)
+  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
+  return writer.copy()
+}
+
+/** Returns undefined if the row is corrupt or has an unknown format. */
+export function decodeTotals(row: Uint8Array): Totals | undefined {
+  const reader = readerOf(row)
+  if (reader === undefined) return undefined
+  const totals = new Totals()
+  readAccount(reader, totals)
+  totals.allHigh = reader.u32()
+  totals.allLow = reader.u32()
+  return totals
+}
+
+/** A reader behind the format byte, if the checksum and the format are right. */
+function readerOf(row: Uint8Array): Reader | undefined {
+  const end = row.length - 4
+  if (end < 1 || new Reader(row, end).u32() !== crc32(row.subarray(0, end))) return undefined
+  const reader = new Reader(row, 0, end)
+  return reader.u8() === format ? reader : undefined
 }

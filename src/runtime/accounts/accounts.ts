@@ -1,4 +1,4 @@
-// What a node holds of each bucket, partition by partition: how many keys live, how many of them expire, their bytes, and a sum of
+// What a node holds of each bucket, partition by partition: how many keys live, how many of them expire, and a sum of
 // their signatures. So a bucket is counted without reading it, and replicas are compared without listing them.
 //
 // Invariant: each account is the sum over all objects of its bucket and partition (account.ts), or is unknown. `HostTurn` tells every
@@ -22,14 +22,14 @@ import {
   type Batch,
   BucketAccounts,
   encodeAccounts,
+  gone,
   never,
+  type RowAccounts,
   type StoredAccounts,
 } from './account.js'
 import { type Counted, Coverage } from './coverage.js'
 import { ExpiryWheel } from './expiry-wheel.js'
 
-/** The end of an object that does not exist. Given to `endOf`, it makes tombstones end at once. */
-const gone: Millis = Number.NEGATIVE_INFINITY
 /** Pause between two looks at the keys that have expired. */
 const advanceEveryMs: Millis = 100
 /** Pause while none expires soon. */
@@ -84,19 +84,43 @@ export class Accounts {
   /** Called for each object that has left memory and is not in the store. */
   onVanish: ((entry: EntryPlace) => void) | undefined
 
-  /** `stored`: the accounts of all rows, as the last life has left them. */
-  constructor(memory: ObjectBuffer, partitions: number, wall: Millis, stored?: StoredAccounts) {
+  /** The accounts come from row totals, and the wheel lacks the rows that expire. */
+  private lacksExpiries = false
+
+  /** `stored`: the accounts that a graceful shutdown has left, or else those of the rows. */
+  constructor(memory: ObjectBuffer, partitions: number, wall: Millis, stored?: StoredAccounts | RowAccounts) {
     this.memory = memory
     this.partitions = partitions
     this.asOf = wall - lagMs
     this.last = new BucketAccounts('\0', partitions)
-    if (stored !== undefined) {
+    if (stored !== undefined && 'asOf' in stored) {
       this.asOf = stored.asOf
       this.lastExpiry = stored.asOf
       for (const bucket of stored.buckets) this.buckets.set(bucket.prefix, bucket)
     } else if (memory.hasAllRows) memory.eachEntry((entry) => this.add(entry))
+    else if (stored !== undefined) this.restoreRows(stored)
     else for (let partition = 0; partition < partitions; partition++) this.markUnknown(partition)
     memory.onEvict = (entry, hasRow) => this.evicted(entry, hasRow)
+  }
+
+  /** Adds the objects that were restored from the redo log to the accounts of the remaining rows. */
+  private restoreRows({ buckets, unknown }: RowAccounts): void {
+    for (const bucket of buckets) this.buckets.set(bucket.prefix, bucket)
+    this.memory.eachEntry((entry) => this.add(entry))
+    for (const partition of unknown) this.markUnknown(partition)
+    this.lacksExpiries = true
+  }
+
+  /** Warming has ended. If all rows fit into memory, the census can give their expiries to the wheel. */
+  warmed(): void {
+    if (!this.lacksExpiries) return
+    this.lacksExpiries = false
+    if (!this.memory.hasAllRows) return
+    for (const { byPartition } of this.buckets.values()) {
+      byPartition.forEach((account, partition) => {
+        if (account !== undefined && account.knownUntil !== never) this.coverage.markStale(partition)
+      })
+    }
   }
 
   /** What the node holds of a bucket in a partition; undefined: it does not know. Valid until the turn ends. */
@@ -140,28 +164,25 @@ export class Accounts {
     // Most writes replace a value that does not expire by another.
     if (before !== undefined && after !== undefined && this.isWhole && startsWith(key, last.prefix)) {
       const { bytes, start, end } = before
-      if (!isMortal(after) && !isMortalAt(bytes, start, end))
-        return last.at(partition).replace(after.length - end + start, old, fresh)
+      if (!isMortal(after) && !isMortalAt(bytes, start, end)) return last.at(partition).replace(old, fresh)
     }
     const was = before === undefined ? gone : endOf(before.bytes, before.start, before.end, gone)
     const ends = after === undefined ? gone : endOf(after, 0, after.length, gone)
     const asOf = this.passed === 0 ? this.asOf : this.timeOf(hash, ends)
     // The wheel has a hash for the earlier expiry, which serves the later one too.
     if (ends !== never && (was <= asOf || was > ends)) this.noteExpiry(hash, ends)
-    const { length } = key
     if (!this.isWhole && !this.coverage.has(partition, key)) {
-      const bytes = length + (after?.length ?? 0)
       const { high, low } = fresh
-      return this.coverage.note(partition, key, after && { hash, ends, bytes, high, low })
+      return this.coverage.note(partition, key, after && { hash, ends, high, low })
     }
     const bucket = startsWith(key, last.prefix) ? last : this.bucketOf(key.slice(0, key.indexOf('\0') + 1))
     const account = bucket.at(partition)
     if (before !== undefined) {
-      account.change(-1, was, asOf, length + before.end - before.start, old)
+      account.change(-1, was, asOf, old)
       bucket.objects--
     }
     if (after !== undefined) {
-      account.change(1, ends, asOf, length + after.length, fresh)
+      account.change(1, ends, asOf, fresh)
       bucket.objects++
     }
     if (bucket.objects === 0) this.forget(bucket)
@@ -193,7 +214,7 @@ export class Accounts {
     }
     const bucket = this.bucketAt(entry)
     signAt(bytes, valueAt, end, hash, this.signature)
-    bucket.at(partition).change(-1, ends, this.timeOf(hash, gone), end - keyAt, this.signature)
+    bucket.at(partition).change(-1, ends, this.timeOf(hash, gone), this.signature)
     if (--bucket.objects === 0) this.forget(bucket)
   }
 
@@ -203,7 +224,7 @@ export class Accounts {
     const ends = endOf(bytes, valueAt, end, gone)
     if (ends !== never) this.noteExpiry(hash, ends)
     signAt(bytes, valueAt, end, hash, this.signature)
-    this.accountOf(entry).change(1, ends, this.asOf, end - keyAt, this.signature)
+    this.accountOf(entry).change(1, ends, this.asOf, this.signature)
     this.last.objects++
   }
 
@@ -278,16 +299,15 @@ export class Accounts {
     if (this.coverage.isChanged(key)) return
     signAt(object, 0, object.length, hash, this.signature)
     const { high, low } = this.signature
-    const bytes = key.length + object.length
-    this.count(key, { hash, ends: endOf(object, 0, object.length, gone), bytes, high, low })
+    this.count(key, { hash, ends: endOf(object, 0, object.length, gone), high, low })
   }
 
   private count(key: Key, object: Counted): void {
-    const { hash, ends, bytes } = object
+    const { hash, ends } = object
     const asOf = this.timeOf(hash, ends)
     const bucket = this.bucketOf(key.slice(0, key.indexOf('\0') + 1))
     const account = bucket.at(this.partitionOf(hash))
-    account.change(1, ends, asOf, bytes, object)
+    account.change(1, ends, asOf, object)
     bucket.objects++
     if (ends === never) return
     this.noteExpiry(hash, ends)
@@ -374,8 +394,8 @@ export class Accounts {
     if (!this.isWhole && !this.coverage.has(partition, latin1Slice(bytes, keyAt, valueAt) as Key)) return
     signAt(bytes, valueAt, end, hash, this.signature)
     const account = this.accountOf(entry)
-    account.change(-1, ends, asOf, end - keyAt, this.signature)
-    account.change(1, ends, until, end - keyAt, this.signature)
+    account.change(-1, ends, asOf, this.signature)
+    account.change(1, ends, until, this.signature)
   }
 
   /** When `pump` has something to do; undefined: never. */

@@ -46,6 +46,7 @@ export class Census {
   }
 
   pump(now: Millis): void {
+    if (this.warming.isOver) this.accounts.warmed()
     const partition = this.accounts.coverage.next
     if (partition === undefined || !this.warming.isOver || this.isReading || now < this.due) return
     this.accounts.begin(partition)

@@ -12,7 +12,6 @@ import type { Key, Millis, Partition } from '../../base/units.js'
 export interface Counted {
   readonly hash: number
   readonly ends: Millis
-  readonly bytes: number
   readonly high: number
   readonly low: number
 }

@@ -1,16 +1,28 @@
-// Lists keys and signatures of a partition for the comparison of replicas, for some leaves of its tree or for all. It reads on until
-// a page is full, so that a few keys in a large partition need one answer.
+// Lists the keys and signatures of a partition for a sync, in one of two ways. A full listing reads through the
+// partition and keeps the keys in the requested leaves of its hash tree. A listing of named keys reads only
+// those, and reports what else each leaf contains.
+//
+// Invariant: a full listing answers with the first page that arrives after a second, however few keys it has
+// found. So its requester sees progress, and the reading stops when the requester gives up.
 
 import type { ListWanted, RowsWanted } from '../../actors/actor.js'
-import type { Key } from '../../base/units.js'
-import { type Signature, sign } from '../../merkle/tree.js'
+import { limits } from '../../base/limits.js'
+import type { Key, Millis, Partition } from '../../base/units.js'
+import { type Signature, type Stored, sign } from '../../merkle/tree.js'
 import type { Envelope } from '../../protocol/envelope.js'
 import type { RowsRead } from '../../protocol/pages.js'
-import type { ListingRead } from '../../protocol/sync.js'
+import type { Listing, ListingRead } from '../../protocol/sync.js'
+import { objectRow } from '../../storage/row-keys.js'
 import { modeOf } from '../../versions/encoded-object.js'
 import { hasValidChecksum } from '../../versions/object-codec.js'
-import type { Trees } from '../commit/trees.js'
+import type { HostPorts, HostStorage } from '../ports.js'
 import type { Walks } from './walks.js'
+
+const answerAfterMs: Millis = 1_000
+/** How old the list of unflushed objects may be. A sync has seen its leaves differ for at least this long. */
+const unflushedAgeMsMax: Millis = 100
+/** Named keys that are read from the store together. Their values can be large. */
+const readKeysMax = 16
 
 interface Found {
   readonly keys: Key[]
@@ -19,58 +31,71 @@ interface Found {
   readonly damaged: number[]
 }
 
-export class Listings {
-  private readonly walks: Walks
-  private readonly trees: Trees
-  private readonly hashOf: (key: Key) => number
-  private readonly deliver: (envelope: Envelope) => void
+export interface ListingsParts {
+  readonly walks: Walks
+  readonly hashOf: (key: Key) => number
+  readonly isDeleted: (key: Key) => boolean
+  readonly deliver: (envelope: Envelope) => void
+}
 
-  constructor(
-    walks: Walks,
-    trees: Trees,
-    hashOf: (key: Key) => number,
-    deliver: (envelope: Envelope) => void,
-  ) {
-    this.walks = walks
-    this.trees = trees
-    this.hashOf = hashOf
-    this.deliver = deliver
+export class Listings {
+  private readonly ports: HostPorts
+  private readonly storage: HostStorage
+  private readonly parts: ListingsParts
+
+  constructor(ports: HostPorts, storage: HostStorage, parts: ListingsParts) {
+    this.ports = ports
+    this.storage = storage
+    this.parts = parts
   }
 
   sendListing(wanted: ListWanted): void {
-    const { asker, request } = wanted
-    this.read(wanted, { keys: [], copies: [], signatures: [], damaged: [] }, wanted.after, (message) =>
-      this.deliver({ to: asker, from: asker, request, deadline: 0, message }),
-    )
+    const { keys } = wanted
+    if (keys === undefined) return this.read(wanted, nothingFound(), wanted.after, this.answerTime())
+    const { memory } = this.storage
+    const cold = memory.hasAllRows ? [] : keys.filter((key) => !memory.has(key, this.parts.hashOf(key)))
+    this.readNamed(wanted, keys, cold, new Map())
   }
 
-  private read(wanted: ListWanted, found: Found, after: string, done: (listed: ListingRead) => void): void {
+  private answerTime(): Millis {
+    return this.ports.now() + answerAfterMs
+  }
+
+  private answer({ asker, request }: ListWanted, listing: Listing, failed: boolean): void {
+    const message: ListingRead = { type: 'listing-read', ...listing, failed }
+    this.parts.deliver({ to: asker, from: asker, request, deadline: 0, message })
+    this.ports.wake()
+  }
+
+  private read(wanted: ListWanted, found: Found, after: string, answerAt: Millis): void {
+    const { asker, limit, begunAt, deadline } = wanted
     const rows: RowsWanted = {
-      asker: wanted.asker,
-      partition: wanted.asker.partition,
+      asker,
+      partition: asker.partition,
       owner: 0,
       request: 0,
       prefix: '',
       after,
-      limit: wanted.limit,
-      begunAt: wanted.begunAt,
+      limit,
+      begunAt,
       since: 0,
       priority: 'background',
+      deadline,
     }
-    this.walks.readPage(rows, (page) => {
+    this.parts.walks.readPage(rows, (page) => {
       this.addPage(wanted, found, page)
-      const { next } = page
-      const isFull = page.failed || next === undefined || found.keys.length >= wanted.limit
-      if (isFull) done({ type: 'listing-read', ...found, next, failed: page.failed })
-      else this.read(wanted, found, next, done)
+      const { next, failed } = page
+      const isDone = failed || next === undefined || found.keys.length >= limit
+      if (isDone || this.ports.now() >= answerAt) this.answer(wanted, { ...found, next }, failed)
+      else this.read(wanted, found, next, answerAt)
     })
   }
 
   private addPage(wanted: ListWanted, found: Found, page: RowsRead): void {
     const signature: Signature = { high: 0, low: 0 }
     for (const { key, object } of page.rows) {
-      const hash = this.hashOf(key)
-      if (wanted.leaves !== undefined && !wanted.leaves.has(this.trees.leafOf(hash))) continue
+      const hash = this.parts.hashOf(key)
+      if (wanted.leaves !== undefined && !wanted.leaves.has(this.storage.trees.leafOf(hash))) continue
       const { copies } = modeOf(object)
       if (copies < wanted.copiesMin) continue
       sign(object, hash, signature)
@@ -80,4 +105,79 @@ export class Listings {
       found.signatures.push(signature.high, signature.low)
     }
   }
+
+  /** The keys in these leaves that are unflushed, volatile, or whose rows were written or deleted recently. */
+  recentKeys(partition: Partition, leaves: ReadonlySet<number>): Key[] {
+    const { trees, derived } = this.storage
+    const { walks, hashOf } = this.parts
+    const isWanted = (hash: number) => trees.partitionOf(hash) === partition && leaves.has(trees.leafOf(hash))
+    const width = 0x1_0000_0000 / trees.partitions
+    const flushed = derived?.recent.select(partition * width - 1, (partition + 1) * width, isWanted) ?? []
+    const unflushed = walks.unflushedKeys(partition, this.ports.now() - unflushedAgeMsMax)
+    const inMemory = [...unflushed, ...walks.volatileKeys.of(partition)].filter((key) =>
+      isWanted(hashOf(key)),
+    )
+    const keys: Key[] = []
+    let bytes = 0
+    for (const key of new Set([...inMemory, ...flushed.reverse()])) {
+      bytes += key.length
+      if (bytes > limits.walkBytesMax) break
+      keys.push(key)
+    }
+    return keys
+  }
+
+  /** Reads the signatures of the `cold` keys, which are not in memory. */
+  private readNamed(wanted: ListWanted, keys: readonly Key[], cold: Key[], rows: Map<Key, Stored>): void {
+    if (cold.length === 0) return this.answer(wanted, this.listNamed(wanted, keys, rows), false)
+    if (wanted.deadline !== 0 && this.ports.now() > wanted.deadline)
+      return this.answer(wanted, { ...nothingFound(), next: undefined }, true)
+    const next = cold.splice(-readKeysMax)
+    const names = next.map((key) => objectRow(wanted.asker.partition, key))
+    this.storage.store.read(names, (_error, values) => {
+      next.forEach((key, at) => {
+        const value = values[at]
+        if (value instanceof Uint8Array) rows.set(key, signatureOf(value, this.parts.hashOf(key)))
+      })
+      this.readNamed(wanted, keys, cold, rows)
+    })
+  }
+
+  /**
+   * A row may be unreadable, or outdated by now. Its true signature then remains in the remainder of its leaf,
+   * so the sync does not take that leaf for explained.
+   */
+  private listNamed(wanted: ListWanted, keys: readonly Key[], rows: ReadonlyMap<Key, Stored>): Listing {
+    const { memory, trees } = this.storage
+    const tree = trees.tree(wanted.asker.partition, wanted.copiesMin)
+    const remainders = new Map([...(wanted.leaves ?? [])].map((leaf) => [leaf, tree.leaf(leaf)]))
+    const found = nothingFound()
+    for (const key of keys) {
+      const hash = this.parts.hashOf(key)
+      const object = memory.peek(key, hash)
+      const held = object ? signatureOf(object, hash) : this.parts.isDeleted(key) ? undefined : rows.get(key)
+      const { high, low, copies } = held !== undefined && held.copies >= wanted.copiesMin ? held : absent
+      found.keys.push(key)
+      found.copies.push(copies)
+      found.signatures.push(high, low)
+      const remainder = remainders.get(trees.leafOf(hash))
+      if (remainder === undefined) continue
+      remainder.high ^= high
+      remainder.low ^= low
+    }
+    const words = [...remainders.values()].flatMap(({ high, low }) => [high >>> 0, low >>> 0])
+    return { ...found, next: undefined, remainders: words }
+  }
+}
+
+const absent: Stored = { high: 0, low: 0, copies: 0 }
+
+function nothingFound(): Found {
+  return { keys: [], copies: [], signatures: [], damaged: [] }
+}
+
+function signatureOf(object: Uint8Array, hash: number): Stored {
+  const signature = { high: 0, low: 0, copies: modeOf(object).copies }
+  sign(object, hash, signature)
+  return signature
 }

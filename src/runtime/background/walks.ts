@@ -114,8 +114,11 @@ export class Walks {
       if (wanted.owner === 0) this.read(wanted, done)
       else this.journal.barrier(wanted.begunAt, () => this.readHints(wanted, done), isUrgent)
     }
-    if (wanted.priority === 'background') this.admission.schedule(begin)
-    else begin()
+    if (wanted.priority !== 'background') return begin()
+    const { deadline = 0 } = wanted
+    this.admission.schedule(() =>
+      deadline !== 0 && this.ports.now() > deadline ? done(nothingRead) : begin(),
+    )
   }
 
   /** Chooses the cheapest way that is right now. A way that has become wrong while its page waited begins here again. */
@@ -139,7 +142,7 @@ export class Walks {
 
   private readFromStore(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
     const { partition } = wanted
-    const unflushed = this.unflushedOf(wanted)
+    const unflushed = this.unflushedKeys(partition, wanted.begunAt, wanted.priority === 'client')
     const sumBefore = this.unflushed.sums?.[partition]
     const first = before(wanted.prefix)
     const after = objectRow(partition, (wanted.after > first ? wanted.after : first) as Key)
@@ -207,9 +210,8 @@ export class Walks {
     return nothingRead
   }
 
-  /** Keys that may have had no row when the walk began. */
-  private unflushedOf({ partition, begunAt, priority }: RowsWanted): readonly Key[] {
-    const isForListing = priority === 'client'
+  /** The keys of a partition that may have had no row, or an outdated one, at `begunAt`. */
+  unflushedKeys(partition: Partition, begunAt: Millis, isForListing = false): readonly Key[] {
     if (this.unflushed.at < begunAt || (isForListing && this.unflushed.sums === undefined))
       this.unflushed = this.listUnflushed(isForListing)
     const { hashes, keys } = this.unflushed

@@ -238,7 +238,7 @@ export class Journal {
   }
 
   private isBatchDue(now: Millis): boolean {
-    if (this.redo.bytes === 0) return false
+    if (this.redo.bytes === 0) return this.storage.derived?.hasWrites === true
     return this.redo.bytes >= batchBytesMin || now >= this.next.due || this.onDrained !== undefined
   }
 
@@ -263,6 +263,8 @@ export class Journal {
     const batch = this.next
     this.next = new Batch()
     const writes = this.writesOf(batch, now)
+    const objects = batch.taken.filter(({ key }) => !isHintKey(key))
+    this.storage.derived?.write(this.sequence + 1, objects, this.lacksSince, writes)
     if (writes.length === 0 && batch.gates.length === 0 && batch.level === 'os' && !this.metaDirty) {
       if (batch.endsFlush) this.flushDone(now)
       // No batch follows whose end would continue the drain.
@@ -275,7 +277,6 @@ export class Journal {
     this.storedUntil = this.ports.wall()
     const { memory, store, trees } = this.storage
     for (const hash of memory.takeOrphanedRows()) trees.markUnsound(trees.partitionOf(hash))
-    const objects = batch.taken.filter(({ key }) => !isHintKey(key))
     for (const row of trees.rowsOf(this.sequence, objects)) writes.push(row)
     writes.push({ row: metaRow, value: this.meta() })
     this.isCommitting = true

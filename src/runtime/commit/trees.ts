@@ -309,6 +309,18 @@ export class Trees {
     return found
   }
 
+  /** The sum of all rows of a partition; undefined if its stored trees may be wrong. */
+  storedRoot(partition: Partition): Signature | undefined {
+    if (this.unsound.has(partition)) return undefined
+    const root = { high: 0, low: 0 }
+    for (let row = 0; row < limits.copiesMax; row++) {
+      const [high = 0, low = 0] = this.stored.row(row)?.[partition]?.hashes(0, 0) ?? []
+      root.high ^= high
+      root.low ^= low
+    }
+    return root
+  }
+
   // -- restoring (restart/restore-trees) ----------------------------------------------------------------
 
   /** Adds the leaves of a checkpoint. */

@@ -1,6 +1,6 @@
 // What a life does between the opening of its store and its first turn, on threads and in the simulated world alike:
 //
-//     redo log -> verdict -> rows that the store lost -> meta row, high-water file -> hash trees
+//     redo log -> verdict -> rows that the store lost -> meta row, high-water file -> hash trees, derived rows
 //
 // Invariant: the incarnation of a life is on disk before the life issues its first dot.
 
@@ -17,9 +17,11 @@ import { unsoundRow } from '../../storage/tree-rows.js'
 import { latestStamp as latestStampOf, modeOf } from '../../versions/encoded-object.js'
 import type { Stamp } from '../../versions/object.js'
 import { hasValidChecksum } from '../../versions/object-codec.js'
-import { accountsRow, decodeAccounts, type StoredAccounts } from '../accounts/account.js'
+import { accountsRow, decodeAccounts, type RowAccounts, type StoredAccounts } from '../accounts/account.js'
 import { Trees } from '../commit/trees.js'
+import { DerivedRows } from '../derived/derived-rows.js'
 import type { Life } from '../ports.js'
+import { DerivedRestore } from './restore-derived.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
 
 export interface RecoverySources {
@@ -51,10 +53,16 @@ export interface RecoverySources {
   readonly begun: (incarnation: Incarnation, sequence: number) => void
 }
 
-export interface Recovered {
+/** What a start restores instead of reading the objects. */
+interface Summaries {
+  readonly trees: Trees
+  readonly derived: DerivedRows
+  readonly rowAccounts: RowAccounts | undefined
+}
+
+export interface Recovered extends Summaries {
   readonly verdict: Verdict
   readonly life: Life
-  readonly trees: Trees
   readonly sequence: number
   readonly accounts: StoredAccounts | undefined
 }
@@ -100,9 +108,9 @@ function beginLife(sources: RecoverySources, done: Recovery): void {
     } catch (unwritten) {
       return fail('to write', unwritten as Error)
     }
-    treesOf(sources, verdict.amnesia ? 'all' : 'unsound', (unread, trees) => {
-      if (unread !== undefined) fail('to read', unread)
-      else readAccounts(sources, verdict, (accounts) => done(lifeOf(sources, verdict, meta, trees, accounts)))
+    summariesOf(sources, verdict.amnesia ? 'all' : 'unsound', (found) => {
+      if (found instanceof Error) fail('to read', found)
+      else readAccounts(sources, verdict, (accounts) => done(lifeOf(sources, verdict, meta, found, accounts)))
     })
   }
   if (adopted === undefined || !verdict.amnesia) writeRows(undefined)
@@ -127,19 +135,28 @@ function nextMeta(sources: RecoverySources, { lacksSince }: Verdict): Meta {
   return { incarnation, sequence, storedUntil, stampFloor, clean: false, lacksSince, peers }
 }
 
-function treesOf(
+function summariesOf(
   sources: RecoverySources,
   rescan: TreeSources['rescan'],
-  done: (error: Error | undefined, trees: Trees) => void,
+  done: (found: Summaries | Error) => void,
 ): void {
-  const { ring } = sources
+  const { ring, store, memory, adopted } = sources
   const trees = new Trees(ring.partitions)
-  restoreTrees(trees, { ...sources, rescan, hashOf: (key: Key) => hashOf(ring, key) }, (error) => {
-    // Some objects cannot be read. The store stays: it may have objects that are on no other node. Walks of this life will meet the
-    // damage, and the machine replaces the store when the other nodes can fill a new one.
-    if (error === undefined || rescan === 'none') done(error, trees)
-    else treesOf(sources, 'none', (failure, left) => done(failure && error, left))
-  })
+  const derived = new DerivedRows(memory, ring.partitions)
+  const restore = new DerivedRestore(derived)
+  const restored: Done = (error) => {
+    if (error === undefined) {
+      const rowAccounts = restore.verify(trees, rescan !== 'none')
+      return done({ trees, derived, rowAccounts: adopted === undefined ? rowAccounts : undefined })
+    }
+    // Some objects cannot be read. The store stays: it may have objects that are on no other node. Later walks
+    // meet the corruption, and the machine replaces the store when the other nodes can fill a new one.
+    if (rescan === 'none') done(error)
+    else summariesOf(sources, 'none', (found) => done(found instanceof Error ? error : found))
+  }
+  const onReplaced = restore.replaces.bind(restore)
+  const treeSources = { ...sources, rescan, hashOf: (key: Key) => hashOf(ring, key), onReplaced }
+  restore.read(store, () => restoreTrees(trees, treeSources, restored))
 }
 
 /** The accounts that the last life has left, unless it did not end in order, or was of a version that has none. */
@@ -159,14 +176,14 @@ function lifeOf(
   { full, copies }: RecoverySources,
   verdict: Verdict,
   { incarnation, stampFloor, sequence }: Meta,
-  trees: Trees,
+  summaries: Summaries,
   accounts: StoredAccounts | undefined,
 ): Recovered {
   const { lacksSince } = verdict
   // On a full disk the node cannot take what it may lack. So it stays incomplete, also when its peers are full.
   const since = full === undefined ? (lacksSince ?? 0) : 0
   const catchUp = lacksSince === undefined ? undefined : { since, copies }
-  return { verdict, life: { incarnation, stampFloor, catchUp }, trees, sequence, accounts }
+  return { verdict, life: { incarnation, stampFloor, catchUp }, ...summaries, sequence, accounts }
 }
 
 // Restores the objects of the last life's redo log that have no row yet, or an older one. They return to memory as unflushed, and a
@@ -176,8 +193,9 @@ function lifeOf(
 // The log is read backwards. The first change of a key that it meets is the newest, and the others are skipped. So beside the
 // restored objects only the names of deleted keys take memory.
 //
-// Objects that do not fit, because memory is smaller than it was, go to their rows at once. Their partitions are marked unsound,
-// so restore-trees.ts reads them again.
+// A long log can hold more than a quarter of memory. Most of its older objects were flushed already, so the
+// excess is compared with the rows first. Objects that still do not fit, because memory is smaller than it
+// was, go to their rows at once. Their partitions are marked unsound, so restore-trees.ts reads them again.
 
 /** The rows of the first page, since a batch can be megabytes. Later pages have about `pageBytes`. */
 const pageRowsFirst = 16
@@ -186,6 +204,8 @@ const pageBytes = 2 * 1024 * 1024
 const batchRows = 1024
 /** The share of memory that restored objects may fill. New writes are refused only far beyond it. */
 const roomShare = 1 / 4
+/** The share for all restored objects. A node refuses writes when half of its memory is unflushed. */
+const roomShareMax = 3 / 4
 
 export interface RedoSources {
   readonly store: Store
@@ -217,14 +237,22 @@ export function restoreRedo(sources: RedoSources, done: RedoRestored): void {
       const last = rows.at(-1)
       if (rows.length === limit && last !== undefined)
         return page(last.row, Math.min(pageRowsMax, Math.max(1, Math.floor((pageBytes * limit) / bytes))))
-      writeRows(sources.store, found.writes, (failure) => {
-        if (failure === undefined) sources.memory.isLogRestored = true
-        done(failure, damage)
-      })
+      found.placeExcess(sources.store, () =>
+        writeRows(sources.store, found.writes, (failure) => {
+          if (failure === undefined) sources.memory.isLogRestored = true
+          done(failure, damage)
+        }),
+      )
     }
     sources.store.walk(redoBounds.after, before, limit, take, true)
   }
   page(redoBounds.before, pageRowsFirst)
+}
+
+interface LoggedObject {
+  readonly key: Key
+  readonly hash: number
+  readonly value: Uint8Array
 }
 
 /** Collects the newest record of each key. */
@@ -237,6 +265,8 @@ class RestoredRecords implements RedoVisitor {
   /** Keys whose newest record is known, but not in memory: deleted, or in their rows. */
   private readonly settledKeys = new Set<Key>()
   private readonly unsound = new Set<Partition>()
+  /** Objects beyond `room`, newest first. */
+  private readonly excess: LoggedObject[] = []
 
   constructor({ memory, partitionOf }: RedoSources) {
     this.memory = memory
@@ -245,16 +275,53 @@ class RestoredRecords implements RedoVisitor {
   }
 
   object(key: Key, hash: number, value: Uint8Array): void {
-    const { memory, settledKeys, unsound, writes } = this
-    if (settledKeys.has(key) || memory.has(key, hash)) return
-    // A damaged object goes to its row, where a read finds it.
-    const isWhole = hasValidChecksum(value, hash)
-    if (isWhole && memory.unflushedBytes < this.room && memory.put(key, hash, value, 'unflushed')) return
-    settledKeys.add(key)
+    if (this.settledKeys.has(key) || this.memory.has(key, hash)) return
+    if (this.putInMemory({ key, hash, value }, this.room)) return
+    this.settledKeys.add(key)
+    this.excess.push({ key, hash, value: copyBytes(value) })
+  }
+
+  /** A corrupt object is not taken. It goes to its row, where a read detects it. */
+  private putInMemory({ key, hash, value }: LoggedObject, room: number): boolean {
+    const { memory } = this
+    return (
+      memory.unflushedBytes < room &&
+      hasValidChecksum(value, hash) &&
+      memory.put(key, hash, value, 'unflushed')
+    )
+  }
+
+  /** Drops the excess objects that equal their rows, and finds a place for the others. */
+  placeExcess(store: Store, done: () => void, newer: LoggedObject[] = []): void {
+    const objects = this.excess.splice(0, batchRows)
+    if (objects.length === 0) {
+      this.place(newer)
+      return done()
+    }
+    const rows = objects.map(({ key, hash }) => objectRow(this.partitionOf(hash), key))
+    store.read(rows, (_error, values) => {
+      objects.forEach((object, at) => {
+        const row = values[at]
+        if (!(row instanceof Uint8Array) || Buffer.compare(row, object.value) !== 0) newer.push(object)
+      })
+      this.placeExcess(store, done, newer)
+    })
+  }
+
+  /** If some of the objects must go to their rows anyway, all of them do, which leaves room for new writes. */
+  private place(objects: readonly LoggedObject[]): void {
+    const { capacityBytes, unflushedBytes } = this.memory
+    const room = capacityBytes * roomShareMax
+    const bytes = objects.reduce((sum, { key, value }) => sum + key.length + value.length, unflushedBytes)
+    for (const object of objects) if (bytes > room || !this.putInMemory(object, room)) this.putInRow(object)
+  }
+
+  private putInRow({ key, hash, value }: LoggedObject): void {
+    const { unsound, writes } = this
     const partition = this.partitionOf(hash)
     if (!unsound.has(partition)) writes.push({ row: unsoundRow(partition), value: new Uint8Array(1) })
     unsound.add(partition)
-    writes.push({ row: objectRow(partition, key), value: copyBytes(value) })
+    writes.push({ row: objectRow(partition, key), value })
   }
 
   settled(key: Key): void {

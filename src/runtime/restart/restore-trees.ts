@@ -35,6 +35,8 @@ export interface TreeSources {
    * have no row, or an older one.
    */
   readonly memory: Pick<ObjectBuffer, 'eachEntry' | 'correctStaleRow'>
+  /** Called for each row that an unflushed or volatile object in memory replaces. */
+  readonly onReplaced?: (partition: Partition, key: Key, hash: number, row: Uint8Array) => void
 }
 
 const pageRows = 1024
@@ -113,7 +115,8 @@ function rescan(trees: Trees, sources: TreeSources, ranges: readonly Bounds[], d
 }
 
 /** Adds the objects in memory that are unflushed or volatile, some slots of its index at a time: there may be many millions. */
-function restoreMemory(trees: Trees, { memory, store, isMemoryAlone }: TreeSources, done: Done): void {
+function restoreMemory(trees: Trees, sources: TreeSources, done: Done): void {
+  const { memory, store, isMemoryAlone } = sources
   let cursor = 0
   const next = (): void => {
     const page: { key: Key; hash: number; value: Uint8Array }[] = []
@@ -134,6 +137,7 @@ function restoreMemory(trees: Trees, { memory, store, isMemoryAlone }: TreeSourc
         const { key, hash, value } = object
         const row = object === asked[index] ? values[index++] : undefined
         if (row instanceof Error) trees.markUnsound(trees.partitionOf(hash))
+        else if (row !== undefined) sources.onReplaced?.(trees.partitionOf(hash), key, hash, row)
         const stored = trees.restoreMemory(hash, value, row instanceof Error ? undefined : row)
         memory.correctStaleRow(key, hash, stored)
       })
@@ -144,7 +148,7 @@ function restoreMemory(trees: Trees, { memory, store, isMemoryAlone }: TreeSourc
   next()
 }
 
-function walkAll(
+export function walkAll(
   store: Store,
   after: RowKey,
   before: RowKey,

@@ -22,6 +22,7 @@ import {
   untilFlushed,
   valuesAtEach,
 } from '../../sim/helpers.js'
+import { dropDerivedRows } from '../../sim/store-meter.js'
 
 function expectRight(world: World): void {
   for (const node of world.nodes.values()) expect(wrongAccount(node, world.ring)).toBeUndefined()
@@ -142,6 +143,7 @@ describe('a life that begins with rows', () => {
       settle(world)
       expectRight(world)
       world.crash('process')
+      dropDerivedRows(world)
       world.start()
       let seen = 0
       for (let step = 0; step < 300; step++) {

@@ -4,6 +4,13 @@ const found = ['an account is wrong']
 
 export const countBugs = [
   {
+    name: 'a replaced row that expires stays in the stored totals',
+    file: 'runtime/derived/derived-rows.js',
+    of: 'DerivedRows.replacing',
+    plant: () => () => {},
+    found,
+  },
+  {
     name: 'expired keys stay in the accounts',
     file: 'runtime/accounts/expiry-wheel.js',
     of: 'ExpiryWheel.take',

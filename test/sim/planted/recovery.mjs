@@ -28,6 +28,28 @@ export const recoveryBugs = [
     found: ['replicas differ', 'the cluster is not whole', ...lost],
   },
   {
+    name: 'every sync reads whole partitions, and gives up after ten seconds',
+    near: 19,
+    file: 'actors/vnode/sync/sync.js',
+    of: 'hashesFetched',
+    plant: (hashesFetched) => (state, envelope, message, turn) => {
+      state.patience.timeoutMs = 10_000
+      const rarely = (branch) => branch === 'recent-keys-unknown' || turn.rarely(branch)
+      hashesFetched(state, envelope, message, Object.create(turn, { rarely: { value: rarely } }))
+    },
+    found: ['the cluster is not whole'],
+    focus: { kinds: ['process', 'power'], pageMs: 12_000 },
+  },
+  {
+    name: 'leaves count as explained although no key was compared',
+    near: 13,
+    file: 'actors/vnode/sync/compare-recent.js',
+    of: 'takeExplained',
+    plant: (takeExplained) => (ring, run, own, theirs) =>
+      takeExplained(ring, run, { ...own, keys: [], remainders: theirs.remainders }, theirs),
+    found: ['replicas differ', ...lost],
+  },
+  {
     name: 'a leaf of the tree is stale',
     near: 13,
     file: 'runtime/commit/trees.js',
@@ -102,7 +124,13 @@ export const recoveryBugs = [
       let pages = 0
       const walk = (after, before, limit, take, isReverse) =>
         pages++ === 0 ? store.walk(after, before, limit, take, isReverse) : take(undefined, [])
-      restoreRedo({ ...sources, store: { walk, commit: (...all) => store.commit(...all) } }, done)
+      restoreRedo(
+        {
+          ...sources,
+          store: { walk, read: (...all) => store.read(...all), commit: (...all) => store.commit(...all) },
+        },
+        done,
+      )
     },
     found: lost,
     near: 107,

@@ -13,9 +13,11 @@ import type { Listing, ListingFetched, ListingRead, PushObject } from '../../../
 import { hashOf } from '../../../ring/ring.js'
 import { hasValidChecksum } from '../../../versions/object-codec.js'
 import { type Turn, unreadable } from '../../actor.js'
+import { noteLateAnswer, noteLatency } from '../patience.js'
 import { addPending } from '../pending.js'
 import type { VnodeState } from '../state.js'
-import { askSyncPeer, endSync } from './run.js'
+import { listSameKeys, retryRecent, takeExplained } from './compare-recent.js'
+import { askSyncPeer, endSync, listOwn } from './run.js'
 import type { SyncObject, SyncRun } from './state.js'
 
 /** Further keys are counted in the report, but not named. */
@@ -24,6 +26,7 @@ const keysMax = 20
 /** Requests the next page from the peer and from the own host. */
 export function requestListings(state: VnodeState, run: SyncRun, turn: Turn): void {
   const { deep } = run.wanted.sync
+  run.doneUpTo = run.after
   run.own = undefined
   run.theirs = undefined
   askSyncPeer(
@@ -32,17 +35,7 @@ export function requestListings(state: VnodeState, run: SyncRun, turn: Turn): vo
     { type: 'fetch-listing', copiesMin: run.copiesMin, leaves: run.leaves, after: run.after, deep },
     turn,
   )
-  run.ownRequest = addPending(state, { type: 'own-listing', run })
-  turn.list({
-    asker: state.self,
-    request: run.ownRequest,
-    copiesMin: run.copiesMin,
-    leaves: run.leaves.length === 0 ? undefined : new Set(run.leaves),
-    after: run.after,
-    limit: limits.walkRowsMax,
-    deep,
-    begunAt: run.listedSince,
-  })
+  listOwn(state, run, undefined, turn)
 }
 
 export function listingFetched(
@@ -52,11 +45,13 @@ export function listingFetched(
   turn: Turn,
 ): void {
   const { run } = state
-  if (run === undefined || run.request !== envelope.request) return
+  if (run === undefined || run.request !== envelope.request)
+    return noteLateAnswer(state.patience, envelope.request, turn.now)
   run.request = 0
   run.counts.messages++
   run.theirs = message
-  compareListings(state, run, turn)
+  if (run.isRecent) listSameKeys(state, run, message, turn)
+  else compareListings(state, run, turn)
 }
 
 export function ownListingRead(state: VnodeState, run: SyncRun, message: ListingRead, turn: Turn): void {
@@ -69,6 +64,13 @@ export function ownListingRead(state: VnodeState, run: SyncRun, message: Listing
 function compareListings(state: VnodeState, run: SyncRun, turn: Turn): void {
   const { own, theirs } = run
   if (own === undefined || theirs === undefined || state.ring === undefined) return
+  noteLatency(state.patience, turn.now - run.askedAt)
+  run.stage = 'exchanging'
+  if (run.isRecent) {
+    for (const at of takeExplained(state.ring, run, own, theirs))
+      compareKey(state, run, own.keys[at] as Key, own, at, theirs, at, turn)
+    return exchangeNext(state, run, turn)
+  }
   // The rest of the longer page comes again with the next one.
   const bound =
     own.next === undefined || (theirs.next !== undefined && theirs.next < own.next) ? theirs.next : own.next
@@ -87,8 +89,7 @@ function compareListings(state: VnodeState, run: SyncRun, turn: Turn): void {
     }
   }
   run.after = bound ?? ''
-  run.stage = 'exchanging'
-  if (bound === undefined) {
+  if (bound === undefined && !run.isResumed) {
     // The listing had all pages of these leaves.
     const { partition } = state.self
     const leaves = run.leaves.length === 0 ? undefined : run.leaves
@@ -120,7 +121,7 @@ function compareKey(
   const ownHigh = ownIndex < 0 ? 0 : (own.signatures[2 * ownIndex] as number)
   const ownLow = ownIndex < 0 ? 0 : (own.signatures[2 * ownIndex + 1] as number)
   counts.listed++
-  if (ownIndex >= 0) {
+  if (ownIndex >= 0 && !run.isRecent) {
     const { partitions } = state.ring
     const at =
       leafOf(hash, partitions, leavesOf(partitions)) * limits.copiesMax + (own.copies[ownIndex] as number) - 1
@@ -166,7 +167,12 @@ function exchangeNext(state: VnodeState, run: SyncRun, turn: Turn): void {
     }
   }
   if (run.inFlight > 0) return
-  if (run.after === '') return endSync(state, run, undefined, turn)
+  if (run.isRecent ? run.leaves.length === 0 : run.after === '') return endSync(state, run, undefined, turn)
+  if (run.isRecent) {
+    if (retryRecent(state, run, turn)) return
+    run.isRecent = false
+    run.listedSince = turn.now
+  }
   run.stage = 'listing'
   turn.after(0, state.self, { type: 'sync-due' })
 }

@@ -1,35 +1,94 @@
-// Steps that every part of a sync takes: to ask the peer, and to end.
+// The steps that all parts of a sync share: asking the peer, listing, pausing and ending.
 
 import type { ErrorCode } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
-import type { Millis } from '../../../base/units.js'
+import type { Key, Millis } from '../../../base/units.js'
 import { type Address, vnodeAddress } from '../../../protocol/address.js'
 import type { Envelope, VnodeMessage } from '../../../protocol/envelope.js'
 import type { FetchHashes, FetchListing, ListingRead, SyncReport } from '../../../protocol/sync.js'
 import { nextRequest, type Turn } from '../../actor.js'
+import { answerMs, noteTimeout } from '../patience.js'
+import type { PeerWalk } from '../peer-walk-state.js'
 import { addPending } from '../pending.js'
 import type { VnodeState } from '../state.js'
 import type { SyncRun, SyncWanted } from './state.js'
 
-/** After so long a silence of the peer the sync fails. */
-export const answerMs: Millis = 10_000
+/** Within this time a write has normally reached all replicas, or has failed. */
+const pauseMs: Millis = 200
+
+/** When the sync gives up waiting. */
+export function deadlineOf(state: VnodeState, run: SyncRun): Millis {
+  return run.askedAt + (needsDisk(run) ? state.patience.timeoutMs : answerMs)
+}
+
+function needsDisk({ stage }: SyncRun): boolean {
+  return stage === 'listing' || stage === 'exchanging'
+}
 
 export function askSyncPeer(state: VnodeState, run: SyncRun, message: VnodeMessage, turn: Turn): void {
   run.request = nextRequest(state)
   run.askedAt = turn.now
   run.counts.messages++
   if (run.timerAt === 0) setTimer(state, run, turn)
-  turn.send(vnodeAddress(run.peer, state.self.partition), message, run.request, turn.now + answerMs)
+  turn.send(vnodeAddress(run.peer, state.self.partition), message, run.request, deadlineOf(state, run))
+}
+
+/** Asks this node's host for the next page of the listing, or for these keys alone. */
+export function listOwn(state: VnodeState, run: SyncRun, keys: readonly Key[] | undefined, turn: Turn): void {
+  run.ownRequest = addPending(state, { type: 'own-listing', run })
+  turn.list({
+    asker: state.self,
+    request: run.ownRequest,
+    copiesMin: run.copiesMin,
+    leaves: run.leaves.length === 0 ? undefined : new Set(run.leaves),
+    keys,
+    after: run.after,
+    limit: limits.walkRowsMax,
+    deep: run.wanted.sync.deep,
+    begunAt: run.listedSince,
+    deadline: deadlineOf(state, run),
+  })
+}
+
+/** Gives writes in flight the time to arrive. */
+export function pause(state: VnodeState, run: SyncRun, turn: Turn): void {
+  run.stage = 'pausing'
+  run.resumesAt = turn.now + pauseMs
+  turn.after(pauseMs, state.self, { type: 'sync-due' })
+}
+
+/** The catch-up or handoff that requested this sync, if any. */
+export function walkBehind(state: VnodeState, { requester, request }: SyncWanted): PeerWalk | undefined {
+  const pending = requester.kind === 'vnode' ? state.pending.get(request) : undefined
+  return pending?.type === 'peer-walk' ? pending.walk : undefined
+}
+
+/** Lets the next sync of the walk continue behind the keys that this one has exchanged. */
+function saveProgress(state: VnodeState, run: SyncRun): void {
+  const walk = walkBehind(state, run.wanted)
+  const { peer, generation, leaves, doneUpTo: after } = run
+  // Objects that the peer could not read must be tried again.
+  if (walk !== undefined && after !== '' && run.counts.unread === 0)
+    walk.interrupted = { peer, generation, leaves, after }
 }
 
 /** One timer at a time: when it comes and the peer was asked since, it is set again. */
 export function setTimer(state: VnodeState, run: SyncRun, turn: Turn): void {
-  run.timerAt = run.askedAt + answerMs
+  run.timerAt = deadlineOf(state, run)
   turn.after(run.timerAt - turn.now, state.self, { type: 'sync-due' })
+}
+
+/** Ends a sync whose deadline has passed. Answers that still arrive show that it needed more time. */
+export function giveUp(state: VnodeState, run: SyncRun, turn: Turn): void {
+  const requests = needsDisk(run) ? [run.request, run.ownRequest] : []
+  for (const [request, { type }] of state.pending) if (type === 'sync-object') requests.push(request)
+  for (const request of requests) noteTimeout(state.patience, request, run.askedAt)
+  endSync(state, run, 'deadline', turn)
 }
 
 export function endSync(state: VnodeState, run: SyncRun, failure: ErrorCode | undefined, turn: Turn): void {
   state.run = undefined
+  if (failure !== undefined) saveProgress(state, run)
   state.pending.delete(run.ownRequest)
   // All of them are of this run: a vnode has one at a time.
   if (run.inFlight > 0) {
@@ -83,23 +142,29 @@ export function hashesOf(
 
 export function fetchListing(state: VnodeState, envelope: Envelope, message: FetchListing, turn: Turn): void {
   const request = addPending(state, { type: 'listing', envelope: envelope as Envelope<FetchListing> })
-  const { leaves, after, deep, copiesMin } = message
+  const { after, deep, copiesMin } = message
+  const leaves = new Set(message.leaves)
+  const keys = message.keys && [
+    ...new Set([...message.keys, ...turn.recentKeys(state.self.partition, leaves)]),
+  ]
   turn.list({
     asker: state.self,
     request,
     copiesMin,
-    leaves: leaves.length === 0 ? undefined : new Set(leaves),
+    leaves: leaves.size === 0 ? undefined : leaves,
+    keys,
     after,
     limit: limits.walkRowsMax,
     deep,
     begunAt: turn.now,
+    deadline: envelope.deadline,
   })
 }
 
 export function answerListing(asked: Envelope<FetchListing>, message: ListingRead, turn: Turn): void {
   const requester = asked.from as Address<'vnode'>
-  if (message.failed)
-    return turn.send(requester, { type: 'comparison-failed', code: 'unreadable' }, asked.request)
-  const { keys, copies, signatures, damaged, next } = message
-  turn.send(requester, { type: 'listing-fetched', keys, copies, signatures, damaged, next }, asked.request)
+  const { type: _type, failed, ...listing } = message
+  const code = asked.deadline !== 0 && turn.now > asked.deadline ? 'expired' : 'unreadable'
+  if (failed) turn.send(requester, { type: 'comparison-failed', code }, asked.request)
+  else turn.send(requester, { type: 'listing-fetched', ...listing }, asked.request)
 }

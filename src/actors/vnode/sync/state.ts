@@ -29,6 +29,7 @@ export interface SyncRun {
   readonly generation: number
   /** The open request for hashes or a listing, 0 for none. */
   request: RequestId
+  readonly begunAt: Millis
   /** When the peer was asked last. */
   askedAt: Millis
   /** When a silent peer is given up; 0 before the first request. */
@@ -43,8 +44,15 @@ export interface SyncRun {
   parents: readonly number[]
   /** The hashes of these leaves before the pause. */
   first: { readonly own: readonly number[]; readonly theirs: readonly number[] } | undefined
-  /** The current page of both listings has keys greater than this. */
+  /** True while only recently written keys are listed (compare-recent.ts), and how often that was tried. */
+  isRecent: boolean
+  recentTries: number
+  /** The next page of both listings has keys greater than this. */
   after: string
+  /** All keys up to this one have been compared and exchanged. */
+  doneUpTo: string
+  /** The run continues an interrupted one, so `sums` lacks the first pages. */
+  readonly isResumed: boolean
   /** The read of the own listing, 0 for none. */
   ownRequest: RequestId
   own: Listing | undefined

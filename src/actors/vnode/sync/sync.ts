@@ -1,22 +1,35 @@
-// A sync, Dynamo 4.7: this vnode compares its partition with a peer's by hash trees, from the root down to the leaves that differ. A
-// write that is on its way also makes leaves differ, so they are compared again after a pause. The objects in leaves that still
-// differ are listed and exchanged (compare-listings.ts).
+// A sync (Dynamo 4.7): this vnode compares its partition with a peer's by hash trees, from the root down to
+// the leaves that differ. A write in flight also makes leaves differ, so they are compared again after a
+// pause. In the leaves that still differ, the recently written keys are compared first (compare-recent.ts).
+// Only the leaves that those keys do not explain are listed in full (compare-listings.ts).
 //
-// A vnode has one sync at a time, and queues the others. Each sync ends with an answer: also when its peer dies or falls silent.
+// A vnode runs one sync at a time and queues the others. Every sync ends with an answer, even if its peer dies
+// or stops responding.
 
-import type { Millis, NodeId } from '../../../base/units.js'
+import type { NodeId } from '../../../base/units.js'
 import { depthOf, differing, fanOut, leavesOf } from '../../../merkle/tree.js'
 import type { Envelope } from '../../../protocol/envelope.js'
 import { type ComparisonFailed, emptyReport, type HashesFetched, type Sync } from '../../../protocol/sync.js'
 import { takesWrites } from '../../active-preference.js'
 import { generationOf, type Turn } from '../../actor.js'
+import { noteLateAnswer } from '../patience.js'
+import type { InterruptedSync } from '../peer-walk-state.js'
 import { noteHeard, type VnodeState } from '../state.js'
 import { requestListings } from './compare-listings.js'
-import { answerMs, answerSync, askSyncPeer, endSync, hashesOf, setTimer } from './run.js'
+import { requestRecent } from './compare-recent.js'
+import {
+  answerSync,
+  askSyncPeer,
+  deadlineOf,
+  endSync,
+  giveUp,
+  hashesOf,
+  pause,
+  setTimer,
+  walkBehind,
+} from './run.js'
 import type { SyncRun, SyncWanted } from './state.js'
 
-/** Well before its end a write has reached all replicas, or is known to have failed. */
-const pauseMs: Millis = 200
 /** Further syncs are refused. */
 const waitingMax = 64
 
@@ -30,20 +43,27 @@ export function sync(state: VnodeState, envelope: Envelope, message: Sync, turn:
 function startSync(state: VnodeState, wanted: SyncWanted, turn: Turn): void {
   const { peer, deep } = wanted.sync
   if (!takesWrites(state, peer)) return answerSync(wanted, emptyReport, 'unavailable', turn)
+  const resumed = takeProgress(state, wanted)
+  const isListing = deep || resumed !== undefined
   const run: SyncRun = {
     wanted,
     peer,
     generation: generationOf(state, peer),
     request: 0,
+    begunAt: turn.now,
     askedAt: turn.now,
     timerAt: 0,
-    stage: deep ? 'listing' : 'comparing-trees',
+    stage: isListing ? 'listing' : 'comparing-trees',
     resumesAt: 0,
     copiesMin: wanted.sync.copiesMin === 0 ? sharedCopies(state, peer) : wanted.sync.copiesMin,
-    leaves: [],
+    leaves: resumed?.leaves ?? [],
     parents: [],
     first: undefined,
-    after: '',
+    isRecent: false,
+    recentTries: 0,
+    after: resumed?.after ?? '',
+    doneUpTo: '',
+    isResumed: resumed !== undefined,
     ownRequest: 0,
     own: undefined,
     theirs: undefined,
@@ -55,8 +75,18 @@ function startSync(state: VnodeState, wanted: SyncWanted, turn: Turn): void {
     keys: [],
   }
   state.run = run
-  if (deep) requestListings(state, run, turn)
+  if (isListing) requestListings(state, run, turn)
   else requestHashes(state, run, 0, [0], turn)
+}
+
+/** Where the last sync of the same walk with the same peer was interrupted, if it was. */
+function takeProgress(state: VnodeState, wanted: SyncWanted): InterruptedSync | undefined {
+  const walk = walkBehind(state, wanted)
+  const { peer } = wanted.sync
+  if (walk?.interrupted?.peer !== peer) return undefined
+  const { interrupted } = walk
+  walk.interrupted = undefined
+  return interrupted.generation === generationOf(state, peer) ? interrupted : undefined
 }
 
 /** Both nodes hold objects with so many copies. */
@@ -92,24 +122,22 @@ export function hashesFetched(
     return endSync(state, run, undefined, turn)
   }
   if (level < leafLevel(state)) return requestHashes(state, run, level + 1, found, turn)
-  if (run.stage === 'comparing-trees') {
-    run.stage = 'pausing'
+  const { first } = run
+  if (first === undefined) {
     run.first = { own, theirs }
     run.parents = parents
-    run.resumesAt = turn.now + pauseMs
-    turn.after(pauseMs, state.self, { type: 'sync-due' })
-    return
+    return pause(state, run, turn)
   }
-  const { first } = run
-  const leaves =
-    run.wanted.sync.isRoutine && first !== undefined
-      ? unwrittenLeaves(found, parents, first, { own, theirs })
-      : found
-  if (leaves.length === 0) return endSync(state, run, undefined, turn)
+  // A leaf that was equal at the first comparison lacks nothing that the peer had when the sync started.
+  const before = new Set(differingNodes(first.own, first.theirs, level, parents))
+  const twice = found.filter((leaf) => before.has(leaf))
+  run.leaves = run.wanted.sync.isRoutine ? unwrittenLeaves(twice, parents, first, { own, theirs }) : twice
+  if (run.leaves.length === 0) return endSync(state, run, undefined, turn)
   run.stage = 'listing'
-  run.leaves = leaves
   run.listedSince = turn.now
-  requestListings(state, run, turn)
+  run.isRecent = !turn.rarely('recent-keys-unknown')
+  if (run.isRecent) requestRecent(state, run, turn)
+  else requestListings(state, run, turn)
 }
 
 function leafLevel({ ring }: VnodeState): number {
@@ -155,10 +183,11 @@ export function syncDue(state: VnodeState, turn: Turn): void {
   if (run.stage === 'listing' && run.request === 0 && run.ownRequest === 0)
     return requestListings(state, run, turn)
   if (run.stage === 'pausing' && turn.now >= run.resumesAt) {
+    if (run.isRecent) return requestRecent(state, run, turn)
     run.stage = 'comparing-again'
     requestHashes(state, run, leafLevel(state), run.parents, turn)
-  } else if (turn.now >= run.askedAt + answerMs) {
-    endSync(state, run, 'deadline', turn)
+  } else if (turn.now >= deadlineOf(state, run)) {
+    giveUp(state, run, turn)
   } else if (turn.now >= run.timerAt) {
     setTimer(state, run, turn)
   }
@@ -172,6 +201,7 @@ export function comparisonFailed(
 ): void {
   const { run } = state
   if (run !== undefined && run.request === envelope.request) endSync(state, run, message.code, turn)
+  else noteLateAnswer(state.patience, envelope.request, turn.now)
 }
 
 /** A peer that died, or began a new life, does not answer any more. */

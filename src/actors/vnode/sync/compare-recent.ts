@@ -1,0 +1,55 @@
+// Resolves the leaves that differ without reading the partition. Replicas mostly differ in recent writes, so
+// both list the keys that either of them has written recently in those leaves. Each also reports the remainder
+// of every leaf: its hash without the listed keys.
+//
+// Invariant: a leaf counts as explained only if both remainders are equal. The replicas then differ in the
+// listed keys alone, even while those keys are being written. All other leaves are listed in full.
+
+import type { Key } from '../../../base/units.js'
+import { leafOf, leavesOf } from '../../../merkle/tree.js'
+import type { Listing } from '../../../protocol/sync.js'
+import { hashOf, type Ring } from '../../../ring/ring.js'
+import type { Turn } from '../../actor.js'
+import type { VnodeState } from '../state.js'
+import { askSyncPeer, listOwn, pause } from './run.js'
+import type { SyncRun } from './state.js'
+
+/** A write in flight to another key of a leaf also makes the remainders differ. The next try lists that key. */
+const triesMax = 3
+
+/** Sends this replica's recent keys to the peer, which adds its own. */
+export function requestRecent(state: VnodeState, run: SyncRun, turn: Turn): void {
+  const { copiesMin, leaves } = run
+  run.stage = 'listing'
+  run.recentTries++
+  run.own = undefined
+  run.theirs = undefined
+  const keys = turn.recentKeys(state.self.partition, new Set(leaves))
+  askSyncPeer(state, run, { type: 'fetch-listing', copiesMin, leaves, after: '', deep: false, keys }, turn)
+}
+
+/** The peer has answered: this replica lists the same keys, in the same order. */
+export function listSameKeys(state: VnodeState, run: SyncRun, theirs: Listing, turn: Turn): void {
+  run.askedAt = turn.now
+  listOwn(state, run, theirs.keys, turn)
+}
+
+/** Removes the explained leaves from the run, and returns the indexes of their keys in both listings. */
+export function takeExplained(ring: Ring, run: SyncRun, own: Listing, theirs: Listing): number[] {
+  const isSame = (at: number) => {
+    const word = own.remainders?.[at]
+    return word !== undefined && word === theirs.remainders?.[at]
+  }
+  const explained = new Set(run.leaves.filter((_, at) => isSame(2 * at) && isSame(2 * at + 1)))
+  run.leaves = run.leaves.filter((leaf) => !explained.has(leaf))
+  const leafOfKey = (key: Key) => leafOf(hashOf(ring, key), ring.partitions, leavesOf(ring.partitions))
+  return own.keys.flatMap((key, at) => (explained.has(leafOfKey(key)) ? [at] : []))
+}
+
+/** Schedules another try if writes may have disturbed this one. False: the leaves must be listed in full. */
+export function retryRecent(state: VnodeState, run: SyncRun, turn: Turn): boolean {
+  const isWritten = turn.tree(state.self.partition, run.copiesMin).changedAt >= run.begunAt
+  if (!isWritten || run.recentTries >= triesMax) return false
+  pause(state, run, turn)
+  return true
+}

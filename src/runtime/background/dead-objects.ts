@@ -1,0 +1,120 @@
+// Finds the dead objects of a partition for the reaper, page by page. It reads the entries of the expiry index
+// that are due, and then only their objects. The first page also has the dead objects that are not flushed.
+//
+// Invariant: a search leaves the partition's earliest time of death no later than that of any stored object.
+// So an object that the reaper could not remove is found again by the next search.
+
+import type { DeadWanted } from '../../actors/actor.js'
+import { copyBytes } from '../../base/bytes.js'
+import { limits } from '../../base/limits.js'
+import type { Key } from '../../base/units.js'
+import type { Envelope } from '../../protocol/envelope.js'
+import type { RowsRead, WalkedRow } from '../../protocol/pages.js'
+import { decodeSize, expiryBounds, keyOfExpiryRow, timeOfExpiryRow } from '../../storage/derived-rows.js'
+import { objectRow } from '../../storage/row-keys.js'
+import { isDamage, type Row } from '../../storage/store.js'
+import { type DerivedRows, timeOfDeath } from '../derived/derived-rows.js'
+import type { HostPorts, HostStorage } from '../ports.js'
+import type { Admission } from './admission.js'
+import type { Walks } from './walks.js'
+
+export interface DeadObjectsParts {
+  readonly derived: DerivedRows
+  readonly walks: Walks
+  readonly admission: Admission
+  readonly hashOf: (key: Key) => number
+  readonly deliver: (envelope: Envelope) => void
+}
+
+export class DeadObjects {
+  private readonly ports: HostPorts
+  private readonly storage: HostStorage
+  private readonly parts: DeadObjectsParts
+
+  constructor(ports: HostPorts, storage: HostStorage, parts: DeadObjectsParts) {
+    this.ports = ports
+    this.storage = storage
+    this.parts = parts
+  }
+
+  sendPage(wanted: DeadWanted): void {
+    this.parts.admission.schedule(() => this.readEntries(wanted))
+  }
+
+  private readEntries(wanted: DeadWanted): void {
+    const { partition } = wanted
+    const { expiries } = this.parts.derived
+    const isFirst = wanted.after === ''
+    // Starting at the earliest time also skips the deletion markers that reaped entries leave in RocksDB.
+    const from = isFirst ? expiries.beginSearch(partition) : 0
+    const unflushed = isFirst ? this.unflushedDead(wanted) : []
+    const { after, before } = expiryBounds(partition, from)
+    this.storage.store.walk(isFirst ? after : wanted.after, before, limits.walkRowsMax, (error, entries) => {
+      const [first] = entries
+      if (first !== undefined) expiries.note(partition, timeOfExpiryRow(first.row))
+      if (error === undefined) return this.readObjects(wanted, unflushed, entries)
+      expiries.note(partition, from)
+      this.fail(wanted, error)
+    })
+  }
+
+  private unflushedDead({ partition, begunAt, diedBy, known }: DeadWanted): WalkedRow[] {
+    const { derived, walks, hashOf } = this.parts
+    const rows: WalkedRow[] = []
+    for (const key of walks.unflushedKeys(partition, begunAt)) {
+      const object = this.storage.memory.peek(key, hashOf(key))
+      if (object === undefined) continue
+      const diesAt = timeOfDeath(object)
+      derived.expiries.note(partition, diesAt)
+      // The rest is found by a later search.
+      if (diesAt <= diedBy && !known.has(key) && rows.length < limits.walkRowsMax)
+        rows.push({ key, object: copyBytes(object) })
+    }
+    return rows
+  }
+
+  private readObjects(wanted: DeadWanted, rows: WalkedRow[], entries: readonly Row[]): void {
+    const { memory, store } = this.storage
+    const { keys, next } = dueKeys(wanted, entries)
+    const cold: Key[] = []
+    for (const key of keys) {
+      const object = memory.peek(key, this.parts.hashOf(key))
+      if (object === undefined) cold.push(key)
+      else rows.push({ key, object: copyBytes(object) })
+    }
+    const names = cold.map((key) => objectRow(wanted.partition, key))
+    // A row may be outdated when it arrives. The replicas then vote against it.
+    store.read(names, (error, values) => {
+      if (error !== undefined) return this.fail(wanted, error)
+      values.forEach((object, at) => {
+        if (object instanceof Uint8Array) rows.push({ key: cold[at] as Key, object })
+      })
+      this.answer(wanted, { type: 'rows-read', rows, next, failed: false })
+    })
+  }
+
+  private fail(wanted: DeadWanted, error: Error): void {
+    if (isDamage(error)) this.ports.damaged?.(error)
+    this.answer(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
+  }
+
+  private answer({ asker, request }: DeadWanted, message: RowsRead): void {
+    this.parts.deliver({ to: asker, from: asker, request, deadline: 0, message })
+    this.ports.wake()
+  }
+}
+
+/** The keys of one page, and the entry after which the next page starts, if there is one. */
+function dueKeys({ diedBy, known }: DeadWanted, entries: readonly Row[]) {
+  const keys: Key[] = []
+  let bytes = 0
+  for (const { row, value } of entries) {
+    if (timeOfExpiryRow(row) > diedBy) return { keys, next: undefined }
+    const key = keyOfExpiryRow(row)
+    if (known.has(key)) continue
+    keys.push(key)
+    bytes += decodeSize(value)
+    if (bytes >= limits.walkBytesMax) return { keys, next: row }
+  }
+  return { keys, next: entries.length < limits.walkRowsMax ? undefined : entries.at(-1)?.row }
+}

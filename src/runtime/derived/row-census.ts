@@ -1,0 +1,101 @@
+// Builds the totals and the expiry index of partitions that have none, or wrong ones: after an earlier release
+// has written to the store, or after corruption. It reads one partition at a time, when requests leave time.
+//
+// Invariant: the totals of a partition are stored last, so a start that finds them valid also finds a complete
+// expiry index. A census that is interrupted repeats only the partition that it was reading.
+
+import { limits } from '../../base/limits.js'
+import type { Key, Millis, Partition } from '../../base/units.js'
+import { expiryBounds } from '../../storage/derived-rows.js'
+import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
+import type { Row, RowKey, Store } from '../../storage/store.js'
+import { hasValidChecksum } from '../../versions/object-codec.js'
+import type { Admission } from '../background/admission.js'
+import type { HostPorts } from '../ports.js'
+import type { DerivedRows } from './derived-rows.js'
+
+/** The pause after a partition could not be read. */
+const retryMs: Millis = 10_000
+
+export interface RowCensusParts {
+  readonly store: Store
+  readonly derived: DerivedRows
+  readonly admission: Admission
+  readonly hashOf: (key: Key) => number
+  /** False while the census must wait: memory is being warmed, or the store takes no more writes. */
+  readonly mayRun: () => boolean
+}
+
+export class RowCensus {
+  private readonly ports: HostPorts
+  private readonly parts: RowCensusParts
+  private isRunning = false
+  private due: Millis = 0
+  /** Few at first, because rows can be large. */
+  private pageRows = 16
+
+  constructor(ports: HostPorts, parts: RowCensusParts) {
+    this.ports = ports
+    this.parts = parts
+  }
+
+  nextDue(): Millis | undefined {
+    const { derived, mayRun } = this.parts
+    return this.isRunning || derived.coverage.isWhole || !mayRun() ? undefined : this.due
+  }
+
+  pump(now: Millis): void {
+    if (now < (this.nextDue() ?? Number.POSITIVE_INFINITY)) return
+    const { derived, store } = this.parts
+    const partition = derived.coverage.next as Partition
+    this.isRunning = true
+    derived.markUnknown(partition)
+    derived.coverage.begin(partition)
+    // The store orders this after the batch in flight, so the pages show every change that was not noted.
+    const { after, before } = expiryBounds(partition)
+    store.deleteRange(after, before, (error) => {
+      if (error === undefined) this.read(partition, partitionBounds(partition).after)
+      else this.fail(partition)
+      this.ports.wake()
+    })
+  }
+
+  private read(partition: Partition, after: RowKey): void {
+    const { admission, derived, store, mayRun } = this.parts
+    admission.schedule(() => {
+      if (!mayRun()) return this.fail(partition)
+      store.walk(after, partitionBounds(partition).before, this.pageRows, (error, rows) => {
+        if (error !== undefined || !derived.coverage.isAt(partition)) this.fail(partition)
+        else this.count(partition, rows)
+        this.ports.wake()
+      })
+    })
+  }
+
+  private count(partition: Partition, rows: readonly Row[]): void {
+    const { derived, hashOf } = this.parts
+    let largest = 1
+    for (const { row, value } of rows) {
+      const key = keyOfRow(row)
+      const hash = hashOf(key)
+      // Without a corrupt row the totals do not match the hash tree, so the next start does not trust them.
+      if (hasValidChecksum(value, hash)) derived.countRow(key, hash, value)
+      largest = Math.max(largest, value.length)
+    }
+    const last = rows.length < this.pageRows ? undefined : rows.at(-1)
+    if (rows.length > 0)
+      this.pageRows = Math.min(limits.walkRowsMax, Math.ceil(limits.walkBytesMax / largest))
+    if (last === undefined) {
+      this.isRunning = false
+      return derived.complete(partition)
+    }
+    derived.coverage.moveTo(keyOfRow(last.row))
+    this.read(partition, last.row)
+  }
+
+  private fail(partition: Partition): void {
+    this.isRunning = false
+    this.due = this.ports.now() + retryMs
+    this.parts.derived.markUnknown(partition)
+  }
+}

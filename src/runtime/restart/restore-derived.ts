@@ -1,0 +1,77 @@
+// Restores the derived rows of a node at its start (runtime/derived/), and computes from their totals the
+// accounts of the objects that are not in memory.
+//
+// Invariant: totals are used only if they match the stored hash trees. So it does not matter which release
+// wrote to the store last, or whether the store has lost rows.
+
+import type { Key, Millis, Partition } from '../../base/units.js'
+import { sign } from '../../merkle/tree.js'
+import { recentBounds, totalsBounds } from '../../storage/derived-rows.js'
+import type { Row, Store } from '../../storage/store.js'
+import { endOf } from '../../versions/lifetime.js'
+import { hasValidChecksum } from '../../versions/object-codec.js'
+import { BucketAccounts, gone, type RowAccounts } from '../accounts/account.js'
+import type { Trees } from '../commit/trees.js'
+import type { DerivedRows } from '../derived/derived-rows.js'
+import { RowTotals } from '../derived/row-totals.js'
+import { walkAll } from './restore-trees.js'
+
+export class DerivedRestore {
+  readonly derived: DerivedRows
+  /** The totals without the rows that objects in memory replace. */
+  private readonly remaining = new RowTotals()
+  private readonly corrupt = new Set<Partition>()
+
+  constructor(derived: DerivedRows) {
+    this.derived = derived
+  }
+
+  /** Reads the totals and the recent keys. Rows that cannot be read count as missing. */
+  read(store: Store, done: () => void): void {
+    const { totals, recent } = this.derived
+    const takeTotals = (rows: readonly Row[]) => {
+      for (const { row, value } of rows) {
+        totals.restore(row, value)
+        this.remaining.restore(row, value)
+      }
+    }
+    const takeKeys = (rows: readonly Row[]) => {
+      for (const { row, value } of rows) recent.restore(row, value)
+    }
+    walkAll(store, totalsBounds.after, totalsBounds.before, takeTotals, () =>
+      walkAll(store, recentBounds.after, recentBounds.before, takeKeys, done),
+    )
+  }
+
+  /** An object in memory replaces this row. */
+  replaces(partition: Partition, key: Key, hash: number, row: Uint8Array): void {
+    if (!hasValidChecksum(row, hash)) this.corrupt.add(partition)
+    this.derived.noteReplacedRow(key, row)
+    const counted = { ends: endOf(row, 0, row.length, gone) as Millis, high: 0, low: 0 }
+    sign(row, hash, counted)
+    this.remaining.change(-1, partition, key, counted, false)
+  }
+
+  /** Call it when the trees are restored. `areSound` is false if they could not be checked against the rows. */
+  verify(trees: Trees, areSound: boolean): RowAccounts {
+    const { derived } = this
+    const buckets = new Map<string, BucketAccounts>()
+    const unknown: Partition[] = []
+    for (let partition = 0; partition < trees.partitions; partition++) {
+      const root = areSound && !this.corrupt.has(partition) ? trees.storedRoot(partition) : undefined
+      if (root === undefined || !derived.totals.matches(partition, root)) {
+        derived.markUnknown(partition)
+        unknown.push(partition)
+        continue
+      }
+      for (const [prefix, totals] of this.remaining.of(partition)) {
+        if (totals.objects === 0) continue
+        const bucket = buckets.get(prefix) ?? new BucketAccounts(prefix, trees.partitions)
+        buckets.set(prefix, bucket)
+        bucket.byPartition[partition] = totals.toAccount()
+        bucket.objects += totals.objects
+      }
+    }
+    return { buckets: [...buckets.values()], unknown }
+  }
+}

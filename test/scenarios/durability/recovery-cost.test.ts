@@ -1,0 +1,192 @@
+// Recovery costs what the crash lost, not what the store holds. When a sync does have to read a partition, it
+// makes progress however slow the pages are.
+
+import { describe, expect, it } from 'vitest'
+import { internalKey } from '../../../src/sim/client.js'
+import { wrongDerivedRow } from '../../../src/sim/derived-check.js'
+import { planOf } from '../../../src/sim/plan.js'
+import { objectsOf } from '../../../src/sim/recount.js'
+import { runPlan } from '../../../src/sim/run.js'
+import type { World } from '../../../src/sim/world.js'
+import type { WorldOptions } from '../../../src/sim/world-options.js'
+import { totalsBounds } from '../../../src/storage/derived-rows.js'
+import { seeds } from '../../runs.js'
+import { answerOf, mustPut, nodeOf, separate, untilFlushed, valuesAtEach } from '../../sim/helpers.js'
+import { dropDerivedRows, meteredWorld } from '../../sim/store-meter.js'
+
+const latest = { conflicts: 'last-write-wins' } as const
+const logged = { ...latest, w: 2, dw: 1, level: 'os' } as const
+const stored = 2_400
+
+function filledWorld(options: Partial<WorldOptions> = {}) {
+  const metered = meteredWorld({ seed: 1, nodes: 3, partitions: 1, ...options })
+  const { world } = metered
+  for (let i = 0; i < stored; i++) {
+    world.client.put(`old-${i}`, 'old', latest)
+    if (i % 100 === 0) world.pass(5)
+  }
+  world.pass(100)
+  untilFlushed(world)
+  return metered
+}
+
+/** Kills the process when only some replicas have logged the last writes. */
+function crashAfter(world: World, keys: readonly string[], value: string): void {
+  for (const key of keys) mustPut(world, key, value, logged)
+  world.crash('process')
+}
+
+function expectEverywhere(world: World, keys: readonly string[], value: string): void {
+  for (const key of keys) expect(valuesAtEach(world, key), key).toEqual([[value], [value], [value]])
+}
+
+function count(world: World) {
+  return answerOf(world, world.client.tally(internalKey(''), 2))
+}
+
+const lastKeys = ['old-7', 'old-2000', 'new-1', 'new-2']
+
+describe('catching up after a crash reads no page of objects', () => {
+  it.each([
+    ['small values', 'new'],
+    ['values that are too large for the redo log', 'x'.repeat(20_000)],
+  ])('with %s, and the bucket is counted at once', (_name, value) => {
+    const { world, meter } = filledWorld()
+    crashAfter(world, lastKeys, value)
+    meter.reset()
+    world.start()
+    expect(world.whole).toBe(false)
+    expect(world.runUntil(() => world.whole, 2_000)).toBe(true)
+    expect(count(world)).toMatchObject({ keys: stored + 2, unknown: [] })
+    world.pass(5_000)
+    expect(meter.pages).toBe(0)
+    expect(meter.namedRows).toBeLessThan(100)
+    expectEverywhere(world, lastKeys, value)
+  })
+
+  it('while one key is written without a pause', () => {
+    const { world, meter } = filledWorld({ network: { delayMsMin: 0.5, delayMsMax: 4 } })
+    crashAfter(world, lastKeys, 'new')
+    meter.reset()
+    world.start()
+    for (let i = 0; i < 4_000 && !world.whole; i++) {
+      world.client.put('hot', `${i}`, latest)
+      world.pass(0.5)
+    }
+    expect(world.whole).toBe(true)
+    expect(meter.pages).toBe(0)
+    expectEverywhere(world, lastKeys, 'new')
+  })
+
+  it('after a second crash, when the redo log of the first is gone', () => {
+    const { world, meter } = filledWorld()
+    crashAfter(world, lastKeys, 'new')
+    for (const [a, b] of [
+      [1, 2],
+      [1, 3],
+      [2, 3],
+    ] as const)
+      separate(world, a, b)
+    world.start()
+    untilFlushed(world)
+    expect(world.whole).toBe(false)
+    expect(new Set([...world.nodes.values()].map((node) => objectsOf(node).size)).size).toBeGreaterThan(1)
+    world.crash('process')
+    world.network.healAll()
+    meter.reset()
+    world.start()
+    expect(world.runUntil(() => world.whole, 2_000)).toBe(true)
+    expect(meter.pages).toBe(0)
+    expectEverywhere(world, lastKeys, 'new')
+  })
+})
+
+describe('a sync that must read the partition', () => {
+  const pagesOfPartition = Math.ceil(stored / 512) + 1
+
+  function slowCatchUp(pageMs: number) {
+    const metered = filledWorld({ rarely: (branch) => branch === 'recent-keys-unknown' })
+    crashAfter(metered.world, lastKeys, 'new')
+    metered.meter.pageMs = pageMs
+    metered.meter.reset()
+    metered.world.start()
+    return metered
+  }
+
+  it.each([3_000, 25_000])('finishes when each page takes %i ms', (pageMs) => {
+    const { world } = slowCatchUp(pageMs)
+    expect(world.runUntil(() => world.whole, 4 * pagesOfPartition * pageMs)).toBe(true)
+    expectEverywhere(world, lastKeys, 'new')
+  })
+
+  it('resumes after each interruption, so it finishes although no attempt lasts long enough', () => {
+    const { world } = slowCatchUp(3_000)
+    for (let attempts = 0; attempts < 4 * pagesOfPartition && !world.whole; attempts++) {
+      world.pass(14_000)
+      for (const [a, b] of [
+        [1, 2],
+        [1, 3],
+        [2, 3],
+      ] as const)
+        separate(world, a, b)
+      world.pass(15_000)
+      world.network.healAll()
+    }
+    expect(world.whole).toBe(true)
+    expectEverywhere(world, lastKeys, 'new')
+  })
+
+  it('stops reading when its requester is gone', () => {
+    const { world, meter } = slowCatchUp(3_000)
+    world.pass(1_000)
+    expect(meter.pages).toBeGreaterThan(0)
+    for (const [a, b] of [
+      [1, 2],
+      [1, 3],
+      [2, 3],
+    ] as const)
+      separate(world, a, b)
+    meter.reset()
+    world.pass(60_000)
+    expect(meter.pages).toBe(0)
+  })
+
+  it.each(seeds(19, 24))('lets a cluster with slow pages recover from crashes (seed %i)', (seed) => {
+    const plan = planOf(seed, { kinds: ['process', 'power'], pageMs: 12_000 })
+    expect(runPlan(plan).violations).toEqual([])
+  })
+})
+
+describe('the totals that an earlier release leaves behind', () => {
+  function expectRecounted(world: World, keys: number, meter: { pages: number }): void {
+    world.start()
+    world.pass(5_000)
+    expect(count(world)).toMatchObject({ keys, unknown: [] })
+    world.crash('process')
+    meter.pages = 0
+    world.start()
+    expect(world.runUntil(() => world.whole, 2_000)).toBe(true)
+    expect(count(world)).toMatchObject({ keys, unknown: [] })
+    expect(meter.pages).toBe(0)
+    expect(wrongDerivedRow(nodeOf(world, 1), world.ring)).toBeUndefined()
+  }
+
+  it('are built once if they are missing', () => {
+    const { world, meter } = filledWorld()
+    world.crash('process')
+    dropDerivedRows(world)
+    expectRecounted(world, stored, meter)
+  })
+
+  it('are not trusted if they are outdated', () => {
+    const { world, meter } = filledWorld()
+    const outdated = nodeOf(world, 1).disk.rowsWithin(totalsBounds.after, totalsBounds.before)
+    expect(outdated).toHaveLength(1)
+    mustPut(world, 'new', 'new', { ...latest, w: 3 })
+    untilFlushed(world)
+    world.crash('process')
+    for (const { disk } of world.nodes.values()) disk.commit(outdated, 'disk', () => {})
+    world.pass(1)
+    expectRecounted(world, stored + 1, meter)
+  })
+})
