@@ -8,6 +8,7 @@ import { changeMap } from './map.js'
 import { addDecimals, codecs, integerOf } from './numbers.js'
 import { type Action, encodeResult, type Operation, type Refusal } from './operation.js'
 import { namesOf } from './read.js'
+import { replacedValue, replacementType } from './replacement.js'
 import { changeSet } from './set.js'
 import {
   compareItems,
@@ -84,6 +85,8 @@ const typeOf: Readonly<Partial<Record<Action, DataType>>> = {
 }
 
 export function apply(present: Present | undefined, operation: Operation, writing: Writing): Made | Refused {
+  const replacing = replacementType(operation.action)
+  if (replacing !== undefined) return replace(replacing, operation, writing)
   const type = typeOf[operation.action]
   if (type === undefined) return applyToText(present, operation, writing.expires)
   const before = begin(present, type, writing.isExact)
@@ -114,6 +117,12 @@ export function apply(present: Present | undefined, operation: Operation, writin
   if (value.length > operation.valueBytesMax && !mayGrow && itemBytes(value) > itemBytes(bytes))
     return { refused: 'too-long', count: BigInt(value.length) }
   return { type, codec: codecs.bytes, value, expires, result: encodeResult({ count, parts }) }
+}
+
+function replace(type: DataType, operation: Operation, writing: Writing): Made {
+  const result = encodeResult({ count: 0n, parts: [] })
+  const value = replacedValue(operation, writing)
+  return { type, codec: codecs.bytes, value, expires: writing.expires, result }
 }
 
 const numberActions: readonly Action[] = ['add-to-field', 'add-decimal-to-field']

@@ -32,6 +32,10 @@ const actions = [
   'append',
   'add-decimal',
   'replace-range',
+  // Replaces whatever the key holds. parts: the items of the new value (replacement.ts).
+  'replace-with-counter',
+  'replace-with-map',
+  'replace-with-set',
 ] as const
 
 export type Action = (typeof actions)[number]

@@ -3,9 +3,11 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { memberItem } from '../../src/types/draft.js'
 import { operation } from '../../src/types/operation.js'
 import { fieldOf, namesOf, numberOfCounter } from '../../src/types/read.js'
-import { compareItems, decodeTyped, encodeTyped } from '../../src/types/typed-value.js'
+import { noEvent, replacement } from '../../src/types/replacement.js'
+import { compareItems, dataTypes, decodeTyped, encodeTyped } from '../../src/types/typed-value.js'
 import { merge } from '../../src/versions/merge.js'
 import type { Conflicts, StoredObject } from '../../src/versions/object.js'
 import { encodeObject } from '../../src/versions/object-codec.js'
@@ -24,6 +26,7 @@ type Step = { readonly at: number } & (
   | { readonly kind: 'field'; readonly member: string; readonly amount: number }
   | { readonly kind: 'put'; readonly value: string | undefined }
   | { readonly kind: 'hear'; readonly which: number }
+  | { readonly kind: 'replace'; readonly member: string }
   | { readonly kind: 'expire' }
 )
 
@@ -45,6 +48,8 @@ const put: fc.Arbitrary<Step> = fc.record({
   kind: fc.constant('put' as const),
   value: fc.constantFrom('5', '0', undefined),
 })
+const replace: fc.Arbitrary<Step> = fc.record({ at: node, kind: fc.constant('replace' as const), member })
+const setOf = (name: string) => replacement(dataTypes.set, [memberItem(name, '', noEvent)])
 const expire: fc.Arbitrary<Step> = fc.record({ at: node, kind: fc.constant('expire' as const) })
 
 function play(steps: readonly Step[], conflicts?: Conflicts): Replicas {
@@ -57,6 +62,7 @@ function take(replicas: Replicas, step: Step): void {
   const { at } = step
   if (step.kind === 'add') replicas.operate(at, adding(step.amount, step.id))
   else if (step.kind === 'put') replicas.put(at, step.value)
+  else if (step.kind === 'replace') replicas.operate(at, setOf(step.member))
   else if (step.kind === 'member') {
     replicas.operate(at, operation(step.isRemoval ? 'delete-members' : 'add-members', parts(step.member)))
   } else if (step.kind === 'field') {
@@ -76,7 +82,7 @@ const bytesOf = (object: StoredObject | undefined) =>
 describe('copies of a value of a data type', () => {
   it('merge in any order and any number of times to the same bytes', () => {
     fc.assert(
-      fc.property(steps(add, inSet, field, put, expire), (all) => {
+      fc.property(steps(add, inSet, field, put, replace, expire), (all) => {
         const [a, b, c] = play(all).copies
         if (a === undefined || b === undefined || c === undefined) return
         const join = (x: StoredObject, y: StoredObject) => merge(x, y, 'last-write-wins')
@@ -92,7 +98,7 @@ describe('copies of a value of a data type', () => {
 
   it('are equal when all have met, whatever was put, changed and deleted', () => {
     fc.assert(
-      fc.property(steps(add, inSet, field, put, expire), fc.boolean(), (all, hasSiblings) => {
+      fc.property(steps(add, inSet, field, put, replace, expire), fc.boolean(), (all, hasSiblings) => {
         const replicas = play(all, hasSiblings ? 'siblings' : 'last-write-wins')
         replicas.settle()
         expect(new Set(replicas.copies.map(bytesOf)).size).toBe(1)
@@ -271,4 +277,21 @@ describe('a map', () => {
     replicas.operate(0, field('many'))
     expect(replicas.operate(0, one)).toBeUndefined()
   })
+})
+
+describe('a replacement', () => {
+  it.each(['last-write-wins', 'siblings'] as const)(
+    'survives every late copy of earlier writes (%s)',
+    (mode) => {
+      fc.assert(
+        fc.property(steps(add, inSet, field, put, replace, expire), node, (earlier, at) => {
+          const replicas = play(earlier, mode)
+          fc.pre(replicas.operate(at, setOf('new')) !== undefined)
+          for (const late of [...replicas.sent]) replicas.store(at, late)
+          expect(replicas.settle()?.siblings.map(({ value }) => namesOf(value))).toEqual([['new']])
+        }),
+        { numRuns: runs(2_000) },
+      )
+    },
+  )
 })

@@ -16,6 +16,7 @@ import { isDecided, type Put } from '../../protocol/write.js'
 import { preferenceAfter } from '../../ring/preference.js'
 import type { Refused } from '../../types/apply.js'
 import { decodeOperation } from '../../types/operation.js'
+import { replacementType } from '../../types/replacement.js'
 import { latestOf, merge } from '../../versions/merge.js'
 import { codecOf, conflictsOf, withMode } from '../../versions/mode.js'
 import { createDot, type Dot, type Sibling, type StoredObject } from '../../versions/object.js'
@@ -321,8 +322,9 @@ function operatedVersion(
   turn: Turn,
 ): Pick<NewVersion, 'object' | 'context' | 'result'> | Refusal {
   const siblings = local === undefined ? 0 : liveSiblings(local, turn.wall).length
-  if (siblings > 1) return { code: 'too-many-siblings', details: { siblings, limit: 1 } }
   const { change, value, expires, conflicts, level, n, clockEntriesMax } = message
+  if (siblings > 1 && (change === 'touch' || replacementType(decodeOperation(value).action) === undefined))
+    return { code: 'too-many-siblings', details: { siblings, limit: 1 } }
   const stamp = nextWriteStamp(local, message.context, state.lastStamp, turn.wall)
   state.lastStamp = stamp
   const operated = operate(local, change === 'touch' ? 'expire' : decodeOperation(value), {
