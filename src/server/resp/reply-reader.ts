@@ -1,11 +1,15 @@
-// Reads the replies of a Redis server (RESP2) from the bytes that arrive, however they are cut: for the load generator and the
-// command line.
+// Parses the replies of a Redis server (RESP2), for the load generator and the command line.
+//
+// Invariants: the replies do not depend on how the bytes are divided into chunks. Time is linear in the input,
+// because a partly received array is resumed and not parsed again. A declared length takes no memory before
+// its bytes arrive. After an error, the stream cannot be parsed any further.
 
 import { type ErrorCode, errorTable, isErrorCode, type Outcome } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
 
-/** An error that the server replied. */
+/** An error reply from the server. */
 export class ReplyError extends Error {
-  /** A code of ringspun, or the first word of another server's error, such as OOM. */
+  /** A ringspun error code, or the first word of another server's error, such as OOM. */
   readonly code: string
   readonly outcome: Outcome
 
@@ -23,18 +27,33 @@ const outcomeOf = (code: ErrorCode): Outcome => errorTable[code].outcome
 
 export type Reply = string | number | null | Buffer | ReplyError | readonly Reply[]
 
-const carriageReturn = 13
+const [carriageReturn, lineFeed] = [13, 10]
 const [colon, dollar, asterisk, minus, plus] = [58, 36, 42, 45, 43]
+const kinds = [colon, dollar, asterisk, minus, plus]
 
-/** Stands for a reply that has not arrived as a whole. */
+/** The limit for a status, an error or a length. */
+const lineBytesMax = 1024 * 1024
+/** The limit for a bulk string. The largest one that ringspun sends is a frame of a backup. */
+const bulkBytesMax = 2 ** 31 - 1
+
+/** More bytes are needed. */
 const incomplete = Symbol('incomplete')
+/** An array has started, and its items follow. */
+const opened = Symbol('opened')
+
+function malformed(): never {
+  throw new ReplyError('ERR the server does not speak the Redis protocol')
+}
 
 export class ReplyReader {
   private readonly onReply: (reply: Reply) => void
+  /** The bytes of the item that has not arrived completely. */
   private chunks: Buffer[] = []
   private length = 0
-  /** Bytes that the first open reply has at least. */
-  private wanted = 1
+  /** The size of that item if it is a bulk string, or 0 while its first line is incomplete. */
+  private wanted = 0
+  /** The arrays that are still missing items, outermost first. */
+  private readonly arrays: { readonly items: Reply[]; readonly length: number }[] = []
   private bytes: Buffer = Buffer.alloc(0)
   private at = 0
 
@@ -42,69 +61,83 @@ export class ReplyReader {
     this.onReply = onReply
   }
 
+  /** Throws a `ReplyError` if the bytes are not RESP2. */
   push(chunk: Buffer): void {
+    const isInLine = this.length > 0 && this.wanted === 0
     this.chunks.push(chunk)
     this.length += chunk.length
+    if (isInLine && !chunk.includes(lineFeed) && this.length <= lineBytesMax) return
     if (this.length < this.wanted) return
     this.bytes = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks)
-    this.at = 0
+    this.wanted = 0
     let start = 0
-    while (this.at < this.bytes.length) {
-      this.wanted = 1
-      const reply = this.next()
-      if (reply === incomplete) break
-      start = this.at
-      this.onReply(reply)
+    for (; start < this.bytes.length; start = this.at) {
+      const item = this.next(start)
+      if (item === incomplete) break
+      if (item !== opened) this.deliver(item)
     }
     this.length = this.bytes.length - start
     this.chunks = this.length === 0 ? [] : [this.bytes.subarray(start)]
-    this.wanted = Math.max(this.length + 1, this.wanted - start)
   }
 
-  private next(): Reply | typeof incomplete {
-    const kind = this.bytes[this.at]
-    const end = this.bytes.indexOf(carriageReturn, this.at)
-    if (end < 0 || end + 1 >= this.bytes.length) return incomplete
-    const from = this.at + 1
+  /** Adds an item to the innermost array, and closes every array that this completes. */
+  private deliver(item: Reply): void {
+    let reply = item
+    for (let array = this.arrays.at(-1); array !== undefined; array = this.arrays.at(-1)) {
+      if (array.items.push(reply) < array.length) return
+      reply = array.items
+      this.arrays.pop()
+    }
+    this.onReply(reply)
+  }
+
+  private next(start: number): Reply | typeof incomplete | typeof opened {
+    const { bytes } = this
+    const kind = bytes[start] as number
+    if (!kinds.includes(kind)) malformed()
+    const end = bytes.indexOf(lineFeed, start) - 1
+    if ((end < 0 ? bytes.length : end + 1) - start > lineBytesMax) malformed()
+    if (end < 0) return incomplete
+    if (bytes[end] !== carriageReturn) malformed()
     this.at = end + 2
-    if (kind === dollar) return this.bulk(this.integer(from, end))
-    if (kind === plus) return this.bytes.toString('latin1', from, end)
-    if (kind === colon) return this.integer(from, end)
-    if (kind === minus) return new ReplyError(this.bytes.toString('utf8', from, end))
-    if (kind === asterisk) return this.array(this.integer(from, end))
-    throw new ReplyError('ERR the server does not speak the Redis protocol')
+    if (kind === plus) return bytes.toString('latin1', start + 1, end)
+    if (kind === minus) return new ReplyError(bytes.toString('utf8', start + 1, end))
+    const number = this.integer(start + 1, end)
+    if (kind === colon) return number
+    if (number < 0) return null
+    return kind === dollar ? this.bulk(start, number) : this.array(number)
   }
 
   private integer(from: number, end: number): number {
-    const first = this.bytes[from]
+    const isNegative = this.bytes[from] === minus
+    const first = isNegative ? from + 1 : from
+    if (first >= end || end - first > 20) malformed()
     let value = 0
-    for (let at = first === minus ? from + 1 : from; at < end; at++) {
-      value = value * 10 + (this.bytes[at] as number) - 48
+    for (let at = first; at < end; at++) {
+      const digit = (this.bytes[at] as number) - 48
+      if (digit < 0 || digit > 9) malformed()
+      value = value * 10 + digit
     }
-    return first === minus ? -value : value
+    return isNegative ? -value : value
   }
 
-  private bulk(length: number): Buffer | null | typeof incomplete {
-    if (length < 0) return null
-    const from = this.at
-    const end = from + length + 2
-    if (end > this.bytes.length) {
-      this.wanted = end
+  private bulk(start: number, length: number): Buffer | typeof incomplete {
+    if (length > bulkBytesMax) malformed()
+    const { bytes, at: from } = this
+    const end = from + length
+    if (end + 2 > bytes.length) {
+      this.wanted = end + 2 - start
       return incomplete
     }
-    this.at = end
-    return this.bytes.subarray(from, end - 2)
+    if (bytes[end] !== carriageReturn || bytes[end + 1] !== lineFeed) malformed()
+    this.at = end + 2
+    return bytes.subarray(from, end)
   }
 
-  private array(length: number): readonly Reply[] | null | typeof incomplete {
-    if (length < 0) return null
-    const items: Reply[] = []
-    for (let i = 0; i < length; i++) {
-      if (this.at >= this.bytes.length) return incomplete
-      const item = this.next()
-      if (item === incomplete) return incomplete
-      items.push(item)
-    }
-    return items
+  private array(length: number): readonly Reply[] | typeof opened {
+    if (length === 0) return []
+    if (this.arrays.length === limits.nestingMax) malformed()
+    this.arrays.push({ items: [], length })
+    return opened
   }
 }

@@ -55,4 +55,23 @@ describe('replies', () => {
       /does not speak the Redis protocol/,
     )
   })
+
+  it.each([
+    '$x\r\n',
+    ':\r\n',
+    '+a\n',
+    '$1\r\nabc',
+    '$9999999999\r\n',
+    '*1\r\n'.repeat(33),
+    `+${'a'.repeat(2 ** 20)}`,
+  ])('are refused if they are malformed or exceed a limit (%#)', (text) =>
+    expect(() => read([Buffer.from(text)])).toThrow(ReplyError),
+  )
+
+  it('are parsed only once if a long array arrives in many chunks', () => {
+    const items = Array.from({ length: 1000 }, () => Buffer.from('$1\r\na\r\n'))
+    const [reply] = read([Buffer.from('*1000\r\n'), ...items])
+    // A parser that starts over would have to join the chunks first.
+    expect(reply.map((item) => item.byteOffset)).toEqual(items.map((item) => item.byteOffset + 4))
+  })
 })
