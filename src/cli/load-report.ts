@@ -3,6 +3,7 @@
 import type { Latencies } from '../load/measured.js'
 import type { Phase } from '../load/options.js'
 import type { LoadReport, Row } from '../load/scale.js'
+import { withoutCredentials } from '../load/targets/redis/address.js'
 import { canShowProgress, clearProgress, printError, showProgress } from './output.js'
 import { duration, table } from './table.js'
 
@@ -148,7 +149,7 @@ export class LoadProgress {
   private leftMs: number
 
   constructor(targets: readonly string[], seconds: number, isQuiet: boolean) {
-    this.targets = targets
+    this.targets = targets.map(withoutCredentials)
     this.isQuiet = isQuiet
     this.leftMs = seconds * 1000 * targets.length
   }

@@ -3,6 +3,7 @@
 import { RingspunError } from '../../base/errors.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../../client/api.js'
 import type { Address, Connection, Target, TargetInput } from './connection.js'
+import { withoutCredentials } from './redis/address.js'
 
 export async function openTarget(input: TargetInput): Promise<Target> {
   if (typeof input !== 'string') {
@@ -16,11 +17,11 @@ export async function openTarget(input: TargetInput): Promise<Target> {
     const { openCluster, parseClusterUrl } = await import('./in-process.js')
     return openCluster(parseClusterUrl(input), input)
   }
-  if (/^rediss?:/.test(input)) return (await import('./redis/open-redis.js')).openRedis(input)
+  if (/^(redis|valkey)s?:/.test(input)) return (await import('./redis/open-redis.js')).openRedis(input)
   if (input === 'empty:') return (await import('./empty.js')).emptyTarget
   const known =
     'redis://HOST:PORT, rediss://HOST:PORT, cluster: (a new one in this process) and empty: (answers at once)'
-  const reason = `there is no target ${JSON.stringify(input)}; targets are ${known}`
+  const reason = `there is no target ${JSON.stringify(withoutCredentials(input))}; targets are ${known}`
   throw new RingspunError('option-invalid', reason, { option: 'target' })
 }
 

@@ -29,6 +29,12 @@ interface Waiting {
   readonly reject: (error: Error) => void
 }
 
+/** A server that does not know AUTH quotes the arguments in its reply, possibly shortened. */
+function describeRefusal({ message }: ReplyError, password: string): string {
+  const text = message.replace(/, with args beginning with.*/s, '')
+  return `the server replied: ${password === '' ? text : text.replaceAll(password, '***')}`
+}
+
 const silentMsDefault: Millis = 10_000
 const reconnectMs: Millis = 100
 const outBytes = 64 * 1024
@@ -114,7 +120,7 @@ export class Pipe {
     } catch (error) {
       socket.destroy()
       const reason =
-        error instanceof ReplyError ? `the server replied: ${error.message}` : 'it closed the connection'
+        error instanceof ReplyError ? describeRefusal(error, password) : 'it closed the connection'
       throw new RingspunError('server-unreachable', `cannot use ${nameOf(this.address)}: ${reason}`)
     }
   }
