@@ -1,6 +1,7 @@
 // Everything that the package `ringspun` exports.
 
 export { type ErrorCode, type ErrorDetails, type Outcome, RingspunError } from './base/errors.js'
+export type { Millis, NodeId } from './base/units.js'
 export type {
   AnyCluster,
   AttachedCluster,
@@ -15,6 +16,7 @@ export type {
   GetResult,
   KeyInput,
   PageOptions,
+  PutEntry,
   PutOptions,
   ReadOptions,
   RequestOptions,
@@ -30,17 +32,31 @@ export type {
   ChannelMessage,
   Messaging,
   Watchable,
+  WatchedKeys,
   WatchOptions,
 } from './client/api-events.js'
 export type {
   FieldOf,
   IndexedValue,
+  IndexesOf,
+  KeyTypes,
+  ListedEntry,
+  PrefixOptions,
   RangeBounds,
   RangeOptions,
+  RangePage,
   RangeResult,
   Ranges,
 } from './client/api-listings.js'
-export type { Admin, AttachedAdmin, Faults, JoinOptions, PlanOptions } from './client/api-operator.js'
+export type {
+  Admin,
+  AttachedAdmin,
+  BackupReport,
+  ByteStream,
+  Faults,
+  JoinOptions,
+  PlanOptions,
+} from './client/api-operator.js'
 export type {
   ChangeReport,
   ClusterStatus,
@@ -49,6 +65,7 @@ export type {
   Exchange,
   Explanation,
   HintReport,
+  HomeStatus,
   NodeStatus,
   Plan,
   RingReport,
@@ -60,6 +77,7 @@ export type {
   CachedFunction,
   CachedOptions,
   CacheGetOptions,
+  CacheKey,
   CacheOptions,
   CacheSetOptions,
   CacheStats,
@@ -78,10 +96,23 @@ export type {
   TierSetOptions,
   UntypedCache,
 } from './client/cache/api.js'
-export type { AddOptions, ChangeOptions, Counter, DataMap, DataSet } from './client/types/api.js'
+export type {
+  AddOptions,
+  ChangeOptions,
+  Counter,
+  DataMap,
+  DataName,
+  DataReadOptions,
+  DataSet,
+  DataTypes,
+  DataWaitOptions,
+} from './client/types/api.js'
 export type { HomeSettings } from './home/carrier.js'
-export type { Home, HomeEntry, HomeNews, HomeWatch } from './home/home.js'
-export type { SharedClusterOptions } from './processes/api.js'
+export type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from './home/home.js'
+export type { OpenedCluster, OpenOptions, SharedClusterOptions } from './processes/api.js'
 export { Cluster } from './processes/open.js'
+export type { Version } from './protocol/explain.js'
+export type { Level } from './protocol/write.js'
 export { version } from './version.js'
-export { checkMerge } from './versions/merge-function.js'
+export { checkMerge, type Merge } from './versions/merge-function.js'
+export type { Conflicts } from './versions/object.js'

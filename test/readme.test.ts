@@ -80,7 +80,7 @@ describe('the tables', () => {
       ],
     ],
   ])('name every option of the section %s, and no other', (section, interfaces) => {
-    const types = ['client/api', 'client/api-listings', 'processes/api']
+    const types = ['client/api', 'client/api-listings', 'client/api-requests', 'processes/api']
       .map((file) => textOf(`src/${file}.ts`))
       .join('')
     const real = interfaces.flatMap((name) => {

@@ -22,6 +22,8 @@ import {
 } from './jetstream-home/stream.js'
 import { type StreamMessage, StreamWatch } from './jetstream-home/stream-watch.js'
 
+export type { NatsConnection }
+
 /** Options for `jetstream`. */
 export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
   /**

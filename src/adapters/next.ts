@@ -6,7 +6,8 @@ import type { Bucket } from '../client/api.js'
 import { boundedKey, checkedBucket, lifetime, warnOnce } from './checked-bucket.js'
 import { nextTime, RevalidatedTags } from './revalidated-tags.js'
 
-type Durations = { readonly expire?: number }
+/** How long a revalidated tag may still be served, in seconds. */
+export type Durations = { readonly expire?: number }
 
 /** An entry of 'use cache'. `timestamp` is in milliseconds, the other times are in seconds. */
 export interface NextCacheEntry {

@@ -15,7 +15,8 @@ const windowMsDefault: Millis = 60_000
 
 // -- express-rate-limit -----------------------------------------------------------------------------------
 
-interface Hits {
+/** A client's request count, and the end of its current window. */
+export interface Hits {
   totalHits: number
   resetTime: Date | undefined
 }
@@ -76,7 +77,8 @@ export function expressRateLimitStore(
 // biome-ignore lint/suspicious/noExplicitAny: the types of @fastify/rate-limit are wider than what it passes.
 type Any = any
 
-type Answer = (error: Error | null, result?: { current: number; ttl: Millis }) => void
+/** The callback through which `@fastify/rate-limit` receives a count. */
+export type Answer = (error: Error | null, result?: { current: number; ttl: Millis }) => void
 
 /** What @fastify/rate-limit tells its store of the limiter, or of a route with a limit of its own. */
 interface Parameters {

@@ -12,7 +12,8 @@ import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api.js'
 import { boundedKey, checkedBucket, expiryAfter, warnOnce } from './checked-bucket.js'
 
-type Headers = Record<string, string | string[]>
+/** HTTP headers by name. */
+export type Headers = Record<string, string | string[]>
 
 /** The request for which undici looks up a response. */
 export interface UndiciCacheKey {

@@ -3,13 +3,14 @@
 import type { Bucket, PutOptions } from '../client/api.js'
 import { checkedBucket } from './checked-bucket.js'
 
-interface SetOptions {
-  /** In seconds. */
+/** Options for storing an item. */
+export interface SetOptions {
+  /** The time until the item expires, in seconds. */
   readonly ttl?: number | undefined
 }
 
-/** Text, or what was set raw. */
-type Item = string | object | null
+/** A stored item: a string, or a raw value. It is null if the key is missing. */
+export type Item = string | object | null
 
 /** The driver interface that unstorage calls. */
 export interface UnstorageDriver {

@@ -4,10 +4,10 @@
 declare const brand: unique symbol
 export type Brand<T, Name extends string> = T & { readonly [brand]: Name }
 
-/** Milliseconds: an instant on the clock of the caller, or a duration. */
+/** A duration or a timestamp, in milliseconds. */
 export type Millis = number
 
-/** Number of a thread. Nodes have 1 to `nodesMax`, clients greater numbers. */
+/** The number of a thread. Nodes are numbered from 1 to 64, and client threads have higher numbers. */
 export type NodeId = number
 
 /** Index of a partition, 0 <= partition < Q. */

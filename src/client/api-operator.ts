@@ -1,86 +1,102 @@
-// The public interface for operators: members, repair and hints, and faults on purpose. Types only.
+// The public types for operators: membership, repair, backup, hints and fault injection.
 
 import type { Millis, NodeId } from '../base/units.js'
 import type { ChangeReport, Comparison, HintReport, Plan, RingReport } from './api-reports.js'
 
 /**
- * Real faults, to see your application survive them. Nodes are named by their number, from 1; another number throws
- * `option-invalid`.
+ * Injects real faults, so that you can test how your application handles them. Nodes are numbered from 1, and
+ * an unknown number throws `option-invalid`.
  */
 export interface Faults {
-  /** Ends the thread of the node, as a crash would. The node restarts by itself and keeps its memory. */
+  /**
+   * Terminates the node's thread, as a crash would. The node restarts automatically and keeps its in-memory
+   * data.
+   */
   kill(node: NodeId): void
-  /** Blocks the node's event loop for 1 to 600,000 milliseconds. Resolves when the node begins to block. */
+  /** Blocks the node's event loop for 1 to 600,000 milliseconds. Resolves when the stall starts. */
   stall(node: NodeId, ms: Millis): Promise<void>
   /**
-   * Ends the node and deletes all that it stores, on disk and in memory. It restarts empty and copies its data from the other
-   * nodes.
+   * Stops the node and deletes all of its data, on disk and in memory. It restarts empty, and copies its data
+   * from the other nodes.
    */
   wipe(node: NodeId): Promise<void>
-  /** Drops all messages between the node and `from`. Without `from`: between it, all other nodes and this thread. */
+  /**
+   * Drops all messages between the node and node `from`. Without `from`, isolates the node from all other
+   * nodes and from this thread.
+   */
   isolate(node: NodeId, from?: NodeId): void
-  /** Ends every `isolate`. */
+  /** Restores all links that `isolate` has cut. */
   heal(): void
 }
 
+/** The settings of a new node. */
 export interface JoinOptions {
-  /** Share of the partitions, relative to other nodes: 0.001 to 1,000. Default 1. */
+  /**
+   * The node's share of the partitions relative to other nodes, from 0.001 to 1,000.
+   * @defaultValue 1
+   */
   readonly weight?: number
   /**
-   * Name of what fails together with the node. Replicas of a key are spread over hosts first, then over zones. At most 64 bytes.
+   * A label of at most 64 bytes for the node's failure domain. The replicas of a key are spread over hosts
+   * first, and then over zones.
    */
   readonly host?: string
+  /** A label of at most 64 bytes for a failure domain that is larger than a host. */
   readonly zone?: string
 }
 
-/** A change of members. Nodes are named by their number, from 1. */
+/** A membership change. Nodes are numbered from 1. */
 export interface PlanOptions {
-  /** Adds nodes: their number, or the options of each. */
+  /** The number of nodes to add, or the options for each new node. */
   readonly join?: number | readonly JoinOptions[]
-  /** Removes nodes, after their partitions have moved to others. */
+  /** The nodes to remove. Their partitions move to other nodes first. */
   readonly leave?: readonly NodeId[]
-  /** Replaces nodes, also dead ones: each new node takes exactly the partitions of the old one. */
+  /**
+   * The nodes to replace, which may be dead. Each new node takes over exactly the partitions of the old one.
+   */
   readonly replace?: readonly ({ readonly node: NodeId } & JoinOptions)[]
-  /** Changes the share of partitions that nodes hold. */
+  /** New weights for nodes, which change their share of the partitions. */
   readonly weight?: readonly { readonly node: NodeId; readonly weight: number }[]
 }
 
-/** A stream of Node.js that takes bytes: a file, a socket, a pipe of another program. */
+/** A writable Node.js byte stream, such as a file, a socket or a pipe. */
 export interface ByteStream {
   write(bytes: Uint8Array): boolean
   end(): unknown
   on(event: 'error', listener: (error: Error) => void): unknown
 }
 
+/** A summary of a completed backup. */
 export interface BackupReport {
   readonly keys: number
   readonly buckets: number
   readonly bytes: number
   readonly ms: Millis
-  /** Every write that was acknowledged before this moment is in the backup. */
+  /** When the backup started. It contains every write that was acknowledged before this time. */
   readonly begun: Date
 }
 
-/** For the operator of a cluster. Nodes are named by their number, from 1. */
+/** Operator functions of a cluster. Nodes are numbered from 1. */
 export interface Admin {
-  /** Which nodes hold which partitions. */
+  /** Reports which nodes hold which partitions. */
   ring(): RingReport
   /**
-   * Plans a change of members and returns what it would do. Nothing happens before `commit`. A later plan replaces it. Throws
-   * `membership-invalid`.
+   * Plans a membership change and returns its effects, replacing any earlier plan. Nothing changes until
+   * `commit`. Throws `membership-invalid` if the change is not possible.
    * @example cluster.admin.plan({ join: 1 }); await cluster.admin.commit()
    */
   plan(options: PlanOptions): Plan
   /**
-   * Carries out the latest plan. Resolves when new nodes are up and partitions begin to move: `transfers` tells the rest. Fails
-   * with `membership-invalid` without a plan. Indeterminate (`deadline`): the change may yet begin.
+   * Applies the latest plan. Resolves once new nodes are up and partitions start to move; use `transfers` to
+   * follow the progress. Fails with `membership-invalid` if there is no plan. After a `deadline` error, the
+   * change may still start.
    */
   commit(): Promise<Plan>
-  /** How far the latest change of members has come. */
+  /** Reports the progress of the latest membership change. */
   transfers(): ChangeReport
   /**
-   * Compares all replicas now and repairs those that differ. `deep` (default false) reads every object and checks it, not only
-   * the hash trees.
+   * Compares all replicas now, and repairs those that differ. By default, it compares hash trees; `deep:
+   * true` reads and checks every object.
    */
   repair(options?: {
     readonly timeout?: Millis | undefined
@@ -88,26 +104,31 @@ export interface Admin {
     readonly deep?: boolean
   }): Promise<Comparison>
   /**
-   * Brings to disk, on all nodes, every write that was acknowledged before the call. Use it after a bulk load with `dw: 0`. It
-   * waits for nodes that restart, not for nodes that have failed; fails with `unavailable` when no node is up.
+   * Syncs every write that was acknowledged before the call to disk, on all nodes. Use it after a bulk load
+   * with `dw: 0`. It waits for restarting nodes but not for failed ones, and fails with `unavailable` if no
+   * node is up.
    */
   flush(): Promise<void>
   /**
-   * Writes a backup of all buckets that are on disk to the stream, and ends it, while requests go on. `ringspun restore` makes a data
-   * directory of it. Fails with `unavailable` when too few nodes are up for a minute, and with the error of the stream. What was written
-   * by then is no backup.
+   * Writes a backup of all persistent buckets to the stream and ends the stream, while the cluster keeps
+   * serving requests. `ringspun restore` turns the backup into a data directory. Fails with `unavailable` if
+   * too few nodes are up for a minute, or with the stream's error. After a failure, the partial output is not
+   * a valid backup.
    * @example await cluster.admin.backup(createWriteStream('shop.rsb', { mode: 0o600 }))
    */
   backup(stream: ByteStream): Promise<BackupReport>
-  /** Writes that nodes keep for other nodes that are down or slow. */
+  /** Lists the writes that nodes are holding for other nodes that are down or slow. */
   hints(): Promise<readonly HintReport[]>
   /**
-   * Stops the delivery of hints for this node, until `resumeHints` or the end of the process. The node may have left the cluster, as
-   * long as there are hints for it.
+   * Pauses the delivery of hints to this node until `resumeHints` is called or the process exits. This also
+   * works for a node that has left the cluster, as long as there are hints for it.
    */
   pauseHints(owner: NodeId): Promise<void>
+  /** Resumes the delivery of hints to this node after `pauseHints`. */
   resumeHints(owner: NodeId): Promise<void>
-  /** Deletes the hints for this node, a member or not. Comparing replicas repairs the node later. */
+  /**
+   * Deletes the hints for this node, even if it has left the cluster. Anti-entropy repairs the node later.
+   */
   dropHints(owner: NodeId): Promise<void>
 }
 

@@ -1,5 +1,4 @@
-// The public interface: what an application passes to a cluster and gets back, with units, ranges and defaults. Types only.
-// As in Dynamo 4.1, get(key) returns the values and an opaque context, and put(key, context, value) gives the context back.
+// The public types of clusters and buckets, with units, ranges and defaults.
 
 import type { Millis } from '../base/units.js'
 import type { HomeSettings } from '../home/carrier.js'
@@ -19,281 +18,192 @@ import type {
   ScanPage,
 } from './api-listings.js'
 import type { Admin, AttachedAdmin, Faults } from './api-operator.js'
-import type { ClusterStatus, Comparison, Explanation, StatusOptions } from './api-reports.js'
+import type { ClusterStatus, Comparison, StatusOptions } from './api-reports.js'
+import type {
+  ContextToken,
+  DeleteOptions,
+  Durability,
+  GetResult,
+  PutOptions,
+  ReadOptions,
+  UpdateOptions,
+  UpdateResult,
+  WriteOptions,
+  WriteResult,
+} from './api-requests.js'
 import type { Cache, CacheOptions, UntypedCache } from './cache/api.js'
 import type { DataTypes } from './types/api.js'
 
 export type {
+  ContextToken,
+  DeleteOptions,
+  Durability,
+  GetResult,
   KeyInput,
   KeyTypes,
   ListedEntry,
   PageOptions,
   PrefixOptions,
+  PutOptions,
+  ReadOptions,
   RequestOptions,
   ScanOptions,
   ScanPage,
+  UpdateOptions,
+  UpdateResult,
+  WriteOptions,
+  WriteResult,
 }
 
 /**
- * What a write survives on a replica that counts for `dw`. 'memory': the end of a node's thread. 'os': the end of the process,
- * because it is written to a file. 'disk': a power cut, because that file is synced.
- */
-export type Durability = 'memory' | 'os' | 'disk'
-
-/** Says which versions of a key a read or write has seen. Store it or send it as text, and give it back unchanged. */
-export type ContextToken = string
-
-export interface ReadOptions extends RequestOptions {
-  /**
-   * True adds an `explanation` to the result, or to the error: which nodes were asked, what each answered and when, and which version won.
-   * It takes some 100 ms. For `get`, `put`, `update` and `delete`. Default false.
-   */
-  readonly explain?: boolean | undefined
-  /**
-   * Replicas that must answer: 1 <= r <= n. Default: the bucket's `r`. Lower is faster. With r + w > n a read sees every
-   * acknowledged write while the key's nodes are up.
-   */
-  readonly r?: number | undefined
-  /**
-   * How many of the r must be primaries, the first n nodes of the key: 0 <= pr <= r. Default 0. Use it with `pw` (pr + pw > n) to
-   * see every acknowledged write even while nodes go down and come back.
-   */
-  readonly pr?: number | undefined
-  /**
-   * True asks the home first, so that the read sees what other hosts have written there. For buckets with a home. Fails with
-   * `unavailable` when the home does not answer in time. Default false. `getSync` and data types do not know it.
-   */
-  readonly home?: boolean | undefined
-}
-
-export interface WriteOptions extends RequestOptions {
-  /** As for reads. */
-  readonly explain?: boolean | undefined
-  /**
-   * The context of an earlier get or put of this key: the write replaces exactly the versions that were seen there. Without it, a
-   * put into a bucket of siblings adds a value beside the others.
-   */
-  readonly context?: ContextToken | undefined
-  /** Replicas that must have stored the write before it is acknowledged: 1 <= w <= n. Default: the bucket's `w`. */
-  readonly w?: number | undefined
-  /**
-   * How many of the w must have it at the bucket's `durability`: 0 <= dw <= w. Default: the bucket's `dw`. 0 does not wait for
-   * the disk.
-   */
-  readonly dw?: number | undefined
-  /**
-   * How many of the w must be primaries, the first n nodes of the key: 0 <= pw <= w. Default 0: fallbacks count, so writes go on
-   * while nodes are down.
-   */
-  readonly pw?: number | undefined
-  /**
-   * True waits until the home has the write, so that it survives the loss of this host. For buckets with a home. Fails with `home-pending`
-   * at the timeout: the write has happened here, and gets there later. Default false.
-   */
-  readonly home?: boolean | undefined
-}
-
-export interface PutOptions extends WriteOptions {
-  /** Time to live, in milliseconds. Default: the bucket's `ttl`. */
-  readonly ttl?: Millis | undefined
-  /** When the value expires, in milliseconds since 1970 as of `Date.now()`. Use it in place of `ttl`. */
-  readonly expiresAt?: Millis | undefined
-  /** True keeps the expiry that the key has now. Default false. Not together with `ttl` or `expiresAt`. */
-  readonly keepExpiry?: boolean | undefined
-  /**
-   * Write only when the key has no live value ('absent'), has one ('present'), or was not written since `context` was made
-   * ('unchanged'; without a context: never). Otherwise the put fails with `condition-failed`. One node decides for all writers of
-   * the key; only in an `exact` bucket it does so whatever happens to nodes. Default: write always.
-   * @example await stock.put('lamp', left - 1, { context, condition: 'unchanged' })
-   */
-  readonly condition?: 'absent' | 'present' | 'unchanged' | undefined
-  /** True returns the values that the write has replaced, as `previous`. Default false: it costs a read. */
-  readonly returnPrevious?: boolean | undefined
-}
-
-export interface DeleteOptions extends WriteOptions {
-  /** True returns the values that were deleted, as `previous`. Default false: it costs a read. */
-  readonly returnPrevious?: boolean | undefined
-  /** 'unchanged' deletes only when the key was not written since `context` was made. Others are refused: `option-invalid`. */
-  readonly condition?: PutOptions['condition']
-}
-
-/** Those of `put`, but for what `update` says itself. `timeout` is for all tries together. */
-export interface UpdateOptions extends Omit<PutOptions, 'context' | 'condition' | 'returnPrevious'> {
-  /** How often the value is read and changed at most. Default 1,000. After the last it fails with `condition-failed`. */
-  readonly tries?: number | undefined
-}
-
-export interface UpdateResult<T> {
-  /** With `explain`. */
-  readonly explanation?: Explanation
-  /** False: the function has returned undefined, and the value stays. */
-  readonly written: boolean
-  /** The value that the key has now, undefined for none. */
-  readonly value: T | undefined
-  readonly context: ContextToken | undefined
-  readonly tries: number
-}
-
-export interface GetResult<T> {
-  /** With `explain`. */
-  readonly explanation?: Explanation
-  /**
-   * The live values, the last written at the end: none for an absent key, several after concurrent writes. They are copies, yours
-   * to change. Bytes are Buffers; small ones share an ArrayBuffer, in which each begins at a multiple of 8 (`byteOffset`).
-   */
-  readonly values: readonly T[]
-  /**
-   * The value, or undefined for an absent key. Throws `too-many-siblings` when there are several that differ: use `values` or a
-   * `merge` function.
-   */
-  readonly value: T | undefined
-  /**
-   * Pass it to the put or delete that replaces these values. Undefined for a key that was never written. `{ ...result }` and
-   * postMessage leave it out.
-   */
-  readonly context: ContextToken | undefined
-  /** When the first of the values expires, in milliseconds since 1970. 0: never. */
-  readonly expiresAt: Millis
-}
-
-export interface WriteResult<T> {
-  /** With `explain`. */
-  readonly explanation?: Explanation
-  /**
-   * For the next write of this key by the same writer: it replaces this write and what this write had seen, and no other sibling.
-   */
-  readonly context: ContextToken
-  /** Replicas that had stored the write when it was acknowledged. */
-  readonly w: number
-  /** How many of those had it at `level`. */
-  readonly dw: number
-  /** The bucket's durability. */
-  readonly level: Durability
-  /** Whether the key had a live value before this write. docs/reference/guarantees.md says how certain that is. */
-  readonly existed: boolean
-  /** The live values before this write. Empty unless the write asked with `returnPrevious`. */
-  readonly previous: readonly T[]
-}
-
-/**
- * Properties of a bucket. They are kept in the data directory. One that is left out keeps its value, or takes the cluster's
- * default.
+ * The properties of a bucket, which are stored in the data directory. An omitted property keeps its current
+ * value, or takes the cluster's default.
  */
 export interface BucketProperties {
   /**
-   * What concurrent writes of a key do. 'siblings' keeps all their values, for you to merge; 'last-write-wins' keeps the latest.
-   * A bucket keeps the mode of its first use until it is given another.
+   * How concurrent writes to a key are resolved. `'siblings'` keeps all values for you to merge, and
+   * `'last-write-wins'` keeps the latest. A bucket keeps the mode of its first use until you set another.
+   * @defaultValue 'siblings'
    */
   readonly conflicts: Conflicts
   /**
-   * Copies of each value, on as many nodes: 1 to 16, at most `nodes`. Default 3. When n is raised, the nodes copy earlier values
-   * in the background; until that is done, a read may miss them unless its r is n.
+   * The number of replicas of each value, from 1 to 16 and at most `nodes`. If you raise it, existing values
+   * are copied in the background. Until that finishes, a read may miss them unless its r equals n.
+   * @defaultValue 3
    */
   readonly n: number
   /**
-   * Replicas that must answer a read: 1 <= r <= n. Default 2. With r + w <= n a read may miss the latest writes of other threads.
+   * The number of replicas that must respond to a read, from 1 to n. If r + w <= n, a read may miss the
+   * latest writes of other threads.
+   * @defaultValue 2
    */
   readonly r: number
-  /** Replicas that must have stored a write before it is acknowledged: 1 <= w <= n. Default 2. */
+  /**
+   * The number of replicas that must store a write before it is acknowledged, from 1 to n.
+   * @defaultValue 2
+   */
   readonly w: number
   /**
-   * How many of the w must have it at `durability`: 0 <= dw <= w. Default 1; 0 for 'memory'. With 0, a crash of the process loses
-   * the last milliseconds.
+   * How many of the `w` replicas must store a write at the `durability` level, from 0 to w. With 0, a process
+   * crash loses the last few milliseconds of writes.
+   * @defaultValue 1, or 0 if `durability` is 'memory'
    */
   readonly dw: number
   /**
-   * Default 'disk' with a data directory, otherwise 'memory': nothing is written to disk, and the end of the process loses the
-   * bucket. After a change to 'memory', earlier values stay on disk until they are replaced or deleted.
+   * What a durable write survives. With `'memory'`, nothing is written to disk, and the bucket's data is lost
+   * when the process exits. After a change to `'memory'`, existing values stay on disk until they are
+   * replaced or deleted.
+   * @defaultValue 'disk' with a data directory, otherwise 'memory'
    */
   readonly durability: Durability
   /**
-   * Entries that the version clock of a key keeps: 1 to 40. Default 10. Each stands for the writes of one node between two
-   * restarts and takes 13 bytes or more. Raise it for keys that outlive many restarts: after a cut, a node that was down may show
-   * a replaced value again, until the next put with a context.
+   * The number of entries at which a key's version clock is pruned, from 1 to 40. Each entry covers the
+   * writes of one node between two restarts, and takes at least 13 bytes. Raise it for keys that outlive many
+   * restarts: after pruning, a node that was down may show a replaced value again, until the next put with a
+   * context.
+   * @defaultValue 10, or 32 in a bucket with a home
    */
   readonly clockEntries: number
   /**
-   * How long a value lives when its put says nothing about expiry, in milliseconds. Default 0: it does not expire. A put with
-   * `ttl: Infinity` writes a value that stays.
+   * The time to live of values whose put sets no expiry, in milliseconds. With 0, they never expire. A put
+   * can opt out with `ttl: Infinity`.
+   * @defaultValue 0
    */
   readonly ttl: Millis
   /**
-   * Bytes that the bucket may take in the memory of all nodes together: 1 MiB or more, for keys, values, copies and 28 bytes
-   * for each copy. Beyond, it evicts its own values, and it never takes room from another bucket. All such buckets together may
-   * take three quarters of the nodes' memory. Default 0: the bucket shares what those leave.
+   * The bucket's memory budget in bytes across all nodes, at least 1 MiB. It counts the key, the value and 28
+   * bytes for every replica. The bucket evicts its own values to stay within the budget, and never takes
+   * memory from another bucket. All budgets together can reserve three quarters of the nodes' memory. With 0,
+   * the bucket shares the unreserved memory.
+   * @defaultValue 0
    */
   readonly memory?: number
   /**
-   * True: all requests for a key seem to happen one after the other, also while nodes die, stall or join (linearizability). For locks,
-   * stock and bookings. It needs a cluster with `dir`, keeps the last write, and waits for the disks of w replicas. `getSync`, `getMany`
-   * and listings read as in other buckets. Fixed at the first use of the bucket, as n and w are then. Default false.
+   * Makes the requests for each key linearizable, even while nodes crash, stall or join. Use it for locks,
+   * stock and bookings. An exact bucket needs a cluster with `dir`, keeps the last write, and waits for the
+   * disks of w replicas. `getSync`, `getMany` and listings behave as in other buckets. This property, n and w
+   * are fixed at the bucket's first use.
+   * @defaultValue false
    */
   readonly exact?: boolean
   /**
-   * 'all': several hosts share the bucket, by the `home` of their clusters, and each holds all of it. It is written to disk, and has no
-   * counters, maps and sets. Default 'none'.
+   * `'all'` replicates the whole bucket to every host that shares the cluster's `home`. Such a bucket must be
+   * stored on disk, and does not support counters, maps or sets.
+   * @defaultValue 'none'
    */
   readonly home?: 'all' | 'none'
   /**
-   * Orders for `range`, by name: each a list of fields of the values, such as `['customer', 'address.city']`. A value without one of them
-   * is not in that order. For buckets that keep the last write. Default: none.
+   * Secondary indexes for `range`, by name. Each is a list of fields, such as `['customer', 'address.city']`.
+   * A value that lacks one of the fields is left out of that index. Requires a last-write-wins or exact
+   * bucket.
    */
   readonly indexes?: Readonly<Record<string, readonly string[]>>
 }
 
+/** Options for `cluster.bucket`: the stored properties, plus settings of the returned object. */
 export interface BucketOptions<T, Index extends string = string> extends Partial<BucketProperties> {
+  /** Secondary indexes for `range`, by name, such as `{ byCity: ['address.city'] }`. */
   readonly indexes?: IndexesOf<T, Index>
   /**
-   * Makes one value of two siblings when they are read. It must be commutative, associative and idempotent: test yours with
-   * `checkMerge`.
+   * Merges two siblings into one value when they are read. It must be commutative, associative and
+   * idempotent; test it with `checkMerge`.
    * @example merge: (a, b) => [...new Set([...a, ...b])].sort()
    */
   readonly merge?: (a: T, b: T) => T
   /**
-   * How values become bytes. 'auto' (default) takes bytes, strings and plain data: objects, arrays, numbers, 64-bit bigints,
-   * dates, bytes and null. An instance of a class is stored as its fields, or as what its `toJSON` returns. What would come back
-   * changed, such as a Map, is refused with `value-invalid`. 'bytes' takes and returns Uint8Arrays only.
+   * How values are serialized. `'auto'` accepts bytes, strings and plain data: objects, arrays, numbers,
+   * 64-bit bigints, dates and null. A class instance is stored as its fields, or as the result of its
+   * `toJSON`. A value that would not survive the round trip, such as a Map, is refused with `value-invalid`.
+   * `'bytes'` accepts and returns only Uint8Arrays.
+   * @defaultValue 'auto'
    */
   readonly codec?: 'auto' | 'bytes'
 }
 
-/** An entry of `putMany`. */
+/** One entry for `putMany`: a key, a value and optionally its own expiry. */
 export type PutEntry<T> =
   | readonly [key: KeyInput, value: T]
   | readonly [key: KeyInput, value: T, expiry: Pick<PutOptions, 'ttl' | 'expiresAt' | 'keepExpiry'>]
 
 /**
- * Keys and values. Failures are `RingspunError`s. `outcome` 'refused': the write had no effect. 'indeterminate' (`deadline`,
- * `quorum-lost`, `coordinator-lost`, `storage-failed`, `aborted-in-flight`): it may have happened, or may yet happen; read the
- * key before you repeat it. You may change arrays, bytes and options as soon as a method has returned.
+ * A named collection of keys and values.
+ *
+ * Methods fail with a `RingspunError`. If its `outcome` is `'refused'`, the write had no effect. If it is
+ * `'indeterminate'` (`deadline`, `quorum-lost`, `coordinator-lost`, `storage-failed`, `aborted-in-flight`),
+ * the write may have taken effect or may still do so; read the key before you retry. Arguments are copied, so
+ * you may modify them as soon as a method returns.
  */
 export interface Bucket<T, Index extends string = string> extends DataTypes, Ranges<T, Index>, Watchable {
+  /** The name that was passed to `cluster.bucket`. */
   readonly name: string
+  /** The bucket's current properties, including defaults. */
   readonly properties: BucketProperties
   /**
-   * Reads a key. An absent key has a result without values. Fails with `unavailable` when fewer than `r` replicas can answer, and
-   * with `deadline`.
+   * Reads a key. For a missing key, the result's `value` is `undefined`. Fails with `unavailable` if fewer
+   * than `r` replicas can respond, and with `deadline` on timeout.
    * @example const { value } = await users.get('ann')
    */
   get(key: KeyInput, options?: ReadOptions): Promise<GetResult<T>>
   /**
-   * The same, at once, from memory. Undefined when that cannot answer: then use `get`. Throws what `get` rejects with.
+   * Reads a key synchronously from shared memory. Returns `undefined` if memory alone cannot answer, in which
+   * case you should call `get`. Throws the same errors as `get`.
    * @example const { value } = users.getSync('ann') ?? (await users.get('ann'))
    */
   getSync(key: KeyInput, options?: ReadOptions): GetResult<T> | undefined
-  /** Whether the key has a live value. */
+  /** Checks whether the key has a value that has not expired. */
   has(key: KeyInput, options?: ReadOptions): Promise<boolean>
   /**
-   * Writes a value. Resolves when `w` replicas have stored it, `dw` of them durably. Refused, for instance, as
-   * `condition-failed`, `value-too-large`, `unavailable` or `overloaded`. Indeterminate: the value may be stored.
+   * Writes a value, and resolves once `w` replicas have stored it, `dw` of them durably. Typical refusals are
+   * `condition-failed`, `value-too-large`, `unavailable` and `overloaded`. After an indeterminate error, the
+   * value may have been stored.
    * @example await users.put('ann', { city: 'Oslo' }, { ttl: 60_000 })
    */
   put(key: KeyInput, value: T, options?: PutOptions): Promise<WriteResult<T>>
   /**
-   * Changes a value in place. `change` gets the value, undefined for none, and returns the next one, or undefined to leave it. When
-   * another write came between, it is called again with the new value. It may be async. Nothing is written when it throws, or when the
-   * time is over before it returns. Indeterminate: the change may have been made.
+   * Reads, modifies and writes a value. `change` receives the current value (or `undefined`), and returns the
+   * new value, or `undefined` to leave the key unchanged. It may be async, and is called again if another
+   * write intervenes. Nothing is written if it throws or the timeout expires before it returns. After an
+   * indeterminate error, the change may have been applied.
    * @example const { written } = await stock.update('lamp', (left = 0) => (left > 0 ? left - 1 : undefined))
    */
   update(
@@ -302,14 +212,15 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
     options?: UpdateOptions,
   ): Promise<UpdateResult<T>>
   /**
-   * Deletes the versions that `context` has seen. Without a context it deletes what a read sees now; values that others write
-   * meanwhile may stay in a bucket of siblings. Deleting an absent key is no error (`existed` is false). Indeterminate: the key
-   * may be deleted.
+   * Deletes the versions that `context` covers or, without a context, those that a read would see now. In a
+   * bucket with siblings, concurrently written values may remain. Deleting a missing key is not an error
+   * (`existed` is false). After an indeterminate error, the key may have been deleted.
    */
   delete(key: KeyInput, options?: DeleteOptions): Promise<WriteResult<T>>
   /**
-   * Changes when a key expires, and keeps its value. `expiresAt` is in milliseconds since 1970; 0: never. Fails with
-   * `condition-failed` when the key has no live value. Indeterminate: the expiry may have changed.
+   * Changes when a key expires, and keeps its value. `expiresAt` is in milliseconds since 1970, or 0 for
+   * never. Fails with `condition-failed` if the key has no value. After an indeterminate error, the expiry
+   * may have changed.
    * @example await sessions.expire('ann', Date.now() + 60_000)
    */
   expire(
@@ -317,97 +228,134 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
     expiresAt: Millis,
     options?: WriteOptions & { readonly returnPrevious?: boolean | undefined },
   ): Promise<WriteResult<T>>
-  /** Reads up to 100,000 keys. Results are in the order of the keys. Rejects with the first error. */
+  /** Reads up to 100,000 keys, and returns the results in the same order. Rejects with the first error. */
   getMany(keys: readonly KeyInput[], options?: ReadOptions): Promise<GetResult<T>[]>
   /**
-   * Writes up to 100,000 entries, one by one, not all or none. Results are in the order of the entries. When only some were
-   * written it fails with `batch-incomplete`: `details` has their number (`written`), the first that failed (`index`) and its
-   * `code`; `cause` is its error. An entry may have an expiry of its own, in place of that in `options`.
+   * Writes up to 100,000 entries, and returns the results in the same order. An entry's own expiry overrides
+   * the one in `options`. The batch is not atomic: if only some entries are written, it fails with
+   * `batch-incomplete`. The error's `details` then contain the number `written`, and the `index` and `code`
+   * of the first failure, whose error is the `cause`.
    * @example await users.putMany([['ann', { city: 'Oslo' }], ['bob', { city: 'Rome' }, { ttl: 60_000 }]])
    */
   putMany(entries: readonly PutEntry<T>[], options?: PutOptions): Promise<WriteResult<T>[]>
-  /** Deletes up to 100,000 keys, each as `delete` does. Results and failures are those of `putMany`. */
+  /**
+   * Deletes up to 100,000 keys, and returns the results in the same order. The batch is not atomic: if only
+   * some keys are deleted, it fails with `batch-incomplete`.
+   */
   deleteMany(
     keys: readonly KeyInput[],
     options?: Omit<WriteOptions, 'context'> & { readonly returnPrevious?: boolean | undefined },
   ): Promise<WriteResult<T>[]>
-  /** One page of keys and values, in no useful order. A key that exists during the whole scan is returned once. */
+  /**
+   * Returns one page of entries, in no particular order. A key that exists throughout the scan is returned
+   * exactly once.
+   */
   scan<K extends keyof KeyTypes = 'bytes'>(options?: PageOptions<K>): Promise<ScanPage<T, K>>
   /**
-   * All keys, a page at a time.
+   * Iterates over all keys in no particular order, fetching them a page at a time.
    * @example for await (const key of users.keys({ prefix: 'an', keyType: 'text' })) console.log(key)
    */
   keys<K extends keyof KeyTypes = 'bytes'>(options?: ScanOptions<K>): AsyncIterable<KeyTypes[K]>
   /**
-   * All keys and values, a page at a time.
+   * Iterates over all entries in no particular order, fetching them a page at a time.
    * @example for await (const { key, value } of users.entries({ keyType: 'text' })) console.log(key, value)
    */
   entries<K extends keyof KeyTypes = 'bytes'>(options?: ScanOptions<K>): AsyncIterable<ListedEntry<T, K>>
-  /** Counts the live keys, or those of a range. The nodes know their number. With a `prefix` alone they look at all keys. */
+  /**
+   * Counts the keys in the bucket or in a range. Counting the whole bucket does not read the keys, but
+   * counting with only a `prefix` visits all of them.
+   */
   count(options?: RangeBounds<Index>): Promise<number>
   /**
-   * Removes all keys, at the price of one small write to disk, and returns how many there were. When it returns, no request of any
-   * thread finds them. It needs no node, but does not count keys of which too few nodes can tell. With a `prefix` it deletes the
-   * keys one by one; an error that is indeterminate may have deleted some.
+   * Removes all keys with one small disk write, and returns how many there were. Once it resolves, no thread
+   * can find them. It works even if nodes are down, but the count then omits keys with too few available
+   * replicas. With a `prefix`, it deletes the keys one by one, so some may have been deleted after an
+   * indeterminate error.
    */
   clear(options?: PrefixOptions): Promise<number>
 }
 
 /**
- * Options of `Cluster.open`. Properties of buckets among them (`n`, `r`, `w`, `durability` ...) are defaults for buckets without
- * their own.
+ * Options for `Cluster.open`. Bucket properties such as `n`, `r`, `w` and `durability` become the defaults
+ * for buckets that do not set their own.
  */
 export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' | 'home' | 'indexes'>> {
   /**
-   * What concurrent writes do in buckets that are used for the first time. Default 'siblings'; the bucket `default` always has
-   * 'last-write-wins'.
+   * How concurrent writes are resolved in newly created buckets. The bucket named `default` always uses
+   * `'last-write-wins'`.
+   * @defaultValue 'siblings'
    */
   readonly conflicts?: Conflicts
   /**
-   * Path of the data directory, made when it does not exist. One process at a time can open it. Default: nothing is written to
-   * disk.
+   * The path of the data directory, which is created if it does not exist. Unless `shared` is set, only one
+   * process can have it open. Without a directory, nothing is written to disk.
    */
   readonly dir?: string
   /**
-   * Nodes, each a worker thread: 1 to 64. Default: one per core, 3 to 16, fewer where memory is short. It counts when the
-   * directory is made; later `admin.plan` adds and removes nodes.
+   * The number of nodes (worker threads), from 1 to 64. It applies when the directory is created; use
+   * `admin.plan` to add or remove nodes later.
+   * @defaultValue one per core, from 3 to 16, and fewer if memory is short
    */
   readonly nodes?: number
-  /** Partitions of the ring: 1 to 65,536. Default 256. Fixed when the directory is made. Use more only for many nodes. */
+  /**
+   * The number of partitions in the ring, from 1 to 65,536. It is fixed when the directory is created. Raise
+   * it only for clusters with many nodes.
+   * @defaultValue 256
+   */
   readonly partitions?: number
-  /** Hash function of the ring. Default 'halfsip'. 'md5' is that of the paper, and slower. Fixed when the directory is made. */
+  /**
+   * The ring's hash function, fixed when the directory is created. `'md5'` is the one in the Dynamo paper,
+   * and is slower.
+   * @defaultValue 'halfsip'
+   */
   readonly hash?: 'halfsip' | 'md5'
   /**
-   * Bytes of memory for objects on each node: 4 MiB to 4,095 MiB. Default 256 MiB, less where all nodes together would take more
-   * than half of the machine's or container's memory. Raise it to serve more keys from memory.
+   * The memory for stored objects on each node, in bytes, from 4 MiB to 4,095 MiB. Raise it to serve more
+   * keys from memory.
+   * @defaultValue 256 MiB, or less if the nodes would take over half of the machine's or container's memory
    */
   readonly memory?: number
-  /** The longest value, in bytes: up to 64 MiB, and a sixteenth of `memory`. Default 1 MiB. */
+  /**
+   * The maximum size of a value in bytes: at most 64 MiB, and at most one sixteenth of `memory`.
+   * @defaultValue 1 MiB
+   */
   readonly valueBytesMax?: number
-  /** Heap that each thread gives to decoded values of its caches, in bytes, about: up to 4 GiB. Default 16 MiB. 0: none, and slower hits. */
+  /**
+   * The approximate heap that each thread uses for decoded cache values, in bytes, up to 4 GiB. With 0, every
+   * hit decodes its value, which is slower.
+   * @defaultValue 16 MiB
+   */
   readonly decodedBytesMax?: number
   /**
-   * How long deleted and expired keys leave a tombstone, in milliseconds, up to one year. Default 600,000 (10 minutes). 0: for
-   * ever. A tombstone always stays until no replica can bring the old value back.
+   * How long a deleted or expired key leaves a tombstone, in milliseconds, up to one year. 0 keeps tombstones
+   * forever. A tombstone is always kept until no replica can bring the old value back.
+   * @defaultValue 600000 (10 minutes)
    */
   readonly reapAfterMs?: Millis
-  /** How often a node exchanges news about members with another, in milliseconds: 10 to 3,600,000. Default 1,000. */
+  /**
+   * The interval at which a node gossips about membership, in milliseconds, from 10 to 3,600,000.
+   * @defaultValue 1000
+   */
   readonly gossipEveryMs?: Millis
   /**
-   * Where requests are coordinated. 'client' (default): in the thread that makes them, which reads from shared memory. 'server':
-   * on a node.
+   * Where requests are coordinated: in the calling thread, which can read shared memory (`'client'`), or on a
+   * node (`'server'`).
+   * @defaultValue 'client'
    */
   readonly routing?: 'client' | 'server'
   /**
-   * The engine by which this host shares buckets with others, as `jetstream` of ringspun/jetstream returns it; or the path of a module
-   * that exports it as `home`. It needs `dir`. Default: none.
+   * The upstream store through which this host shares buckets with other hosts: the result of `jetstream`
+   * from `ringspun/jetstream`, or the path of a module that exports it as `home`. Requires `dir`.
    */
   readonly home?: HomeSettings | string
-  /** Receives log lines. Default: warnings and errors go to standard error. */
+  /** Receives log lines. By default, warnings and errors are written to standard error. */
   readonly log?: (level: 'info' | 'warn' | 'error', text: string) => void
 }
 
-/** Names an open cluster for `Cluster.attach` in another thread of this process. Pass it by `workerData` or `postMessage`. */
+/**
+ * An opaque reference to an open cluster. Pass it through `workerData` or `postMessage` to another thread of
+ * this process, which calls `Cluster.attach` with it.
+ */
 export interface ClusterHandle {
   readonly kind: 'ringspun-cluster'
   readonly format: number
@@ -418,8 +366,8 @@ export interface ClusterHandle {
 }
 
 /**
- * A cluster that another thread has opened, in this process or in one of its own. `close` detaches this thread; the cluster stays open.
- * Membership changes and faults belong to the thread that has opened it.
+ * A cluster that another thread or process has opened. `close` detaches this thread, and leaves it open.
+ * Only the owning thread can change the membership or inject faults.
  */
 export type AttachedCluster = Omit<Cluster, OpenersOnly>
 
@@ -432,16 +380,18 @@ type OpenersOnly = 'admin' | 'faults' | 'handle'
 export type AnyCluster = AttachedCluster &
   Readonly<Record<'faults' | 'handle', never> & { admin: AttachedAdmin }>
 
+/** An open cluster, as returned by `Cluster.open`. */
 export interface Cluster extends AsyncDisposable, Messaging {
-  /** The options in force, defaults included. */
+  /** The effective options, including defaults. */
   readonly options: Readonly<Required<Omit<ClusterOptions, 'dir' | 'log' | 'home'>>> & {
     readonly dir: string | undefined
     /** The module with the settings of the home, if it was given by its path. */
     readonly home?: string
   }
   /**
-   * A bucket, made at its first use. New properties are on disk when it returns, which takes some milliseconds: do not make a
-   * bucket per user. Throws `bucket-invalid`, `option-unknown`, `option-invalid` or `quorum-invalid`.
+   * Returns a bucket, creating it on first use. New properties are written to disk before the call returns,
+   * which takes a few milliseconds, so do not create a bucket per user. Throws `bucket-invalid`,
+   * `option-unknown`, `option-invalid` or `quorum-invalid`.
    * @example const carts = cluster.bucket<string[]>('carts', { conflicts: 'siblings' })
    * @example const orders = cluster.bucket<Order, 'byCity'>('orders', { indexes: { byCity: ['city'] } })
    */
@@ -450,38 +400,42 @@ export interface Cluster extends AsyncDisposable, Messaging {
     options?: BucketOptions<T, Index>,
   ): Bucket<T, Index>
   /**
-   * A cache, made at its first use. All threads of the process share its entries and its options: one that is given later
-   * replaces that which was given earlier. `codec` belongs to this object, and a `tier` to this thread.
+   * Returns a cache, creating it on first use. All threads and processes of the cluster share its entries and
+   * options, and the most recently passed value of an option wins. `codec` and `values` apply only to the
+   * returned object, and `tier` only to this thread.
    * @example const users = cluster.cache<User>('users', { ttl: 60_000, grace: 600_000 })
    */
   cache(name: string, options?: CacheOptions<unknown>): UntypedCache
   cache<T>(name: string, options?: CacheOptions<T>): Cache<T>
-  /** All buckets that were used or given properties. */
+  /** Lists every bucket that has been used or configured. */
   buckets(): readonly { readonly name: string; readonly properties: BucketProperties }[]
   /**
-   * Changes properties of a bucket, keeps the others, and returns all of them. They count at once for every `Bucket` of this
-   * name.
+   * Changes the given properties of a bucket, and returns all of its properties. The change applies
+   * immediately to every `Bucket` object with this name.
    */
   setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties>
-  /** State and counters of all nodes. It reads shared memory, so that a blocked node cannot delay it. */
+  /**
+   * Returns the state and counters of all nodes. It reads shared memory, so a blocked node cannot delay it.
+   */
   status(options?: StatusOptions): ClusterStatus
   /**
-   * Compares all replicas and repairs nothing. By default it reads every object and checks it; `deep: false` compares hash trees,
-   * which is quick, and reads only where they differ.
+   * Compares all replicas without repairing them. By default, it reads and checks every object. With `deep:
+   * false`, it compares hash trees, which is fast, and reads only the objects where they differ.
    */
   verify(options?: RequestOptions & { readonly deep?: boolean }): Promise<Comparison>
   /**
-   * Lets other threads of this process use the cluster, up to 16 at once.
+   * Returns a handle with which up to 128 other threads of this process can attach to the cluster.
    * @example new Worker('./worker.js', { workerData: cluster.handle() }) // there: await Cluster.attach(workerData)
    */
   handle(): ClusterHandle
-  /** Members, repair and hints. */
+  /** Operator functions: membership changes, repair, backup and hints. */
   readonly admin: Admin
-  /** Faults on purpose, for tests. */
+  /** Fault injection, for tests. */
   readonly faults: Faults
   /**
-   * Waits up to 10 seconds for open requests, brings everything to disk and ends the threads. The process cannot end by itself
-   * before. Fails with `storage-failed` when a node could not do so.
+   * Shuts the cluster down gracefully: waits up to 10 seconds for in-flight requests, syncs everything to
+   * disk, and stops the threads. The process cannot exit on its own until this is called. Fails with
+   * `storage-failed` if a node could not sync its data.
    */
   close(): Promise<void>
 }

@@ -2,7 +2,7 @@
 
 export type { Arrivals, Rate } from './arrivals.js'
 export { runByTurns, runLoad } from './load.js'
-export type { Latencies, Versions } from './measured.js'
-export type { LoadOptions, Phase } from './options.js'
+export type { Kind, Latencies, Versions } from './measured.js'
+export type { LoadOptions, OnRow, Phase } from './options.js'
 export type { Check, EventReport, LoadReport, ProcessorTime, Row, ServiceLevelResult } from './scale.js'
 export type { Moment, Operation, Workload, WorkloadKind, WorkloadSettings } from './workload.js'

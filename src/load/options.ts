@@ -23,62 +23,83 @@ import type { TargetInput } from './targets/connection.js'
 import type { Workload, WorkloadKind } from './workload.js'
 import { parseWorkload, workloadDefault } from './workload-source.js'
 
-/** `latencies`: of the operations that succeeded, in nanoseconds. */
+/** Receives one second's metrics, and the latencies of its successful operations in nanoseconds. */
 export type OnRow = (row: Row, latencies: RecordableHistogram) => void
 
+/** Options for `runLoad`. */
 export interface LoadOptions {
   /**
-   * An open cluster; options of one that is opened for the run and closed after it; `'cluster:'` for one with defaults; `'empty:'`
-   * answers at once and measures the generator alone.
+   * What to put under load: an open cluster, the options for a temporary cluster, or a URL. `'cluster:'`
+   * opens a cluster with default options, and `'empty:'` responds immediately, which measures the generator's
+   * own overhead.
    */
   readonly target: TargetInput
   /**
-   * A name (`ringspun load --list` shows them), or the path of a module that exports `workload`, also with parameters:
-   * 'cart:robots=0.1'. An object runs in the calling
-   * thread, because functions cannot be sent to another. Default 'ycsb-a'.
+   * The name of a built-in workload (see `ringspun load --list`), or the path of a module that exports
+   * `workload`, optionally with parameters: `'cart:robots=0.1'`. A workload object runs in the calling
+   * thread, because functions cannot be sent to other threads.
+   * @defaultValue 'ycsb-a'
    */
   readonly workload?: string | Workload | WorkloadKind
-  /** Of the workload: see `ringspun load --list`. */
+  /** The workload's parameters, as listed by `ringspun load --list`. */
   readonly parameters?: Readonly<Record<string, string | number>>
-  /** How long to measure: above 0, up to 86,400. Default 10. */
+  /**
+   * How long to measure, in seconds: more than 0, and up to 86,400.
+   * @defaultValue 10
+   */
   readonly seconds?: number
-  /** Load before measuring begins, in seconds: code is compiled, connections are opened. Default 1. */
+  /**
+   * How long to run before measuring, in seconds, so that code is compiled and connections are open.
+   * @defaultValue 1
+   */
   readonly warmUpSeconds?: number
   /**
-   * Of all random numbers. The same seed gives the same operations in the same order for each thread, unless the workload goes by
-   * answers (`cart`, `ycsb-d`) or by the time. Default 1.
+   * The random seed. The same seed produces the same operations in each thread, unless the workload depends
+   * on responses (`cart`, `ycsb-d`) or on time.
+   * @defaultValue 1
    */
   readonly seed?: number
-  /** Client threads: 1 to 64, and 16 for a cluster. Default 1. */
+  /**
+   * The number of client threads, from 1 to 64, and at most 16 for a cluster.
+   * @defaultValue 1
+   */
   readonly threads?: number
   /**
-   * Operations that a thread has open at any time: 1 to 65,536. Default 64. With `arrivals` the most that it may have open, 4,096
-   * by default: further ones wait, and the wait counts.
+   * The operations that each thread keeps in flight, from 1 to 65,536. With `arrivals`, this is an upper
+   * limit: further operations are queued, and their latency includes the wait.
+   * @defaultValue 64, or 4096 with `arrivals`
    */
   readonly inFlight?: number
   /**
-   * When operations begin. A number is a rate a second, at random intervals; a text is one that
-   * `ringspun load --rate` takes. Default: each when another has ended.
+   * The request schedule for an open loop: a rate per second at random intervals, or a string in the format
+   * of `ringspun load --rate`. By default, each operation starts when another one completes.
    */
   readonly arrivals?: number | string | Arrivals
   /**
-   * With `arrivals`, where latencies begin. 'due' (default): when the operation was due. 'release': when the thread that stands for the
-   * users has released it. That thread waits for no answer, but wakes late on a busy machine: use it to compare targets there.
+   * With `arrivals`, whether latency is measured from when an operation was due (`'due'`), or from when the
+   * pacing thread released it (`'release'`). That thread never waits for responses, but wakes late on a busy
+   * machine, so use `'release'` to compare targets there.
+   * @defaultValue 'due'
    */
   readonly latenciesFrom?: 'due' | 'release'
-  /** Keys that exist before the run begins: 1 to 100,000,000. Default 10,000. */
+  /**
+   * The number of keys written before the run, from 1 to 100,000,000.
+   * @defaultValue 10000
+   */
   readonly keys?: number
-  /** What happens to the nodes during the run, such as `['10s kill node 2']`. Only for clusters. */
+  /** Faults and membership changes during the run, such as `['10s kill node 2']`. Only for clusters. */
   readonly events?: readonly string[]
-  /** Latencies that must hold, such as `['p99.9=20ms@5000rps']`: see `problems` of the report. */
+  /**
+   * Latency targets, such as `['p99.9=20ms@5000rps']`. A missed target is listed in the report's `problems`.
+   */
   readonly sla?: readonly string[]
-  /** Properties of the bucket in a cluster. They override those of the workload. */
+  /** Bucket properties for a cluster target. They override those of the workload. */
   readonly bucket?: Partial<BucketProperties>
-  /** Called when the run begins to write the initial keys, to measure, and to read back what was written. */
+  /** Called when the run starts writing the initial keys, measuring, and verifying. */
   readonly onPhase?: (phase: Phase) => void
-  /** Called after each second. */
+  /** Called once per second with that second's metrics. */
   readonly onRow?: OnRow
-  /** Aborting it ends the run early, with its report. */
+  /** Stops the run early. The report is still returned. */
   readonly signal?: AbortSignal
 }
 

@@ -19,25 +19,27 @@ import type { SharedCluster } from './shared-cluster.js'
 import { openHandle } from './thread-links.js'
 
 /**
- * Opens a cluster in this process or in one of its own, or attaches to one that another thread has opened.
- *
+ * Opens a cluster, or attaches to one that another thread has opened.
  * @example
  * await using cluster = await Cluster.open({ dir: './data', nodes: 4 })
  * const carts = cluster.bucket<Cart>('carts', { conflicts: 'siblings' })
  */
 export const Cluster: {
   /**
-   * Starts the nodes, each on a worker thread, and restores what the data directory holds. The process stays alive until
-   * `close()`. Fails with `option-unknown`, `option-invalid` or `quorum-invalid` for wrong options; with `data-dir-locked` when
-   * another process has the directory open; with `data-dir-layout` when it was made with other `nodes`, `partitions` or `hash`; with
-   * `storage-unavailable` when the system lacks what a data directory needs; with `home-mismatch`, `home-invalid` or `unavailable` when
-   * the `home` cannot be that of this directory, or does not answer the first time.
+   * Starts the nodes, each on a worker thread, and recovers the contents of the data directory. The process
+   * stays alive until `close()`.
    *
-   * With `shared: true` the cluster is used together with other processes of this machine: each calls this with the same `dir`. The first
-   * call begins a process that holds the nodes. It ends some time after the last process has called `close()` or ended. When it ends
-   * earlier, another is begun, and requests go on. Fails as above, and with `holder-version` when the others use another version of
-   * ringspun. A thread may open the same directory any number of times: the results share one attachment, and
-   * each is closed separately.
+   * With `shared: true`, every process on this machine that opens the same `dir` uses the same cluster. The
+   * first call starts a background holder process, which exits some time after its last client has left. If
+   * the holder dies, another one is started and requests continue. A thread may open the same directory any
+   * number of times: the results share one attachment, and each is closed separately.
+   *
+   * Invalid options fail with `option-unknown`, `option-invalid` or `quorum-invalid`. The call fails with
+   * `data-dir-locked` if another process has the directory open, `data-dir-layout` if the directory was
+   * created with different `nodes`, `partitions` or `hash`, `storage-unavailable` if the system cannot
+   * support a data directory, and `holder-version` if other processes run a different version of ringspun. A
+   * `home` that is wrong, or unreachable on first use, causes `home-mismatch`, `home-invalid` or
+   * `unavailable`.
    *
    * @example
    * await using cluster = await Cluster.open({ dir: './data', shared: true })
@@ -46,10 +48,9 @@ export const Cluster: {
     options?: OpenOptions<Shared>,
   ) => Promise<OpenedCluster<Shared>>
   /**
-   * Uses the cluster of another thread of this process, by its handle. This thread has its own connections to the nodes and its
-   * own reads from shared memory. The use ends with `close()`, with this thread, or with the cluster. Fails with
-   * `handle-invalid`, `too-many-clients` or `closed`.
-   *
+   * Attaches to a cluster that another thread of this process has opened. This thread gets its own
+   * connections to the nodes, and reads shared memory directly. It is detached by `close()`, when the thread
+   * exits, or when the cluster closes. Fails with `handle-invalid`, `too-many-clients` or `closed`.
    * @example
    * const worker = new Worker('./worker.js', { workerData: cluster.handle() })
    * // worker.js

@@ -45,13 +45,14 @@ export interface Step {
   readonly versions: readonly Version[]
 }
 
+/** One version of a key, as shown in an explanation. */
 export interface Version {
-  /** When it was written, in milliseconds since 1970, by the clock of its writer. Of two versions, the later one wins. */
+  /** When the version was written, in milliseconds since 1970, by the writer's clock. */
   readonly writtenAt: Millis
-  /** The write event, which is unique: `ACTOR:COUNTER`. */
+  /** The unique identifier of the write, as `ACTOR:COUNTER`. */
   readonly id: string
   readonly isDeleted: boolean
-  /** When the value expires, 0 for never. */
+  /** When the value expires, in milliseconds since 1970, or 0 for never. */
   readonly expiresAt: Millis
   readonly bytes: number
 }

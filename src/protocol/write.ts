@@ -15,7 +15,7 @@ import type { Incarnation, Key, Millis, NodeId } from '../base/units.js'
 import type { ClockEntry, Conflicts, Context, Stamp } from '../versions/object.js'
 import type { Get } from './read.js'
 
-/** Durability of a copy. memory: in the node's object buffer. os: written to the redo log. disk: fsynced. */
+/** How durable a replica is: in the node's memory, written to its log (`'os'`), or fsynced (`'disk'`). */
 export type Level = 'memory' | 'os' | 'disk'
 
 /** After so long a silence the gateway sends the put to another coordinator too. Longer than a pause of the garbage collector. */

@@ -11,46 +11,57 @@ import { type BucketSettings, type PlanOptions, planOf } from './plan.js'
 import { type RunOutcome, runPlan } from './run.js'
 import { commandOf } from './shrink.js'
 
+export type { Application, BucketSettings, RunOutcome, Violation }
+
+/** Options for `simulate`. */
 export interface SimulateOptions<Value, Change> {
-  /** How many seeds; 100 when left out. */
+  /**
+   * The number of seeds to run.
+   * @defaultValue 100
+   */
   readonly seeds?: number
-  /** The first of them; 1 when left out. */
+  /**
+   * The first seed.
+   * @defaultValue 1
+   */
   readonly from?: number
-  /** 2 to 16; drawn from the seed, 3 to 6, when left out. */
+  /** The number of nodes, from 2 to 16. By default, the seed picks 3 to 6. */
   readonly nodes?: number
-  /** Copies of each key, at most as many as nodes; mostly 3 when left out. */
+  /** The number of replicas of each key, at most `nodes`. By default, it is usually 3. */
   readonly copies?: number
-  /** What the clients do: an application's own values and changes. Left out: a mix of what is built in. */
+  /** Your application's values and changes. By default, the clients run a mix of built-in workloads. */
   readonly application?: Application<Value, Change>
-  /** How its bucket asks for copies; drawn from the seed where left out. */
+  /** The quorums and conflict mode of the application's bucket. The seed picks any that are omitted. */
   readonly bucket?: BucketSettings
-  /** Told after each seed. */
+  /** Called after each seed. */
   readonly progress?: (outcome: RunOutcome) => void
 }
 
 export interface SimulateFailure {
   readonly seed: number
   readonly violations: readonly Violation[]
-  /** Repeats the run of a built-in mix; the application's own is repeated by `seeds: 1, from: seed`. */
+  /**
+   * The command that replays a built-in workload. To replay your own application, use `seeds: 1, from: seed`.
+   */
   readonly command: string
 }
 
 export interface SimulateReport {
   readonly seeds: number
   readonly failures: readonly SimulateFailure[]
-  /** Milliseconds of virtual time, over all seeds. */
+  /** The simulated time over all seeds, in milliseconds. */
   readonly virtualMs: number
-  /** Writes by what became of them, and reads. */
+  /** The number of reads, and the number of writes by outcome. */
   readonly outcomes: RunOutcome['outcomes']
   /** How often each kind of fault happened. */
   readonly faults: Readonly<Record<string, number>>
 }
 
 /**
- * Runs the cluster from one seed after the other under faults of the network, of disks, of threads and of the whole
- * process, and checks each run: nothing acknowledged is lost (as far as `dw` and level promise for what failed),
- * nothing comes from nowhere or comes back, siblings are exactly the concurrent writes, replicas become equal.
- * Takes about a tenth of a second a seed.
+ * Runs a simulated cluster for each seed, with network, disk, thread and process faults. It checks that no
+ * acknowledged write is lost (as far as `dw` and the durability level guarantee), that no value appears from
+ * nowhere or returns after being replaced, that siblings are exactly the concurrent writes, and that the
+ * replicas converge.
  */
 export function simulate<Value = unknown, Change = unknown>(
   options: SimulateOptions<Value, Change> = {},

@@ -67,7 +67,9 @@ export interface StoredObject {
   encoded?: Uint8Array
 }
 
-/** siblings: keep all concurrent values. last-write-wins: keep the one with the greatest stamp. */
+/**
+ * How concurrent writes are resolved: keep all values as siblings, or keep the one with the latest timestamp.
+ */
 export type Conflicts = 'siblings' | 'last-write-wins'
 
 /**

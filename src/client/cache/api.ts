@@ -4,7 +4,7 @@ import type { Millis } from '../../base/units.js'
 import type { Explanation } from '../api-reports.js'
 
 /** A cache key, given as a string or as bytes. */
-type CacheKey = string | Uint8Array
+export type CacheKey = string | Uint8Array
 
 /**
  * How long a cache entry can be used. It is kept for `ttl` plus the longer of `stale` and `grace`. Each

@@ -3,10 +3,10 @@
 import type { Millis } from '../../base/units.js'
 
 /** A key, field or set member, given as a string or as bytes. */
-type Name = string | Uint8Array
+export type DataName = string | Uint8Array
 
 /** Options that limit the wait for an operation on a counter, map or set. */
-interface WaitOptions {
+export interface DataWaitOptions {
   /**
    * How long to wait before failing with `deadline`, in milliseconds.
    * @defaultValue 5000
@@ -17,7 +17,7 @@ interface WaitOptions {
 }
 
 /** Options for reading a counter, map or set. */
-interface LookOptions extends WaitOptions {
+export interface DataReadOptions extends DataWaitOptions {
   /**
    * The number of replicas that must respond, from 1 to n.
    * @defaultValue the bucket's `r`
@@ -29,7 +29,7 @@ interface LookOptions extends WaitOptions {
  * Options for changing a counter, map or set. A refused change had no effect, and an indeterminate one may
  * have been applied.
  */
-export interface ChangeOptions extends WaitOptions {
+export interface ChangeOptions extends DataWaitOptions {
   /**
    * The time to live of a key that this change creates, in milliseconds. An existing key keeps its expiry;
    * use `bucket.expire` to change that.
@@ -80,7 +80,7 @@ export interface Counter {
    */
   add(amount?: number, options?: AddOptions): Promise<number>
   /** Returns the current value, or 0 if the key is missing. */
-  get(options?: LookOptions): Promise<number>
+  get(options?: DataReadOptions): Promise<number>
 }
 
 /**
@@ -90,24 +90,28 @@ export interface Counter {
  */
 export interface DataMap<T = unknown> {
   /** Returns the value of a field, or `undefined` if it is missing. */
-  get(field: Name, options?: LookOptions): Promise<T | undefined>
+  get(field: DataName, options?: DataReadOptions): Promise<T | undefined>
   /** Returns all fields, or an empty object if the key is missing. */
-  all(options?: LookOptions): Promise<Record<string, T>>
+  all(options?: DataReadOptions): Promise<Record<string, T>>
   /**
    * Writes fields, and returns how many of them are new.
    * @example await bucket.map('ann').put({ city: 'Oslo', age: 33 })
    */
   put(fields: Readonly<Record<string, T>>, options?: ChangeOptions): Promise<number>
   /** Deletes fields, and returns how many of them existed. An empty map counts as a missing key. */
-  delete(fields: Name | readonly Name[], options?: ChangeOptions): Promise<number>
+  delete(fields: DataName | readonly DataName[], options?: ChangeOptions): Promise<number>
   /** Adds an integer (1 by default) to a numeric field, and returns the new value. */
-  add(field: Name, amount?: number, options?: AddOptions): Promise<number>
+  add(field: DataName, amount?: number, options?: AddOptions): Promise<number>
   /**
    * Adds members to a set-valued field, and returns how many are new. `get` returns such a field as an array.
    */
-  addTo(field: Name, members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
+  addTo(field: DataName, members: DataName | readonly DataName[], options?: ChangeOptions): Promise<number>
   /** Removes members from a set-valued field, and returns how many of them existed. */
-  deleteFrom(field: Name, members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
+  deleteFrom(
+    field: DataName,
+    members: DataName | readonly DataName[],
+    options?: ChangeOptions,
+  ): Promise<number>
 }
 
 /**
@@ -119,15 +123,15 @@ export interface DataSet {
    * Adds members, and returns how many are new.
    * @example await bucket.set('tags').add(['red', 'green'])
    */
-  add(members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
+  add(members: DataName | readonly DataName[], options?: ChangeOptions): Promise<number>
   /** Removes members, and returns how many of them existed. An empty set counts as a missing key. */
-  delete(members: Name | readonly Name[], options?: ChangeOptions): Promise<number>
+  delete(members: DataName | readonly DataName[], options?: ChangeOptions): Promise<number>
   /** Checks whether the set contains the member. */
-  has(member: Name, options?: LookOptions): Promise<boolean>
+  has(member: DataName, options?: DataReadOptions): Promise<boolean>
   /** Returns all members as strings, sorted by their bytes. */
-  all(options?: LookOptions): Promise<string[]>
+  all(options?: DataReadOptions): Promise<string[]>
   /** Returns the number of members. */
-  size(options?: LookOptions): Promise<number>
+  size(options?: DataReadOptions): Promise<number>
 }
 
 /**
@@ -136,9 +140,9 @@ export interface DataSet {
  */
 export interface DataTypes {
   /** Returns the counter stored under this key. */
-  counter(key: Name): Counter
+  counter(key: DataName): Counter
   /** Returns the map stored under this key. */
-  map<F = unknown>(key: Name): DataMap<F>
+  map<F = unknown>(key: DataName): DataMap<F>
   /** Returns the set stored under this key. To write a plain value, use `put` instead. */
-  set(key: Name): DataSet
+  set(key: DataName): DataSet
 }
