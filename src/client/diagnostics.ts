@@ -7,53 +7,37 @@ import { isCacheBucket } from './keys.js'
 
 const calls = tracingChannel<unknown, object>('ringspun:request')
 
-/** The methods that `observe` publishes. A `deleteMany` is a `delete` for each key. */
-const methods = {
-  bucket: [
-    'get',
-    'put',
-    'update',
-    'delete',
-    'expire',
-    'getMany',
-    'putMany',
-    'scan',
-    'range',
-    'count',
-    'clear',
-  ],
-  cache: ['getOrSet', 'getOrSetMany', 'get', 'set', 'delete', 'invalidate', 'clear'],
-  /** The waits for the home of a bucket, as calls of their own. */
-  homed: ['refreshFromHome', 'carryToHome'],
-}
-
 interface Observed {
   readonly name: string
 }
 
-type Method = (...args: readonly unknown[]) => Promise<unknown>
-
 /**
- * Publishes the calls of a class, for tracers that draw spans: `{ operation, bucket or cache, key or keys }`, to which the channel adds
- * `result` or `error`.
+ * Calls a method, and publishes the call for tracers that draw spans. The message is
+ * `{ operation, bucket or cache, key or keys }`, to which the channel adds `result` or `error`. The arguments
+ * are passed one by one, so that a call without a tracer allocates nothing.
  */
-export function observe(type: { readonly prototype: Observed }, kind: keyof typeof methods): void {
-  const prototype = type.prototype as unknown as Record<string, Method>
-  const owner = kind === 'cache' ? 'cache' : 'bucket'
-  for (const operation of methods[kind]) {
-    const method = prototype[operation] as Method
-    // Three parameters, because an array of them would be allocated for each call.
-    prototype[operation] = function (this: Observed, first?: unknown, second?: unknown, third?: unknown) {
-      if (!calls.hasSubscribers || isCacheBucket(this.name)) return method.call(this, first, second, third)
-      const call = { operation, [owner]: this.name, ...keysIn(first) }
-      let made: Promise<unknown> | undefined
-      const traced = calls.tracePromise(() => {
-        made = method.call(this, first, second, third)
-        return made
-      }, call)
-      return operation === 'range' ? withEntries(traced, made) : traced
-    }
-  }
+export function traced<S extends Observed, R extends Promise<unknown>, A, B, C>(
+  owner: 'bucket' | 'cache',
+  self: S,
+  operation: string,
+  method: (this: S, first: A, second: B, third: C) => R,
+  first?: A,
+  second?: B,
+  third?: C,
+): R {
+  if (!calls.hasSubscribers || isCacheBucket(self.name))
+    return method.call(self, first as A, second as B, third as C)
+  const call = { operation, [owner]: self.name, ...keysIn(first) }
+  return publish(call, method.bind(self, first as A, second as B, third as C))
+}
+
+function publish<R extends Promise<unknown>>(call: { readonly operation: string }, run: () => R): R {
+  let made: R | undefined
+  const promise = calls.tracePromise(() => {
+    made = run()
+    return made
+  }, call)
+  return (call.operation === 'range' ? withEntries(promise, made) : promise) as R
 }
 
 /** A range is both a promise of its first page and an async iterable of its entries. */

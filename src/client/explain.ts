@@ -1,8 +1,6 @@
-// One request explained: which nodes should hold its key, which were asked, what each answered and when, which version won, and what
-// threads have decided meanwhile.
-//
-// The option `explain` fails the check of options, which every request with options passes. Only then is it looked at, so that other
-// requests pay nothing. The request itself goes by messages, which all threads note for its key (protocol/explain.ts).
+// Implements the option `explain`: which nodes should hold the key, which were asked, what each answered and
+// when, which version won, and what the threads decided in the meantime. The request uses messages, and every
+// thread records the messages for its key (protocol/explain.ts).
 
 import { randomBytes } from 'node:crypto'
 import { inspect } from 'node:util'
@@ -24,53 +22,30 @@ import type { CacheGetOptions, Hit, Loader } from './cache/api.js'
 import { copyKey } from './call-arguments.js'
 import type { ClusterCore } from './core.js'
 import { cacheBucket } from './keys.js'
-import { checkFlag } from './option-checks.js'
-import type { Requests } from './requests/requests.js'
 
 /** A node that does not answer in this time is explained without what it has noted. */
 const silentMsMax: Millis = 250
 /** How long answers are awaited that the request did not need. */
 const restMsMax: Millis = 200
 
-export interface ExplainedBucket {
-  readonly name: string
-  readonly types: { readonly core: ClusterCore }
-}
-
-/**
- * Explains a request whose options were refused for `explain`, and rejects with any other error. `run` makes the request on a bucket that
- * sends it when all threads take notes.
- */
-export async function explainOr<B extends ExplainedBucket, O extends object, R extends object>(
-  error: unknown,
-  bucket: B,
+/** Explains a call for one key. `run` is called at once, and must not send anything before `ready` resolves. */
+export function explainCall<R extends object>(
+  core: ClusterCore,
+  bucket: string,
   operation: string,
   key: KeyInput,
-  options: O,
-  run: (bucket: B, options: O) => Promise<R>,
+  run: (ready: Promise<void>) => Promise<R>,
 ): Promise<R> {
-  if (!isForExplain(error)) throw error
-  const { explain, ...others } = options as O & { readonly explain?: boolean }
-  const plain = others as unknown as O
-  if (!checkFlag('explain', explain)) return run(bucket, plain)
-  const { core } = bucket.types
-  const subject = subjectOf(core, bucket.name, key)
-  const notes = new Notes(core, bucket.name, operation, subject)
-  if (operation === 'get') notes.remarks.push(inMemory(core, bucket.name, subject.words))
-  // Without shared memory the bucket reads by messages.
-  const none = { value: undefined }
-  const noted: unknown = Object.create(core, {
-    requests: { value: notes.requests() },
-    shared: none,
-    group: none,
-  })
-  return withExplanation(notes, () => run(Object.create(bucket, { core: { value: noted } }) as B, plain))
+  const subject = subjectOf(core, bucket, key)
+  const notes = new Notes(core, bucket, operation, subject)
+  if (operation === 'get') notes.remarks.push(inMemory(core, bucket, subject.words))
+  return withExplanation(notes, () => run(notes.begin()))
 }
 
 async function withExplanation<R extends object>(notes: Notes, run: () => Promise<R>): Promise<R> {
   try {
     const result = await run()
-    return Object.defineProperty(result, 'explanation', { value: await notes.explain('answered') })
+    return Object.assign(result, { explanation: await notes.explain('answered') })
   } catch (failure) {
     if (!(failure instanceof RingspunError)) throw failure
     const explanation = await notes.explain(`${failure.code}: ${failure.message}`)
@@ -90,9 +65,9 @@ export function explainPage<R extends { readonly entries: readonly unknown[] }>(
     key: prefix as Key,
     hash: 0,
   })
-  const noted = Object.create(core, { requests: { value: notes.requests() } }) as ClusterCore
   return withExplanation(notes, async () => {
-    const page = await run(noted)
+    await notes.begin()
+    const page = await run(core)
     notes.remarks.push(
       'the nodes propose keys from their sorted lists, and each is read as by a get',
       `the page has ${page.entries.length} entries: deleted and changed ones are left out`,
@@ -107,25 +82,18 @@ interface ExplainedCache<T> {
   getOrSet(key: KeyInput, load: Loader<T>, options: CacheGetOptions): Promise<T>
 }
 
-/** The same for a call of a cache, whose explanation goes to a function: a value may be a number. */
-export async function explainLoadOr<T>(
-  error: unknown,
+/** Explains `getOrSet`. The explanation goes to a callback, because the result may be a primitive. */
+export async function explainLoad<T>(
   cache: ExplainedCache<T>,
   core: ClusterCore,
-  stored: (key: KeyInput) => KeyInput,
+  stored: KeyInput,
   key: KeyInput,
   load: Loader<T>,
   { explain, ...others }: CacheGetOptions,
 ): Promise<T> {
-  if (!isForExplain(error)) throw error
-  if (typeof explain !== 'function')
-    throw new RingspunError(
-      'option-invalid',
-      'explain of a cache must be a function that gets the explanation',
-    )
   const own = copyKey(key)
   const bucket = cacheBucket(cache.name)
-  const subject = subjectOf(core, bucket, stored(own))
+  const subject = subjectOf(core, bucket, stored)
   const notes = new Notes(core, bucket, 'getOrSet', subject, `the cache ${cache.name}`)
   await notes.begin()
   const before = cache.peek(own)
@@ -144,7 +112,7 @@ export async function explainLoadOr<T>(
   }
   const tell = async (outcome: string) => {
     notes.remarks.push(had ?? none, loading)
-    explain(await notes.explain(outcome))
+    explain?.(await notes.explain(outcome))
   }
   const value = await cache.getOrSet(own, noted, others).catch(async (failure: unknown) => {
     await tell(failure instanceof Error ? failure.message : String(failure))
@@ -152,12 +120,6 @@ export async function explainLoadOr<T>(
   })
   await tell('answered')
   return value
-}
-
-function isForExplain(error: unknown): boolean {
-  return (
-    error instanceof RingspunError && error.code === 'option-unknown' && error.details['option'] === 'explain'
-  )
 }
 
 /** What all threads take notes of. */
@@ -208,20 +170,6 @@ class Notes {
   async begin(): Promise<void> {
     await this.begun
     this.sentAt ||= now()
-  }
-
-  /** Those of the cluster, which wait until all threads take notes. */
-  requests(): Requests {
-    const { requests } = this.core
-    const sendFor: Requests['sendFor'] = async (message, timeoutMs, signal, read) => {
-      await this.begin()
-      return requests.sendFor(message, timeoutMs, signal, read)
-    }
-    const send: Requests['send'] = async (message, timeoutMs, signal) => {
-      await this.begin()
-      return requests.send(message, timeoutMs, signal)
-    }
-    return Object.create(requests, { sendFor: { value: sendFor }, send: { value: send } }) as Requests
   }
 
   /** Has this thread and all nodes begin or end to take notes, and returns them. */

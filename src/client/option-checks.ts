@@ -1,5 +1,5 @@
-// How the options that users pass are checked. Each method has a shape: the names of its options, each with its check. Unknown names are
-// refused, so that a typing error is noticed.
+// Validates the options that users pass. Each method has a shape, which maps the name of each option to its
+// check. Unknown names are refused, so that a typo is noticed.
 //
 //     const subscribeShape = { signal, limit: integer(1, 100) }
 //     checkOptions(options, subscribeShape, 'subscribe')
@@ -23,35 +23,49 @@ export type Shape<Options = Record<string, unknown>> = { readonly [Name in keyof
 /** Stands for a call without options. Checks compare by identity and skip it. */
 export const noOptions: Readonly<Record<never, never>> = {}
 
-/** The options of each shape that have a check. */
-const checkedNames = new WeakMap<Shape, readonly string[]>()
-/** The last call: callers in a loop pass the same object again, and then only its values are checked. */
-const last: { options: object; shape: Shape; names: readonly string[] } = {
-  options: noOptions,
-  shape: {},
-  names: [],
+interface Layout {
+  readonly shape: Shape
+  readonly names: ReadonlySet<string>
+  /** The options that have a check of their own. */
+  readonly checked: readonly string[]
 }
 
-/** `where`: the method, for the message. */
+const layouts = new WeakMap<Shape, Layout>()
+/** Saves the lookup when a loop calls one method repeatedly. */
+let lastLayout: Layout = { shape: {}, names: new Set(), checked: [] }
+
+function layoutOf(shape: Shape): Layout {
+  if (shape === lastLayout.shape) return lastLayout
+  let layout = layouts.get(shape)
+  if (layout === undefined) {
+    const names = Object.keys(shape)
+    layout = { shape, names: new Set(names), checked: names.filter((name) => shape[name] !== onUse) }
+    layouts.set(shape, layout)
+  }
+  lastLayout = layout
+  return layout
+}
+
+/** Validates the options on every call, since the caller may have changed the object. `where` names the method. */
 export function checkOptions(options: object, shape: Shape, where: string): void {
   if (options === noOptions) return
   checkNames(options, shape, where)
-  for (const name of last.names) {
-    const value = (options as Record<string, unknown>)[name]
-    if (value !== undefined) (shape[name] as Check)(name, value)
-  }
+  const given = options as Record<string, unknown>
+  // An instance of a class may provide options that are not enumerable.
+  if (Object.getPrototypeOf(options) !== Object.prototype)
+    for (const name of layoutOf(shape).checked) checkValue(shape, name, given[name])
+  else for (const name in given) checkValue(shape, name, given[name])
+}
+
+function checkValue(shape: Shape, name: string, value: unknown): void {
+  if (value !== undefined) shape[name]?.(name, value)
 }
 
 export function checkNames(options: object, shape: Shape, where: string): void {
-  if (options === last.options && shape === last.shape) return
   checkObject(options, where)
-  for (const name of Object.keys(options))
-    if (!Object.hasOwn(shape, name)) throw unknownOption(name, Object.keys(shape), where)
-  last.options = options
-  if (shape === last.shape) return
-  last.shape = shape
-  last.names = checkedNames.get(shape) ?? Object.keys(shape).filter((name) => shape[name] !== onUse)
-  checkedNames.set(shape, last.names)
+  const { names } = layoutOf(shape)
+  for (const name in options)
+    if (!names.has(name) && Object.hasOwn(options, name)) throw unknownOption(name, shape, where)
 }
 
 function checkObject(options: unknown, where: string): void {
@@ -59,11 +73,11 @@ function checkObject(options: unknown, where: string): void {
   throw new RingspunError('option-invalid', `${where}: options must be an object, got ${describe(options)}`)
 }
 
-function unknownOption(name: string, known: readonly string[], where: string): RingspunError {
+function unknownOption(name: string, shape: Shape, where: string): RingspunError {
   const option = name.slice(0, 40)
+  const known = Object.keys(shape).filter((each) => shape[each] !== unsupported)
   const near = closest(option, known)
-  let remedy = near === undefined ? `its options are ${known.join(', ')}` : `did you mean ${near}?`
-  if (option === 'home') remedy = 'only buckets with a home have it, and their gets and writes'
+  const remedy = near === undefined ? `its options are ${known.join(', ')}` : `did you mean ${near}?`
   return new RingspunError('option-unknown', `${where} has no option ${JSON.stringify(option)}: ${remedy}`, {
     option,
   })
@@ -108,6 +122,13 @@ export function checkFlag(name: string, value: unknown): boolean {
 
 /** For an option whose range depends on others, or that is read once more: the code that uses it checks it. */
 export const onUse: Check = () => {}
+
+/** For a flag that the type of the options allows but this method cannot honor. Its default may be written out. */
+export const unsupported: Check = (option, value) => {
+  if (value === false) return
+  const reason = `this method does not support the option "${option}"`
+  throw new RingspunError('option-unknown', reason, { option })
+}
 
 export function such(rule: string, isRight: (value: unknown) => boolean): Check {
   return (name, value) => {

@@ -26,6 +26,7 @@ import {
   type Shape,
   someText,
   timeoutOf,
+  unsupported,
 } from './option-checks.js'
 import { areDecisionsLogged, writeError } from './standard-error.js'
 
@@ -172,12 +173,19 @@ export function checkProperties(
   return isHomed(given.home) ? checkHomed(effective) : effective
 }
 
-const readShape = { ...requestShape, r: onUse, pr: onUse }
+/** The options of `getSync` and of the reads of data types. */
+const readShape = { ...requestShape, r: onUse, pr: onUse, explain: unsupported, home: unsupported }
+export const getManyShape = { ...readShape, home: checkFlag }
+export const getShape = { ...getManyShape, explain: checkFlag }
 
 /** Checks the options of a read and returns its r. */
-export function readQuorum(options: ReadOptions, { n, r: defaultR }: BucketProperties): number {
+export function readQuorum(
+  options: ReadOptions,
+  { n, r: defaultR }: BucketProperties,
+  shape: Shape = readShape,
+): number {
   if (options === noOptions) return defaultR
-  checkOptions(options, readShape, 'get')
+  checkOptions(options, shape, 'get')
   timeoutOf(options)
   const r = options.r === undefined ? defaultR : checkR(options.r, n)
   if (options.pr !== undefined) checkPr(options.pr, r)

@@ -215,10 +215,11 @@ function makeState(
     tracking: new Tracking(cluster, sessions),
     notifications: new KeyspaceNotifications(cluster),
     database(index) {
-      databases[index] ??=
+      databases[index] ??= unordered(
         index === 0
           ? cluster.bucket<Uint8Array>('default', { codec: 'bytes' })
-          : openDatabase<Uint8Array>(cluster, index, { codec: 'bytes' })
+          : openDatabase<Uint8Array>(cluster, index, { codec: 'bytes' }),
+      )
       reads[index] ??= readsOfDatabase(cluster, index)
       return databases[index]
     },
@@ -226,7 +227,7 @@ function makeState(
     bucketNamed(name) {
       let handle = handles.get(name)
       if (handle === undefined) {
-        handle = cluster.bucket<Uint8Array>(name, { codec: 'bytes' })
+        handle = unordered(cluster.bucket<Uint8Array>(name, { codec: 'bytes' }))
         if (handles.size >= bucketHandlesMax) handles.clear()
         handles.set(name, handle)
       }
@@ -333,4 +334,12 @@ function closeGracefully(
     }
     for (const connection of connections.values()) connection.drain()
   })
+}
+
+/**
+ * A bucket keeps the writes of a whole thread in call order. The server orders the commands of each connection
+ * itself (key-order.ts), and connections must not wait for each other.
+ */
+function unordered<B extends object>(bucket: B): B {
+  return (bucket as { unordered?(): B }).unordered?.() ?? bucket
 }

@@ -28,10 +28,13 @@ export function checkBatch(items: readonly unknown[]): void {
  * Writes the entries, a window at a time, and returns the results in their order. After a failure no further window begins. The
  * error is true of the whole batch: its outcome is 'refused' only when no entry was written.
  */
-export async function writeAll<I, O>(entries: readonly I[], write: (entry: I) => Promise<O>): Promise<O[]> {
+export async function writeAll<I, O>(
+  entries: readonly I[],
+  write: (entry: I, at: number) => Promise<O>,
+): Promise<O[]> {
   const results: O[] = []
   for (let start = 0; start < entries.length; start += windowMax) {
-    const writes = entries.slice(start, start + windowMax).map(write)
+    const writes = entries.slice(start, start + windowMax).map((entry, at) => write(entry, start + at))
     try {
       results.push(...(await Promise.all(writes)))
     } catch {

@@ -6,21 +6,40 @@ import type { Put } from '../../protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { DeleteOptions, PutOptions, WriteOptions } from '../api.js'
 import { describe } from '../keys.js'
-import { checkFlag, checkOptions, integer, noOptions, oneOf, onUse, requestShape } from '../option-checks.js'
+import {
+  checkFlag,
+  checkOptions,
+  integer,
+  noOptions,
+  oneOf,
+  onUse,
+  requestShape,
+  unsupported,
+} from '../option-checks.js'
 
 /** In 1973. An earlier instant is a mistake: a duration, or seconds in place of milliseconds. */
 export const expiresMin: Millis = 100_000_000_000
 /** The end of the year 9999. */
 export const expiresMax: Millis = 253_402_300_799_999
 
-export const quorumShape = { ...requestShape, w: onUse, dw: onUse, pw: onUse }
-export const deleteManyShape = { ...quorumShape, returnPrevious: checkFlag }
-const expireShape = { ...deleteManyShape, context: onUse }
+/** The options of every write. Only some writes support `explain` and `home`. */
+export const quorumShape = {
+  ...requestShape,
+  w: onUse,
+  dw: onUse,
+  pw: onUse,
+  explain: unsupported,
+  home: unsupported,
+}
+const singleKeyShape = { ...quorumShape, explain: checkFlag, home: checkFlag }
+export const deleteManyShape = { ...quorumShape, home: checkFlag, returnPrevious: checkFlag }
+const expireShape = { ...singleKeyShape, returnPrevious: checkFlag, context: onUse }
 const deleteShape = { ...expireShape, condition: oneOf('unchanged') }
 const expiryShape = { ttl: onUse, expiresAt: onUse, keepExpiry: checkFlag }
 const putShape = { ...expireShape, condition: oneOf('absent', 'present', 'unchanged'), ...expiryShape }
-/** An update says itself what it replaces. */
-export const updateShape = { ...quorumShape, ...expiryShape, tries: integer(1, Number.MAX_SAFE_INTEGER) }
+export const putManyShape = { ...putShape, explain: unsupported }
+/** An update supplies its own context and condition. */
+export const updateShape = { ...singleKeyShape, ...expiryShape, tries: integer(1, Number.MAX_SAFE_INTEGER) }
 
 export interface Change {
   readonly change: Put['change']

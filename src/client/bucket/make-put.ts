@@ -1,4 +1,4 @@
-// Makes the put of a write, and sends it. Buckets and data types write by it.
+// Builds the put request of a write, for buckets and data types.
 
 import { crc32 } from '../../base/crc.js'
 import type { Millis } from '../../base/units.js'
@@ -9,7 +9,6 @@ import { readSeen } from '../home/homed-requests.js'
 import { noOptions, timeoutOf } from '../option-checks.js'
 import { checkDw, checkExactWrite, checkPw, checkW } from '../options.js'
 import { countedBytes } from '../requests/pace.js'
-import type { ReadAnswer } from '../requests/requests.js'
 import type { EncodedValue } from '../values/codec.js'
 import type { BucketKeys } from './bucket-keys.js'
 
@@ -39,20 +38,6 @@ export function makePut<W extends Wanted>(
   return new ClientPut({ key: internal, hash }, wanted, { value, encoding, checksum }, seen, needs)
 }
 
-export function sendPut<R>(
-  { requests, flow, group }: ClusterCore,
-  put: Put,
-  options: WriteOptions,
-  read: ReadAnswer<Put, R>,
-): Promise<R> {
-  const { signal } = options
-  // Gets that were called before this write must not see it.
-  group?.read()
-  const send = (timeoutMs: Millis) => requests.sendFor(put, timeoutMs, signal, read)
-  const bytes = put.value.length
-  return bytes < countedBytes ? send(timeoutOf(options)) : flow.pass(bytes, timeoutOf(options), send)
-}
-
 const merging = {
   change: 'merge',
   expires: 0,
@@ -71,5 +56,8 @@ export function mergeObject(
   const encoded = { value, encoding: 0, checksum: crc32(value, key.hash) }
   const seen = { context: undefined, coordinator: 0 }
   const put = new ClientPut(key, merging, encoded, seen, { ...needs, exact: false, pw: 0 })
-  return sendPut(core, put, noOptions, () => undefined)
+  // Merges commute, so they bypass the queue of the key.
+  const timeoutMs = timeoutOf(noOptions)
+  const send = (leftMs: Millis) => core.requests.sendFor(put, leftMs, undefined, () => undefined)
+  return value.length < countedBytes ? send(timeoutMs) : core.flow.pass(value.length, timeoutMs, send)
 }

@@ -13,13 +13,12 @@ import { wall } from '../../runtime/threads/clock.js'
 import { findLatest, ValuePlace } from '../../versions/encoded-object.js'
 import type { StoredObject } from '../../versions/object.js'
 import { expiresFlag } from '../../versions/object-layout.js'
-import { contextOf } from '../../versions/read.js'
-import type { BucketProperties, ContextToken, KeyInput, RequestOptions } from '../api.js'
+import { liveSiblings } from '../../versions/read.js'
+import type { BucketProperties, KeyInput, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
 import { isRaw } from '../values/codec.js'
 import { BucketKeys } from './bucket-keys.js'
-import type { ResultSource } from './results.js'
 
 export interface FoundObject {
   /** Undefined: the key does not exist. */
@@ -27,25 +26,17 @@ export interface FoundObject {
   readonly fastest: NodeId
 }
 
-/** `sought` and `key` are the same key. Undefined: it does not exist. */
-export async function readContext(
-  bucket: Pick<ResultSource<unknown>, 'token'>,
-  core: ClusterCore,
-  properties: BucketProperties,
-  sought: KeyWords,
-  key: Key,
-  options: RequestOptions,
-): Promise<ContextToken | undefined> {
-  const { hash } = sought
-  const isRefused = core.requests.refuses(options.signal)
-  const inMemory = isRefused ? undefined : readShared(core, properties, sought)
-  const { object, fastest } = inMemory ?? (await readObject(core, properties, hash, key, options))
-  return object && bucket.token(contextOf(object), hash, fastest)
+/** The number of values that a get returns before a merge function reduces them to one. */
+export function valuesIn(object: StoredObject | undefined): number {
+  return object === undefined ? 0 : liveSiblings(object, wall()).length
 }
 
 /** Reads by messages. */
 export function readObject(
-  { requests, shared }: ClusterCore,
+  {
+    requests,
+    shared,
+  }: Pick<ClusterCore, 'shared'> & { readonly requests: ClusterCore['requests']['admitted'] },
   { n, r, w, conflicts, exact }: BucketProperties,
   hash: number,
   key: Key,
@@ -59,14 +50,26 @@ export function readObject(
   })
 }
 
-/** Undefined when only messages can answer, as in an exact bucket. `isLoaded`: the memory was prefetched. */
+/**
+ * Returns undefined if only messages can answer, as is always the case in an exact bucket. `isLoaded` means
+ * that the memory has been prefetched.
+ */
 export function readShared(
-  { shared }: ClusterCore,
-  { n, r, w, conflicts, exact }: BucketProperties,
+  core: ClusterCore,
+  properties: BucketProperties,
   sought: KeyWords,
   isLoaded = false,
 ): FoundObject | undefined {
-  if (exact === true) return undefined
+  return properties.exact === true ? undefined : readUnconfirmed(core, properties, sought, isLoaded)
+}
+
+/** Reads shared memory, even for an exact bucket, where it may hold a write that is not acknowledged yet. */
+export function readUnconfirmed(
+  { shared }: ClusterCore,
+  { n, r, w, conflicts }: BucketProperties,
+  sought: KeyWords,
+  isLoaded = false,
+): FoundObject | undefined {
   const found = shared?.read(sought, n, r, isLoaded)
   if (shared === undefined || found === undefined) return undefined
   const isEnough = shared.isEnough(sought.hash, n, r, w)

@@ -1,162 +1,180 @@
-// Changes a value in place: reads it, has the application's function make the next one, and writes that if nothing was written
-// meanwhile. Otherwise it begins again, in its turn.
+// One call of `update`: it runs the application's function on a version of the key, and turns the result into
+// a put. update-turn.ts reads the key, runs the waiting updates in order and writes the outcome.
 //
-// Invariant: a function that throws, or does not return in time, has written nothing.
+// Invariant: the function gets a private copy of the value, and nothing else ever sees that copy unless the
+// function returns it. A function that throws, or does not return in time, writes nothing.
 
+import { AsyncResource } from 'node:async_hooks'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import type { Millis } from '../../base/units.js'
-import { now } from '../../runtime/threads/clock.js'
-import type { Lease, LeaseKey } from '../../runtime/threads/leases.js'
-import { within } from '../../runtime/threads/within.js'
-import type { Bucket, KeyInput, PutOptions, UpdateOptions, UpdateResult } from '../api.js'
-import { KeySpace } from '../cache/key-space.js'
-import type { CacheTables } from '../cache/tables.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import type { Put } from '../../protocol/write.js'
+import { clearTimeout, now, setTimeout, wall } from '../../runtime/threads/clock.js'
+import type { Context, StoredObject } from '../../versions/object.js'
+import type { ContextToken, KeyInput, PutOptions, UpdateOptions, UpdateResult } from '../api.js'
 import { copyKey } from '../call-arguments.js'
-import type { ClusterCore } from '../core.js'
-import type { ExplainedBucket } from '../explain.js'
-import { askedOr } from '../home/homed-requests.js'
 import { describe } from '../keys.js'
-import { checkOptions, timeoutOf } from '../option-checks.js'
-import { updateShape } from './change.js'
+import { checkOptions, noOptions } from '../option-checks.js'
+import { QueuedWrite } from '../requests/queued-write.js'
+import type { KeyQueue } from '../requests/write-queue.js'
+import { decodeValue } from '../values/codec.js'
+import { updateShape, valueChange } from './change.js'
+import type { Writes } from './parts.js'
+import { onlyValue } from './results.js'
 
-/** `change` may return undefined, which leaves the value. */
-export async function update<T>(
-  bucket: Pick<Bucket<T>, 'name' | 'properties' | 'get' | 'getSync' | 'put'> & ExplainedBucket,
-  core: ClusterCore,
-  key: KeyInput,
-  change: (value: T | undefined) => T | undefined | Promise<T | undefined>,
-  options: UpdateOptions,
-): Promise<UpdateResult<T>> {
-  if (typeof change !== 'function')
-    throw new RingspunError('option-invalid', `update needs a function, got ${describe(change)}`)
-  try {
+export type Updater<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>
+
+/** How long a running function holds up later writes of its key. It may be waiting for one of them. */
+const holdMsMax: Millis = 1_000
+
+/** A state of the key on which a function runs: either an object that was read, or an update's put. */
+export interface Version {
+  readonly object: StoredObject | undefined
+  readonly put: Put | undefined
+  /** The context of this version if it is stored, and otherwise of the stored version that it builds on. */
+  context: Context | undefined
+  readonly fastest: NodeId
+  isStored: boolean
+}
+
+/** One invocation of the application's function. */
+export interface Invocation<T> {
+  readonly input: Version
+  /** If the function is still running at this time, the writes behind it stop waiting. */
+  readonly yieldsAt: Millis
+  outcome: { readonly value: T | undefined } | { readonly error: unknown } | undefined
+}
+
+export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
+  readonly writes: Writes<T>
+  readonly userKey: KeyInput
+  /** An explained update reads by messages, so that the explanation shows the read. */
+  readonly isExplained: boolean
+  readonly how: PutOptions
+  /** The invocation whose outcome has not been used yet. */
+  invocation: Invocation<T> | undefined
+  private tries = 0
+  private readonly triesMax: number
+  private readonly change: Updater<T>
+  /** The function runs in its caller's async context, not in that of the write ahead of it. */
+  protected readonly scope = new AsyncResource('ringspun:update')
+  private onReturned: (() => void) | undefined
+
+  constructor(writes: Writes<T>, key: KeyInput, change: Updater<T>, options: UpdateOptions) {
+    if (typeof change !== 'function')
+      throw new RingspunError('option-invalid', `update needs a function, got ${describe(change)}`)
     checkOptions(options, updateShape, 'update')
-  } catch (error) {
-    return askedOr(error, bucket, 'update', key, options, (own, plain) =>
-      update(own, core, key, change, plain),
+    super(writes.core, writes.locate(key), options)
+    const { w, dw, pw, ttl, expiresAt, keepExpiry, tries = limits.updateTriesDefault } = options
+    this.writes = writes
+    this.userKey = copyKey(key)
+    this.isExplained = options.explain === true
+    this.how = options === noOptions ? noOptions : { w, dw, pw, ttl, expiresAt, keepExpiry }
+    this.triesMax = tries
+    this.change = change
+  }
+
+  protected get verb(): string {
+    return 'update'
+  }
+
+  protected get counted(): undefined {
+    return undefined
+  }
+
+  protected override get lateReason(): string {
+    if (this.invocation !== undefined) return 'the function did not return in time'
+    return `the timeout passed after ${this.tries} tries`
+  }
+
+  get triesLeft(): number {
+    return this.triesMax - this.tries
+  }
+
+  /** True if the other update can share this update's read and write. */
+  accepts(other: unknown): boolean {
+    if (!(other instanceof UpdateCall) || other.isExplained || this.isExplained) return false
+    const { w, dw, pw } = this.how
+    return other.how.w === w && other.how.dw === dw && other.how.pw === pw
+  }
+
+  invoke(input: Version, queue: KeyQueue): Invocation<T> {
+    this.tries++
+    const { added } = queue
+    const startedAt = now()
+    let result: ReturnType<Updater<T>>
+    try {
+      result = this.scope.runInAsyncScope(this.change, undefined, this.valueIn(input))
+    } catch (error) {
+      return { input, yieldsAt: 0, outcome: { error } }
+    }
+    if (typeof (result as Promise<T> | undefined)?.then !== 'function')
+      return { input, yieldsAt: 0, outcome: { value: result as T | undefined } }
+    // A function that has written to its own key is probably waiting for that write.
+    const yieldsAt = queue.added === added ? startedAt + holdMsMax : startedAt
+    const invocation: Invocation<T> = { input, yieldsAt, outcome: undefined }
+    const returned = (outcome: Invocation<T>['outcome']) => {
+      invocation.outcome = outcome
+      this.onReturned?.()
+    }
+    Promise.resolve(result).then(
+      (value) => returned({ value }),
+      (error: unknown) => returned({ error }),
     )
+    return invocation
   }
-  const { tries: triesMax = limits.updateTriesDefault, timeout: _timeout, signal, ...how } = options
-  const own = copyKey(key)
-  const endsAt = now() + timeoutOf(options)
-  const timeLeft = (tries: number): Millis => {
-    const left = Math.ceil(endsAt - now())
-    if (left > 0) return left
-    const reason = `an update in ${bucket.name} had no time left after ${tries} tries (no effect)`
-    throw new RingspunError('expired', reason, { tries })
-  }
-  const turn = new UpdateTurn(core, bucket.name, own)
-  try {
-    for (let tries = 1; ; tries++) {
-      if (tries > 1 || turn.isContested) await turn.take(() => timeLeft(tries), signal)
-      const found = bucket.getSync(own) ?? (await bucket.get(own, { timeout: timeLeft(tries), signal }))
-      const value = await resultOf(change(found.value), timeLeft(tries), signal)
-      if (value === undefined) return { written: false, value: found.value, context: found.context, tries }
-      const write: PutOptions = { ...how, timeout: timeLeft(tries), signal }
-      try {
-        const condition = { context: found.context, condition: 'unchanged' } as const
-        const { context } = await bucket.put(own, value, { ...write, ...condition })
-        return { written: true, value, context, tries }
-      } catch (error) {
-        if ((error as RingspunError).code !== 'condition-failed' || tries >= triesMax) throw error
+
+  /** Resolves when the function has returned or the call has settled, and at `until` at the latest. */
+  waitForFunction(until: Millis): Promise<void> {
+    return new Promise((resolve) => {
+      const end = () => {
+        clearTimeout(timer)
+        this.onReturned = undefined
+        this.onSettled = undefined
+        resolve()
       }
-    }
-  } finally {
-    turn.end()
-  }
-}
-
-/** What the application's function returns. Its promise may come too late, and is then ignored. */
-function resultOf<R>(
-  result: R | Promise<R>,
-  timeLeft: Millis,
-  signal: AbortSignal | undefined,
-): R | Promise<R> {
-  if (typeof (result as Promise<R> | undefined)?.then !== 'function') return result
-  return within(result as Promise<R>, {
-    ms: timeLeft,
-    late: () => new RingspunError('expired', 'the function of an update did not return in time (no effect)'),
-    signal,
-    aborted: () => new RingspunError('aborted', 'the signal was aborted before the update wrote anything'),
-  })
-}
-
-// Updates of one key that have met go on one after the other, over all threads: each takes the key's lease, as a load of a cache does
-// (runtime/threads/leases.ts). Otherwise the fast ones win every race, and the others run into their deadlines.
-//
-// Invariant: a lease only orders the writers. Whether a write counts is decided where the key is stored.
-
-/** After that the next writer goes on, whatever the function of this one still does. */
-const turnMsMax: Millis = 500
-/** For so long after two updates have met, others of the key wait for their turn from the start. */
-const contestedMs: Millis = 1_000
-/** Keys that a thread remembers as contested. Without, an update tries once in vain. */
-const contestedMax = 1_000
-
-class UpdateTurn {
-  private readonly core: ClusterCore
-  /** A lease is one of the table in which it was taken, also when other nodes have followed. */
-  private readonly caches: CacheTables
-  private readonly bucket: string
-  private readonly key: KeyInput
-  private leaseKey: LeaseKey | undefined
-  private lease: Lease | undefined
-
-  constructor(core: ClusterCore, bucket: string, key: KeyInput) {
-    this.core = core
-    this.caches = core.caches
-    this.bucket = bucket
-    this.key = key
+      const timer = setTimeout(end, Math.max(1, Math.ceil(until - now())))
+      this.onReturned = end
+      this.onSettled = end
+    })
   }
 
-  /** True when updates of this key have met here a moment ago. */
-  get isContested(): boolean {
-    const { contested } = this.caches
-    if (contested.size === 0) return false
-    const until = contested.get(this.name)
-    if (until === undefined || now() < until) return until !== undefined
-    contested.delete(this.name)
-    return false
-  }
-
-  /** Returns at once while this update has its turn. `checkTime` throws when the update has no time left. */
-  async take(checkTime: () => void, signal: AbortSignal | undefined): Promise<void> {
-    const { leases } = this.caches
-    if (this.lease !== undefined && leases.isValid(this.lease)) return
-    this.lease = undefined
-    for (let isFirst = true; ; isFirst = false) {
-      const lease = await leases.take(this.identity, turnMsMax)
-      if (!isFirst || lease?.isOwn === false) this.noteContested()
-      if (lease?.isOwn === true) this.lease = lease
-      // Undefined: too many keys have leases. The update goes on without its turn.
-      if (lease === undefined || lease.isOwn) return
-      await leases.wait(lease, signal)
-      // The next request reports it.
-      if (signal?.aborted) return
-      checkTime()
+  /** Gives up the place in the queue while the function runs, and joins the end of the queue when it returns. */
+  stepAside(): void {
+    // A shutdown does not wait for the function either.
+    this.requests.writes.pending.delete(this)
+    this.onReturned = () => {
+      this.onReturned = undefined
+      if (this.isSettled) return
+      const refusal = this.requests.admit(undefined, undefined)
+      if (refusal === undefined) this.requeue()
+      else this.resolve(refusal)
     }
   }
 
-  end(): void {
-    if (this.lease !== undefined) this.caches.leases.release(this.lease)
+  /** Throws for a value or an option that a put would refuse. */
+  putOf(value: T): Put {
+    const { writes, how } = this
+    return writes.makePut(this.userKey, how, valueChange(value, how, writes.bucket.properties.ttl))
   }
 
-  private noteContested(): void {
-    const { contested } = this.caches
-    contested.delete(this.name)
-    contested.set(this.name, now() + contestedMs)
-    if (contested.size > contestedMax) contested.delete(contested.keys().next().value as string)
+  resolveWritten(value: T, context: ContextToken | undefined): void {
+    this.resolve({ written: true, value, context, tries: this.tries })
   }
 
-  private get name(): string {
-    const { low, high } = this.identity
-    return `${low} ${high}`
+  /** The function may have modified its argument, so the value is decoded again. */
+  resolveDeclined(input: Version, context: ContextToken | undefined): void {
+    try {
+      this.resolve({ written: false, value: this.valueIn(input), context, tries: this.tries })
+    } catch (error) {
+      this.reject(error)
+    }
   }
 
-  /** No cache has a name that begins with NUL. */
-  private get identity(): LeaseKey {
-    this.leaseKey ??= new KeySpace(`\0${this.bucket}`, this.core.secret).identify(this.key).leaseKey
-    return this.leaseKey
+  private valueIn({ object, put }: Version): T | undefined {
+    const { bucket } = this.writes
+    if (put === undefined) return onlyValue(bucket.valuesOf(object))
+    const isExpired = !put.keepExpiry && put.expires !== 0 && put.expires <= wall()
+    return isExpired ? undefined : (decodeValue(put, bucket.codec) as T)
   }
 }

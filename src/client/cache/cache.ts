@@ -11,10 +11,10 @@ import { checkBatch } from '../bucket/batch.js'
 import type { ClusterBucket } from '../bucket/bucket.js'
 import { printed } from '../bucket/results.js'
 import type { ClusterCore } from '../core.js'
-import { invalidated, observe } from '../diagnostics.js'
-import { explainLoadOr } from '../explain.js'
+import { invalidated, traced } from '../diagnostics.js'
+import { explainLoad } from '../explain.js'
 import { cacheBucket, describe, isBucketName } from '../keys.js'
-import { checkOneOf, checkOptions, noOptions } from '../option-checks.js'
+import { checkOneOf, checkOptions, noOptions, unsupported } from '../option-checks.js'
 import { encodeValue } from '../values/codec.js'
 import type {
   Cache,
@@ -28,24 +28,15 @@ import type {
   ManyLoader,
 } from './api.js'
 import { cachedFunction } from './cached-function.js'
-import type { KeptNumbers } from './entries.js'
+import type { CacheContext, Call } from './context.js'
+import { isDueEarly, type Timed } from './early-refresh.js'
 import { Entry, type EntryState, headBytes, kinds } from './entry.js'
 import { abortedCall, type FirstAnswer, KeyLoad, untilAborted } from './key-load.js'
 import { isPrefix, shownKey, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'
 import { checkGetOptions, checkTags, setShape } from './options.js'
-import type { LoadContext, LoadRequest } from './outcome.js'
+import type { LoadRequest } from './outcome.js'
 import { type TierChanges, tierWrite } from './tier-link.js'
-
-/** A call that shared memory could not answer. */
-interface Call<T> {
-  readonly stored: KeyInput
-  readonly shown: string
-  readonly loader: Loader<T>
-  readonly options: CacheGetOptions
-  /** Called once, as soon as it is known how the call is answered. */
-  readonly answered: () => void
-}
 
 /** A cache of the application. `open` makes it use the present nodes. */
 export interface ReopenedCache {
@@ -62,17 +53,6 @@ export interface CacheHost {
   /** Where other nodes can follow, it remembers the cache, and opens it there. */
   cacheOpened?(cache: ReopenedCache): void
 }
-
-/** What a cache has of the present nodes. */
-interface CacheContext<T> extends LoadContext<T> {
-  /** Those of this thread, by key. */
-  readonly loads: Map<string, KeyLoad<T>>
-  /** Of the invalidations on disk, if the cache has some. */
-  numbers(): KeptNumbers | undefined
-}
-
-/** An entry, or a value that was decoded from one. */
-type Timed = Pick<Entry, 'createdAt' | 'expiresAt' | 'loadMs'>
 
 const ignore = () => {}
 
@@ -148,6 +128,10 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   }
 
   get(key: KeyInput): Promise<T | undefined> {
+    return traced('cache', this, 'get', this.find, key)
+  }
+
+  private find(key: KeyInput): Promise<T | undefined> {
     try {
       const { counts, decoded, entries, keys } = this.context
       const stored = keys.storedKey(key)
@@ -188,10 +172,15 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   }
 
   getOrSet(key: KeyInput, load: Loader<T>, options: CacheGetOptions = noOptions): Promise<T> {
+    return traced('cache', this, 'getOrSet', this.findOrLoad, key, load, options)
+  }
+
+  private findOrLoad(key: KeyInput, load: Loader<T>, options: CacheGetOptions): Promise<T> {
     try {
       this.checkLoad(load, options)
       const { counts, decoded, entries, keys, wholes } = this.context
       const stored = keys.storedKey(key)
+      if (options.explain !== undefined) return explainLoad(this, this.core, stored, key, load, options)
       if (options === noOptions || options.mode === undefined || options.mode === 'normal') {
         if (decoded?.find(stored)) {
           const value = decoded.value as T
@@ -213,33 +202,36 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const own = { ...options }
       return this.answer({ stored, shown: shownKey(key), loader: load, options: own, answered: ignore })
     } catch (error) {
-      const stored = (own: KeyInput) => this.context.keys.storedKey(own)
-      return explainLoadOr(error, this, this.core, stored, key, load, options)
+      return Promise.reject(error)
     }
   }
 
-  async getOrSetMany(
+  getOrSetMany(
     keys: readonly KeyInput[],
     load: ManyLoader<T>,
     options: CacheGetOptions = noOptions,
   ): Promise<T[]> {
-    checkBatch(keys)
-    this.checkLoad(load, options)
-    const own = { ...options }
-    const space = this.context.keys
-    const batch = new LoadBatch(load, keys.length)
-    const calls = Array.from(keys, (key, index) => {
-      // A wrong key is refused here, before anything is loaded.
-      const { key: stored } = space.identify(space.storedKey(key))
-      return {
-        stored,
-        shown: shownKey(key),
-        loader: batch.loaderOf(index),
-        options: own,
-        answered: batch.decider(),
-      }
-    })
-    return Promise.all(calls.map((call) => this.answer(call).finally(call.answered)))
+    const run = async () => {
+      checkBatch(keys)
+      this.checkLoad(load, options)
+      if (options.explain !== undefined) unsupported('explain', options.explain)
+      const own = { ...options }
+      const space = this.context.keys
+      const batch = new LoadBatch(load, keys.length)
+      const calls = Array.from(keys, (key, index) => {
+        // A wrong key is refused here, before anything is loaded.
+        const { key: stored } = space.identify(space.storedKey(key))
+        return {
+          stored,
+          shown: shownKey(key),
+          loader: batch.loaderOf(index),
+          options: own,
+          answered: batch.decider(),
+        }
+      })
+      return Promise.all(calls.map((call) => this.answer(call).finally(call.answered)))
+    }
+    return traced('cache', this, 'getOrSetMany', run, keys)
   }
 
   private checkLoad(load: unknown, options: CacheGetOptions): void {
@@ -347,63 +339,84 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return result
   }
 
-  async set(key: KeyInput, value: T, options: CacheSetOptions = noOptions): Promise<void> {
-    checkOptions(options, setShape, 'set')
-    const { settings, slotsOf, keys } = this.context
-    const own = keys.storedKey(key)
-    const { prefixes } = keys
-    const tags = tagNames(prefixes, checkTags(options.tags))
-    const slots = slotsOf(tags)
-    const encoded = encodeValue(value, settings.codec, this.core.valueBytesMax - headBytes(slots.length))
-    const { ttl = settings.ttl, stale = settings.stale, grace = settings.grace } = options
-    await this.change(async (context) => {
-      const { invalidations, leases } = context.tables
-      const tier = context.tier()
-      const { key: stored, text, leaseKey } = context.keys.identify(own)
-      const { last: number } = invalidations
-      const head = { kind: kinds.value, createdAt: cacheWall(), loadMs: 0, ttl, stale, grace, number, slots }
-      const entry = Entry.of(head, encoded)
-      await leases.forbidStoring(leaseKey)
-      if (tier !== undefined) {
-        await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))
-        // What was loaded meanwhile may come from the tier.
+  set(key: KeyInput, value: T, options: CacheSetOptions = noOptions): Promise<void> {
+    const run = async () => {
+      checkOptions(options, setShape, 'set')
+      const { settings, slotsOf, keys } = this.context
+      const own = keys.storedKey(key)
+      const { prefixes } = keys
+      const tags = tagNames(prefixes, checkTags(options.tags))
+      const slots = slotsOf(tags)
+      const encoded = encodeValue(value, settings.codec, this.core.valueBytesMax - headBytes(slots.length))
+      const { ttl = settings.ttl, stale = settings.stale, grace = settings.grace } = options
+      await this.change(async (context) => {
+        const { invalidations, leases } = context.tables
+        const tier = context.tier()
+        const { key: stored, text, leaseKey } = context.keys.identify(own)
+        const { last: number } = invalidations
+        const head = {
+          kind: kinds.value,
+          createdAt: cacheWall(),
+          loadMs: 0,
+          ttl,
+          stale,
+          grace,
+          number,
+          slots,
+        }
+        const entry = Entry.of(head, encoded)
         await leases.forbidStoring(leaseKey)
-      }
-      await context.entries.set(stored, entry)
-    })
+        if (tier !== undefined) {
+          await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))
+          // What was loaded meanwhile may come from the tier.
+          await leases.forbidStoring(leaseKey)
+        }
+        await context.entries.set(stored, entry)
+      })
+    }
+    return traced('cache', this, 'set', run, key)
   }
 
-  async delete(key: KeyInput): Promise<boolean> {
-    const own = this.context.keys.storedKey(key)
-    return this.change(async (context) => {
-      const { entries } = context
-      const { leases } = context.tables
-      const tier = context.tier()
-      const { key: stored, text, leaseKey } = context.keys.identify(own)
-      await leases.forbidStoring(leaseKey)
-      if (tier !== undefined) {
-        await tier.remove(text)
+  delete(key: KeyInput): Promise<boolean> {
+    const run = async () => {
+      const own = this.context.keys.storedKey(key)
+      return this.change(async (context) => {
+        const { entries } = context
+        const { leases } = context.tables
+        const tier = context.tier()
+        const { key: stored, text, leaseKey } = context.keys.identify(own)
         await leases.forbidStoring(leaseKey)
-      }
-      const [existed] = await Promise.all([entries.remove(stored), entries.removeOutcome(text)])
-      return existed
-    })
+        if (tier !== undefined) {
+          await tier.remove(text)
+          await leases.forbidStoring(leaseKey)
+        }
+        const [existed] = await Promise.all([entries.remove(stored), entries.removeOutcome(text)])
+        return existed
+      })
+    }
+    return traced('cache', this, 'delete', run, key)
   }
 
-  async invalidate(tags: string | readonly string[], how: How = 'stale'): Promise<void> {
-    const own = [...checkTags(Array.isArray(tags) ? tags : [tags])]
-    const { keys, slotsOf } = this.context
-    const names = own.map((tag) => tagName(keys.prefix, tag))
-    const slots = slotsOf(names)
-    checkOneOf('how', how, ['stale', 'gone'])
-    await this.change((context) => this.invalidateSlots(context, slots, how, names))
-    invalidated(this.name, own, how)
+  invalidate(tags: string | readonly string[], how: How = 'stale'): Promise<void> {
+    const run = async () => {
+      const own = [...checkTags(Array.isArray(tags) ? tags : [tags])]
+      const { keys, slotsOf } = this.context
+      const names = own.map((tag) => tagName(keys.prefix, tag))
+      const slots = slotsOf(names)
+      checkOneOf('how', how, ['stale', 'gone'])
+      await this.change((context) => this.invalidateSlots(context, slots, how, names))
+      invalidated(this.name, own, how)
+    }
+    return traced('cache', this, 'invalidate', run, tags)
   }
 
-  async clear(how: How = 'gone'): Promise<void> {
-    checkOneOf('how', how, ['stale', 'gone'])
-    await this.change((context) => this.invalidateSlots(context, context.wholes.slice(-1), how, undefined))
-    invalidated(this.name, undefined, how)
+  clear(how: How = 'gone'): Promise<void> {
+    const run = async () => {
+      checkOneOf('how', how, ['stale', 'gone'])
+      await this.change((context) => this.invalidateSlots(context, context.wholes.slice(-1), how, undefined))
+      invalidated(this.name, undefined, how)
+    }
+    return traced('cache', this, 'clear', run)
   }
 
   /** `names`: of the tags; undefined for all entries. */
@@ -473,17 +486,4 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       decodedBytes: this.context.decoded?.bytes ?? 0,
     }
   }
-}
-
-observe(ClusterCache, 'cache')
-
-/**
- * Whether one call refreshes a fresh entry already: the likelier, the closer its end and the longer its load took (Vattani et al.,
- * "Optimal Probabilistic Cache Stampede Prevention", 2015).
- */
-function isDueEarly(entry: Timed, at: Millis): boolean {
-  const leftMs = entry.expiresAt - at
-  const { loadMs } = entry
-  // A random number is never so small that its logarithm is below -40.
-  return leftMs < loadMs * 40 && leftMs <= -loadMs * Math.log(Math.random())
 }

@@ -17,6 +17,7 @@ import {
   oneOf,
   someText,
   such,
+  unsupported,
 } from '../option-checks.js'
 import type {
   CachedOptions,
@@ -51,14 +52,16 @@ export const cacheShape: Shape<CacheOptions<never>> = {
 
 export const setShape: Shape<CacheSetOptions> = { ...lifetimeShape, tags: (_name, tags) => checkTags(tags) }
 export const keepShape: Shape<KeepOptions> = { ...setShape, store: checkFlag }
-export const getShape: Shape<Omit<CacheGetOptions, 'explain'>> = {
+export const getShape: Shape<CacheGetOptions> = {
   ...setShape,
   signal: abortSignal,
   mode: oneOf('normal', 'load', 'bypass'),
+  explain: callable('a function that receives the explanation'),
 }
 
-const cachedShape: Shape<Omit<CachedOptions<never>, 'explain'>> = {
+const cachedShape: Shape<CachedOptions<never>> = {
   ...getShape,
+  explain: unsupported,
   name: someText('a text that tells the functions of a cache apart'),
   key: callable('a function that makes a text of the arguments'),
 }
@@ -67,13 +70,14 @@ const cachedShape: Shape<Omit<CachedOptions<never>, 'explain'>> = {
 export function checkGetOptions(options: CacheGetOptions): void {
   if (options === noOptions) return
   checkNames(options, getShape, 'getOrSet')
-  const { ttl, stale, grace, tags, signal, mode } = options
+  const { ttl, stale, grace, tags, signal, mode, explain } = options
   if (ttl !== undefined) getShape.ttl('ttl', ttl)
   if (stale !== undefined) getShape.stale('stale', stale)
   if (grace !== undefined) getShape.grace('grace', grace)
   if (tags !== undefined) getShape.tags('tags', tags)
   if (signal !== undefined) getShape.signal('signal', signal)
   if (mode !== undefined) getShape.mode('mode', mode)
+  if (explain !== undefined) getShape.explain('explain', explain)
 }
 
 export function checkTags(tags: unknown): readonly string[] {

@@ -1,7 +1,7 @@
-// What buckets with a home do more than others. Their contexts are valid on all hosts, a value must fit the home, and a request with
-// `home: true` waits for the home.
+// The extra work for buckets with a home: their contexts are valid on all hosts, their values must fit into the
+// home, and a request with `home: true` waits for the home.
 //
-// Invariant: a write that fails as `home-pending` has happened on this host, and is carried to the home later.
+// Invariant: a write that fails with `home-pending` has happened on this host and reaches the home later.
 
 import { crc32 } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
@@ -11,14 +11,13 @@ import type { Key, Millis, NodeId } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import { encodeContext, isContextOfHome } from '../../versions/context-codec.js'
 import type { Context, StoredObject } from '../../versions/object.js'
-import type { BucketProperties, ContextToken, KeyInput, RequestOptions } from '../api.js'
+import type { ContextToken, KeyInput, RequestOptions } from '../api.js'
 import { type ResultSource, readToken, writeToken } from '../bucket/results.js'
-import { copyKey } from '../call-arguments.js'
+import { copyKeys } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
-import { observe } from '../diagnostics.js'
-import { type ExplainedBucket, explainOr } from '../explain.js'
+import { traced } from '../diagnostics.js'
 import { keyText } from '../keys.js'
-import { checkFlag, timeoutOf } from '../option-checks.js'
+import { timeoutOf } from '../option-checks.js'
 import type { HomeLink } from './home-link.js'
 import { waitForHome } from './settings.js'
 
@@ -75,113 +74,82 @@ export function readSeen(
     : readToken(token, hash, secret)
 }
 
-// The option `home` fails the check of options, as `explain` does. Only then is it looked at, so that other requests pay nothing.
-
-interface HomedBucket extends ExplainedBucket {
-  readonly properties: BucketProperties
-}
-
-interface HomeOption extends RequestOptions {
-  readonly home?: boolean | undefined
-}
-
-export function isForHome(core: ClusterCore, options: unknown): boolean {
-  return core.home !== undefined && typeof options === 'object' && options !== null && 'home' in options
-}
-
-/** Makes a request anew whose options were refused for `home` or `explain`. Rejects with any other error. */
-export function askedOr<B extends HomedBucket, O extends RequestOptions, R extends object>(
-  error: unknown,
-  bucket: B,
-  operation: string,
-  key: KeyInput,
-  options: O,
-  run: (bucket: B, options: O, key: KeyInput) => Promise<R>,
-): Promise<R> {
-  if (!isForHome(bucket.types.core, options))
-    return explainOr(error, bucket, operation, key, options, (own, plain) => run(own, plain, key))
-  return withHome(bucket, operation === 'get', [key], options, ([own = key], plain) =>
-    run(bucket, plain, own),
-  )
-}
-
-/**
- * Makes a request without its option `home`. If that is true, a read begins when this host has what the home has, and a write ends when the
- * home has it.
- */
-export async function withHome<O extends HomeOption, R>(
-  { name, properties, types }: HomedBucket,
-  isRead: boolean,
+/** Undefined unless the call has `home: true`. */
+export function homeWaitsFor(
+  core: ClusterCore,
+  bucket: string,
   keys: readonly KeyInput[],
-  { home, ...others }: O,
-  run: (keys: readonly KeyInput[], options: O) => Promise<R>,
-): Promise<R> {
-  const options = others as unknown as O
-  if (!checkFlag('home', home)) return run(keys, options)
-  if (properties.home !== 'all') {
-    const reason = `bucket ${name} has no home: give it one by cluster.bucket('${name}', { home: 'all' })`
-    throw new RingspunError('option-invalid', reason, { option: 'home' })
-  }
-  const waits = new HomeWaits(name, types.core)
-  const own = keys.map(copyKey)
-  return isRead
-    ? waits.refreshFromHome(own, options, (left) => run(own, left))
-    : waits.carryToHome(own, options, run(keys, options))
+  options: RequestOptions & { readonly home?: boolean | undefined },
+): HomeWaits | undefined {
+  return options.home === true ? new HomeWaits(core, bucket, keys, options) : undefined
 }
 
-class HomeWaits {
+/** Waits for the home on behalf of one call. Tracers see each wait as a call of its own. */
+export class HomeWaits {
   readonly name: string
   private readonly core: ClusterCore
+  private readonly keys: readonly KeyInput[]
+  private readonly signal: AbortSignal | undefined
+  private readonly until: Millis
 
-  constructor(name: string, core: ClusterCore) {
-    this.name = name
+  /** Throws if the bucket has no home, so a write must create its waits before it is sent. */
+  constructor(core: ClusterCore, bucket: string, keys: readonly KeyInput[], options: RequestOptions) {
+    if (core.home === undefined) {
+      const reason = 'the option "home" requires a cluster that was opened with a home'
+      throw new RingspunError('option-unknown', reason, { option: 'home' })
+    }
+    if (core.propertiesOf(bucket).home !== 'all') {
+      const reason = `bucket ${bucket} has no home: give it one by cluster.bucket('${bucket}', { home: 'all' })`
+      throw new RingspunError('option-invalid', reason, { option: 'home' })
+    }
+    this.name = bucket
     this.core = core
+    this.keys = copyKeys(keys)
+    this.until = now() + timeoutOf(options)
+    this.signal = options.signal
   }
 
-  private ask(what: 'refresh' | 'carried', keys: readonly KeyInput[]): Promise<unknown>[] {
+  /** Calls `read` with the remaining timeout once this host has caught up with the home on these keys. */
+  refresh<R>(read: (timeout: Millis) => Promise<R>): Promise<R> {
+    const run = async () => {
+      this.core.requests.check(this.signal)
+      await waitForHome(() => this.ask('refresh'), timeLeft(this.until), this.signal, {
+        failed: (why, cause) => {
+          const reason = `the home did not report its state: ${why}. Without home: true, a read returns the state of this host`
+          return new RingspunError('unavailable', reason, {}, cause)
+        },
+        aborted: () => new RingspunError('aborted', 'the signal was aborted before the home had answered'),
+      })
+      return read(timeLeft(this.until))
+    }
+    return traced('bucket', this, 'refreshFromHome', run, this.keys)
+  }
+
+  /** Resolves when the write has succeeded on this host and has reached the home. */
+  carry<R>(written: Promise<R>): Promise<R> {
+    const run = async () => {
+      const result = await written
+      await waitForHome(() => this.ask('carried'), timeLeft(this.until), this.signal, {
+        failed: (why, cause) => {
+          const reason = `this host has the write, and the home does not have it yet: ${why}`
+          return new RingspunError('home-pending', reason, {}, cause)
+        },
+        aborted: () => {
+          const reason =
+            'the signal was aborted after this host had stored the write, but before the home had'
+          return new RingspunError('aborted-in-flight', reason)
+        },
+      })
+      return result
+    }
+    return traced('bucket', this, 'carryToHome', run, this.keys)
+  }
+
+  private ask(what: 'refresh' | 'carried'): Promise<unknown>[] {
     const home = this.core.home as HomeLink
-    return keys.map((key) => home[what](`${this.name}\0${keyText(key)}`))
-  }
-
-  async refreshFromHome<O extends RequestOptions, R>(
-    keys: readonly KeyInput[],
-    options: O,
-    read: (options: O) => Promise<R>,
-  ): Promise<R> {
-    const timeout = timeoutOf(options)
-    const until = now() + timeout
-    this.core.requests.check(options.signal)
-    await waitForHome(() => this.ask('refresh', keys), timeout, options.signal, {
-      failed: (why, cause) => {
-        const reason = `the home did not say what it has: ${why}. Without home: true the read tells what this host has`
-        return new RingspunError('unavailable', reason, {}, cause)
-      },
-      aborted: () => new RingspunError('aborted', 'the signal was aborted before the home had answered'),
-    })
-    return read({ ...options, timeout: timeLeft(until) })
-  }
-
-  /** Resolves when the home has what was written. */
-  async carryToHome<R>(keys: readonly KeyInput[], options: RequestOptions, sent: Promise<R>): Promise<R> {
-    const begunAt = now()
-    const result = await sent
-    const { signal } = options
-    const until = begunAt + timeoutOf(options)
-    await waitForHome(() => this.ask('carried', keys), timeLeft(until), signal, {
-      failed: (why, cause) => {
-        const reason = `this host has the write, and the home does not have it yet: ${why}`
-        return new RingspunError('home-pending', reason, {}, cause)
-      },
-      aborted: () => {
-        const reason = 'the signal was aborted when this host had the write, and before the home had it'
-        return new RingspunError('aborted-in-flight', reason)
-      },
-    })
-    return result
+    return this.keys.map((key) => home[what](`${this.name}\0${keyText(key)}`))
   }
 }
-
-observe(HomeWaits, 'homed')
 
 function timeLeft(until: Millis): Millis {
   return Math.max(1, Math.ceil(until - now()))

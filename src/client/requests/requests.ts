@@ -1,10 +1,12 @@
-// Open requests of one thread of the application. Each gets a number and goes to a gateway, of this thread or of a node.
+// The open requests of one application thread. Each gets a number and goes to a gateway, either in this thread
+// or on a node.
 //
-// Invariant: each request ends once: by the gateway's answer, by an abort, or at the latest shortly after its deadline.
+// Invariant: each request ends exactly once: with the gateway's response, by an abort, or at the latest
+// shortly after its deadline.
 
 import { randomBytes } from 'node:crypto'
 import { onAbort } from '../../base/abort.js'
-import { type ErrorCode, type ErrorDetails, errorTable, RingspunError } from '../../base/errors.js'
+import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { NumberMap } from '../../base/number-map.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
@@ -17,72 +19,16 @@ import {
   PlainEnvelope,
   type Protocol,
 } from '../../protocol/envelope.js'
+import type { Put, PutFailed } from '../../protocol/write.js'
 import { clearInterval, now, setImmediate, setInterval } from '../../runtime/threads/clock.js'
-import { splitKey } from '../keys.js'
+import { failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
+import { type Answer, OpenRequest, type ReadAnswer, type WriteReader } from './open-request.js'
+import { type KeyQueue, WriteQueues } from './write-queue.js'
 
-/** Not a failure, which has a code. `receive` does not compile without a case for each failure. */
-export type Answer = Exclude<ClientMessage, { readonly code: ErrorCode }>
+export type { Answer, ReadAnswer, WriteReader }
 
-/** Makes the result of an answer. An error that it throws rejects the request. */
-export type ReadAnswer<M, R> = (answer: Answer, message: M) => R
-
-/** A class, as `PlainEnvelope` is: objects from a constructor are cheaper than literals here. */
-class OpenRequest {
-  readonly resolve: (result: never) => void
-  readonly reject: (error: unknown) => void
-  readonly read: ReadAnswer<never, unknown>
-  readonly envelope: Envelope
-  readonly signal: AbortSignal | undefined
-  readonly begunAt: Millis
-
-  constructor(
-    resolve: (result: never) => void,
-    reject: (error: unknown) => void,
-    read: ReadAnswer<never, unknown>,
-    envelope: Envelope,
-    signal: AbortSignal | undefined,
-    begunAt: Millis,
-  ) {
-    this.resolve = resolve
-    this.reject = reject
-    this.read = read
-    this.envelope = envelope
-    this.signal = signal
-    this.begunAt = begunAt
-  }
-
-  get gateway(): NodeId {
-    return this.envelope.to.node
-  }
-
-  get isWrite(): boolean {
-    const { type } = this.envelope.message
-    return type === 'put' || type === 'publish'
-  }
-
-  /**
-   * Makes the error two microtasks later, in a promise that the caller's own one follows by then. So V8 finds the functions that await the
-   * request, and the stack names the line of the application.
-   */
-  fail(code: ErrorCode, details?: ErrorDetails, reason?: string): void {
-    const failed = settled
-      .then(() => {})
-      .then(() => {
-        throw failureOf(this.envelope.message, code, details, reason)
-      })
-    this.resolve(failed as never)
-  }
-}
-
-const settled = Promise.resolve()
 const unchanged: ReadAnswer<unknown, Answer> = (answer) => answer
-
-/** One listener per signal, however many requests share it: a batch has a thousand. */
-interface Aborts {
-  readonly requests: Set<RequestId>
-  readonly unsubscribe: () => void
-}
 
 interface RequestPath {
   /** Delivers to a gateway on this thread, or sends to one on another. */
@@ -94,15 +40,17 @@ interface RequestPath {
 }
 
 /** The gateway answers at the deadline. If no answer has come this much later, the request fails. */
-const graceMs = 200
+export const graceMs = 200
 const sweepMs = 100
 
 export class Requests {
+  /** The writes that wait for earlier writes of their key. */
+  writes = new WriteQueues()
   private readonly self: Address<'client'>
   private path: RequestPath
-  private readonly meter: Meter
+  readonly meter: Meter
   private readonly open = new NumberMap<OpenRequest>()
-  private readonly aborts = new Map<AbortSignal, Aborts>()
+  private abandoned = 0
   /**
    * Begins at random: an answer to an earlier client with the same thread number, which has ended meanwhile, must not fit a request of
    * this one.
@@ -111,7 +59,10 @@ export class Requests {
   private sweep: NodeJS.Timeout | undefined
   private sweptAt: Millis = 0
   private mayReceiveFirst = false
+  /** Set from the start of a shutdown, which refuses new calls and lets earlier calls finish. */
   private closed: RingspunError | undefined
+  private hasEnded = false
+  private hasMoved = false
   /** Requests that wait for the next nodes, and were not sent or can be sent again. Undefined while there are nodes. */
   private held: Set<RequestId> | undefined
 
@@ -133,7 +84,7 @@ export class Requests {
   }
 
   get inFlight(): number {
-    return this.open.size
+    return this.open.size - this.abandoned + this.writes.pending.size
   }
 
   send(message: GatewayMessage, timeoutMs: Millis, signal: AbortSignal | undefined): Promise<Answer> {
@@ -160,39 +111,101 @@ export class Requests {
     return this.start(to, message, timeoutMs, signal, unchanged)
   }
 
-  private start<K extends 'gateway' | 'gossip' | 'host', M extends Protocol[K], R>(
-    to: Address<K>,
+  /** Returns the rejection of a new call that cannot be accepted now. `message` is counted as refused. */
+  admit(message: Message | undefined, signal: AbortSignal | undefined): Promise<never> | undefined {
+    const refusal = this.closed ?? this.refusal(signal) ?? this.overload()
+    if (refusal === undefined) return undefined
+    if (message !== undefined) this.meter.refused(message)
+    return refusedLater(refusal)
+  }
+
+  /** Sends a write for a call that `admit` has accepted, and releases `queue` when the write has ended. */
+  sendWrite<R>(
+    put: Put,
+    timeoutMs: Millis,
+    signal: AbortSignal | undefined,
+    reader: WriteReader<R>,
+    queue?: KeyQueue,
+  ): Promise<R> {
+    return new Promise((resolve, reject) => {
+      const to = singleAddress('gateway', this.path.gateway())
+      const open = this.create(to, put, timeoutMs, signal, reader.answered, resolve, reject)
+      open.refused = reader.refused
+      open.queue = queue
+      this.deliver(open)
+    })
+  }
+
+  /** Sends the reads of calls that `admit` has accepted, even during a shutdown. */
+  readonly admitted: Pick<Requests, 'sendFor'> = {
+    sendFor: (message, timeoutMs, signal, read) =>
+      this.dispatch(singleAddress('gateway', this.path.gateway()), message, timeoutMs, signal, read),
+  }
+
+  private start<M extends Message, R>(
+    to: Address,
     message: M,
     timeoutMs: Millis,
     signal: AbortSignal | undefined,
     read: ReadAnswer<M, R>,
   ): Promise<R> {
-    const refusal = this.refusal(signal)
-    if (refusal !== undefined) {
-      this.meter.refused(message)
-      return refusedLater(refusal)
-    }
+    return this.admit(message, signal) ?? this.dispatch(to, message, timeoutMs, signal, read)
+  }
+
+  private dispatch<M extends Message, R>(
+    to: Address,
+    message: M,
+    timeoutMs: Millis,
+    signal: AbortSignal | undefined,
+    read: ReadAnswer<M, R>,
+  ): Promise<R> {
     return new Promise((resolve, reject) => {
-      const request = this.nextRequest()
-      const begunAt = now()
-      const envelope = new PlainEnvelope<Message>(to, this.self, request, begunAt + timeoutMs, message)
-      this.deliver(new OpenRequest(resolve, reject, read, envelope, signal, begunAt))
+      this.deliver(this.create(to, message, timeoutMs, signal, read, resolve, reject))
     })
+  }
+
+  private create(
+    to: Address,
+    message: Message,
+    timeoutMs: Millis,
+    signal: AbortSignal | undefined,
+    read: ReadAnswer<never, unknown>,
+    resolve: (result: never) => void,
+    reject: (error: unknown) => void,
+  ): OpenRequest {
+    const begunAt = now()
+    const envelope = new PlainEnvelope(to, this.self, this.nextRequest(), begunAt + timeoutMs, message)
+    return new OpenRequest(resolve, reject, read, envelope, signal, begunAt)
   }
 
   private deliver(open: OpenRequest): void {
     const { envelope, signal } = open
-    if (signal !== undefined) this.listen(signal, envelope.request)
+    const refusal = this.refusal(signal)
+    if (refusal !== undefined) {
+      open.queue?.release()
+      return open.reject(refusal)
+    }
+    if (signal !== undefined) this.listen(open, signal)
     this.open.set(envelope.request, open)
     this.armSweep()
     this.path.deliver(envelope)
   }
 
+  private listen(open: OpenRequest, signal: AbortSignal): void {
+    open.unsubscribe = onAbort(signal, () => this.abort(open))
+  }
+
   private refusal(signal: AbortSignal | undefined): RingspunError | undefined {
-    if (this.closed !== undefined) return this.closed
-    if (signal?.aborted) return error('aborted', 'the signal was aborted before the request was sent')
-    if (this.open.size < limits.requestsInFlightMax) return undefined
-    const reason = `this thread has ${this.open.size} open requests, which is the limit: await some of them, or use putMany and getMany, which send a part at a time`
+    if (this.hasEnded) return this.closed
+    return signal?.aborted
+      ? error('aborted', 'the signal was aborted before the request was sent')
+      : undefined
+  }
+
+  private overload(): RingspunError | undefined {
+    const count = this.open.size + this.writes.pending.size
+    if (count < limits.requestsInFlightMax) return undefined
+    const reason = `this thread has ${count} open requests, which is the limit: await some of them, or use putMany and getMany, which send a part at a time`
     return error('overloaded', reason, { limit: limits.requestsInFlightMax })
   }
 
@@ -212,6 +225,8 @@ export class Requests {
       this.path.ended(open.gateway, !('code' in message && message.code === 'deadline'))
     switch (message.type) {
       case 'put-failed':
+        this.writeFailed(open, message)
+        return
       case 'get-failed':
       case 'scan-failed':
       case 'tally-failed':
@@ -225,6 +240,7 @@ export class Requests {
         this.fail(open, message.code)
         return
       default:
+        if (open.isAbandoned) return
         this.meter.ended(open.envelope.message, open.begunAt, undefined)
         try {
           open.resolve(open.read(message, open.envelope.message as never) as never)
@@ -232,6 +248,13 @@ export class Requests {
           open.reject(reason)
         }
     }
+  }
+
+  private writeFailed(open: OpenRequest, failure: PutFailed): void {
+    const result = open.isAbandoned ? undefined : open.refused?.(failure)
+    if (result === undefined) return this.fail(open, failure.code, failure.details)
+    this.meter.ended(open.envelope.message, open.begunAt, failure.code)
+    open.resolve(result as never)
   }
 
   /** Fails the requests that the gateway of this node has. */
@@ -279,9 +302,11 @@ export class Requests {
   /** Hands over what waits, and all later requests. `renew` makes the message that the next nodes understand. */
   moveTo(next: Requests, renew: (message: Message) => Message): void {
     const move = (request: RequestId) => {
-      const open = this.remove(request)
+      const open = this.detach(request)
       if (open !== undefined) next.take(open, renew(open.envelope.message))
     }
+    next.writes = this.writes
+    this.hasMoved = true
     this.path = heldPath(this.self.node, move)
     // In the order of the calls.
     for (const request of this.held ?? []) move(request)
@@ -289,20 +314,25 @@ export class Requests {
     clearInterval(this.sweep)
   }
 
-  private take({ resolve, reject, read, envelope, signal, begunAt }: OpenRequest, message: Message): void {
-    const refusal = this.refusal(signal)
-    if (refusal !== undefined) return reject(refusal)
+  private take(open: OpenRequest, message: Message): void {
+    const { envelope } = open
     const isForGateway = envelope.to.kind === 'gateway'
     const to = isForGateway ? singleAddress('gateway', this.path.gateway()) : envelope.to
-    const own = new PlainEnvelope<Message>(to, this.self, this.nextRequest(), envelope.deadline, message)
-    this.deliver(new OpenRequest(resolve, reject, read, own, signal, begunAt))
+    open.envelope = new PlainEnvelope(to, this.self, this.nextRequest(), envelope.deadline, message)
+    this.deliver(open)
   }
 
   /** Returns a function that tells whether all requests that are in flight now have ended. */
   snapshot(): () => boolean {
-    const ids: RequestId[] = []
-    for (const [request] of this.open) ids.push(request)
-    return () => !ids.some((request) => this.open.has(request))
+    const writes = [...this.writes.pending]
+    const awaited = () => this.open.entries().flatMap(([id, open]) => (open.isAbandoned ? [] : id))
+    // A queued write becomes a request when its turn comes.
+    let ids = writes.length === 0 ? awaited() : undefined
+    return () => {
+      if (writes.some((write) => this.writes.pending.has(write))) return false
+      ids ??= awaited()
+      return !ids.some((id) => this.open.has(id))
+    }
   }
 
   /** A stand-in that refuses every request, for a closed handle whose thread is still attached. */
@@ -321,7 +351,9 @@ export class Requests {
   /** Fails every open request, and refuses new ones. */
   close(reason?: RingspunError): void {
     const closed = this.refuseNew(reason)
+    this.hasEnded = true
     clearInterval(this.sweep)
+    if (!this.hasMoved) this.writes.refuseUnsent(closed)
     for (const [request] of this.open) {
       const open = this.remove(request)
       if (open?.isWrite && !this.isHeld(request)) {
@@ -334,51 +366,43 @@ export class Requests {
 
   /** After `hold`: fails what waits, because no nodes can follow now. */
   refuseHeld(reason: RingspunError): void {
+    this.writes.refuseUnsent(reason)
     for (const request of this.held ?? []) this.remove(request)?.reject(reason)
     this.held?.clear()
   }
 
   private fail(open: OpenRequest, code: ErrorCode, details?: ErrorDetails, reason?: string): void {
-    this.meter.ended(open.envelope.message, open.begunAt, code)
-    open.fail(code, details, reason)
+    if (open.isAbandoned) return
+    const { message } = open.envelope
+    this.meter.ended(message, open.begunAt, code)
+    open.resolve(rejectedWithStack(() => failureOf(message, code, details, reason)) as never)
   }
 
-  private abort(request: RequestId): void {
-    const open = this.remove(request)
-    if (open === undefined) return
-    if (open.isWrite && !this.isHeld(request))
+  private abort(open: OpenRequest): void {
+    const { request } = open.envelope
+    const isInFlight = open.isWrite && !this.isHeld(request)
+    if (isInFlight)
       this.fail(open, 'aborted-in-flight', {}, 'the signal was aborted after the request was sent')
     else this.fail(open, 'aborted')
+    if (!isInFlight || open.queue === undefined) return void this.remove(request)
+    open.unsubscribe?.()
+    open.isAbandoned = true
+    this.abandoned++
   }
 
   private remove(request: RequestId): OpenRequest | undefined {
-    const open = this.open.get(request)
-    if (open === undefined) return undefined
-    this.open.delete(request)
-    if (open.signal !== undefined) this.unlisten(open.signal, request)
+    const open = this.detach(request)
+    open?.queue?.release()
     return open
   }
 
-  private listen(signal: AbortSignal, request: RequestId): void {
-    let aborts = this.aborts.get(signal)
-    if (aborts === undefined) {
-      const requests = new Set<RequestId>()
-      const listener = () => {
-        for (const each of [...requests]) this.abort(each)
-      }
-      aborts = { requests, unsubscribe: onAbort(signal, listener) }
-      this.aborts.set(signal, aborts)
-    }
-    aborts.requests.add(request)
-  }
-
-  private unlisten(signal: AbortSignal, request: RequestId): void {
-    const aborts = this.aborts.get(signal)
-    if (aborts === undefined) return
-    aborts.requests.delete(request)
-    if (aborts.requests.size > 0) return
-    aborts.unsubscribe()
-    this.aborts.delete(signal)
+  private detach(request: RequestId): OpenRequest | undefined {
+    const open = this.open.get(request)
+    if (open === undefined) return undefined
+    this.open.delete(request)
+    open.unsubscribe?.()
+    if (open.isAbandoned) this.abandoned--
+    return open
   }
 
   private armSweep(): void {
@@ -433,63 +457,4 @@ function error(code: ErrorCode, reason: string, details = {}): RingspunError {
 /** Rejects after the event loop has turned: a caller that retries in a loop would otherwise block it. */
 function refusedLater(reason: RingspunError): Promise<never> {
   return new Promise((_, reject) => setImmediate(reject, reason))
-}
-
-// The error of a failed request. Its message names the operation, the key, the reason and whether the write had an effect.
-
-/** Characters of a key in the message. `details` has the whole key. */
-const shownMax = 60
-
-const verbs = {
-  value: 'put',
-  delete: 'delete',
-  touch: 'expire',
-  operation: 'change',
-  merge: 'merge',
-} as const
-
-/** `reason` defaults to that of the code. */
-export function failureOf(
-  message: Message,
-  code: ErrorCode,
-  details: ErrorDetails = {},
-  reason = reasonOf(code, details),
-): RingspunError {
-  const shown = Object.entries(details).filter(([name]) => !wordedDetails.includes(name))
-  const notes = shown.map(([name, value]) => `${name} ${String(value)}`)
-  if (message.type !== 'put' && message.type !== 'get') {
-    return new RingspunError(code, notes.length === 0 ? reason : `${reason} (${notes.join(', ')})`, details)
-  }
-  if (message.type === 'put')
-    notes.push(errorTable[code].outcome === 'refused' ? 'no effect' : 'may have happened')
-  const { bucket, key: bytes } = splitKey(message.key)
-  const key = Buffer.from(bytes).toString()
-  const verb = message.type === 'put' ? verbs[message.change] : 'get'
-  const what = `${verb} ${JSON.stringify(key.slice(0, shownMax))} in ${bucket}`
-  const all = notes.length === 0 ? '' : ` (${notes.join(', ')})`
-  return new RingspunError(code, `${what}: ${reason}${all}`, { ...details, bucket, key })
-}
-
-/** Details that the reason puts into words. */
-const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refused', 'number']
-
-/** Why an operation on a counter, map or set was refused (types/operation.ts). `number`: what the key or field holds. */
-const refusals: Readonly<Record<string, (number: unknown) => string>> = {
-  'wrong-type': () => 'it holds another type',
-  'not-a-number': () => 'it holds no whole number',
-  'not-a-decimal': () => 'it holds no number',
-  overflow: (number) => `the number is ${String(number)}, and would not fit 64 bits`,
-  'too-long': (number) => `the value would have ${String(number)} bytes, more than \`valueBytesMax\``,
-  'out-of-bounds': (number) => `the number is ${String(number)}, and would leave its bounds (min, max)`,
-}
-
-function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }: ErrorDetails): string {
-  const refusal = refusals[String(refused)]
-  if (refusal !== undefined) return refusal(number)
-  if (code === 'condition-failed') {
-    if (cleared === true) return 'the bucket was cleared meanwhile'
-    if (changed === true) return 'the key has changed since the context was made'
-    if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
-  }
-  return code.replaceAll('-', ' ')
 }

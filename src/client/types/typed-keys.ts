@@ -2,7 +2,7 @@
 // of the Redis protocol are built on it.
 
 import { RingspunError } from '../../base/errors.js'
-import type { PutAnswered } from '../../protocol/write.js'
+import type { Put, PutAnswered } from '../../protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
 import {
   decodeResult,
@@ -16,13 +16,14 @@ import { liveSiblings } from '../../versions/read.js'
 import type { BucketProperties, KeyInput, ReadOptions } from '../api.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { valueChange } from '../bucket/change.js'
-import { makePut, sendPut } from '../bucket/make-put.js'
+import { makePut } from '../bucket/make-put.js'
+import { QueuedPut, sendPut } from '../bucket/queued-put.js'
 import { readObject, readShared } from '../bucket/read-object.js'
 import type { ClusterCore } from '../core.js'
 import { valueBytesMaxOf } from '../home/homed-requests.js'
 import { noOptions } from '../option-checks.js'
 import { readQuorum } from '../options.js'
-import type { Answer } from '../requests/requests.js'
+import type { WriteReader } from '../requests/requests.js'
 import type { ChangeOptions } from './api.js'
 
 /** What a key holds. `type` is undefined for a value that a put has written. */
@@ -35,8 +36,10 @@ export class TypedKeys {
   readonly codec: 'auto' | 'bytes'
   private readonly name: string
   private readonly keys: BucketKeys
+  private readonly isOrdered: boolean
 
-  constructor(core: ClusterCore, name: string, codec: 'auto' | 'bytes') {
+  constructor(core: ClusterCore, name: string, codec: 'auto' | 'bytes', isOrdered: boolean) {
+    this.isOrdered = isOrdered
     this.core = core
     this.codec = codec
     this.name = name
@@ -83,9 +86,11 @@ export class TypedKeys {
   operate(key: KeyInput, operation: Operation, options: ChangeOptions = noOptions): Promise<Result> {
     try {
       this.checkHome(operation)
-      const declared = this.core.declareTypes()
-      if (declared !== undefined) return declared.then(() => this.operate(key, operation, options))
-      return this.send(key, operation, options).catch(unlessUnchanged)
+      const { core, reader, isOrdered } = this
+      const put = this.putOf(key, operation, options)
+      const declared = core.declareTypes()
+      if (declared === undefined) return sendPut(core, put, options, reader, isOrdered)
+      return new QueuedPut(core, put, options, reader).reserve(isOrdered).beginAfter(declared)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -98,9 +103,9 @@ export class TypedKeys {
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 
-  private send(key: KeyInput, operation: Operation, options: ChangeOptions): Promise<Result> {
+  private putOf(key: KeyInput, operation: Operation, options: ChangeOptions): Put {
     const { core, keys, properties } = this
-    const { ttl, expiresAt, w, dw, pw, timeout, signal } = options
+    const { ttl, expiresAt, w, dw, pw } = options
     const valueBytesMax = valueBytesMaxOf(core, this.name)
     const bytes = encodeOperation({ ...operation, valueBytesMax })
     if (bytes.length > valueBytesMax) {
@@ -109,19 +114,15 @@ export class TypedKeys {
     }
     const expiry = ttl === undefined && expiresAt === undefined ? noOptions : { ttl, expiresAt }
     const wanted = { ...valueChange(undefined, expiry, properties.ttl), change: 'operation' } as const
-    const put = makePut(core, keys, properties, key, { w, dw, pw }, wanted, () => ({ encoding: 0, bytes }))
-    return sendPut(core, put, { timeout, signal }, this.resultOf)
+    return makePut(core, keys, properties, key, { w, dw, pw }, wanted, () => ({ encoding: 0, bytes }))
   }
 
-  private readonly resultOf = (answer: Answer): Result => {
-    this.core.meter.countWrite(this.keys.counts)
-    return decodeResult((answer as PutAnswered).result as Uint8Array)
+  private readonly reader: WriteReader<Result> = {
+    answered: (answer) => {
+      this.core.meter.countWrite(this.keys.counts)
+      return decodeResult((answer as PutAnswered).result as Uint8Array)
+    },
+    refused: ({ details: { refused, number } }) =>
+      refused === 'unchanged' ? { count: BigInt(number as string), parts: nothing } : undefined,
   }
-}
-
-function unlessUnchanged(error: unknown): Result {
-  if (error instanceof RingspunError && error.details['refused'] === 'unchanged') {
-    return { count: BigInt(error.details['number'] as string), parts: nothing }
-  }
-  throw error
 }

@@ -4,6 +4,9 @@
 //     free -> loading -> storing -> free
 //                 `-> void ------> free      the key was deleted or set meanwhile: the value is not stored
 //
+// The table also holds the lines in which threads wait to update a key (client/bucket/update-line.ts). Each
+// thread in a line has a lease of its own, which records when the thread arrived.
+//
 // Invariant: a key has at most one slot. After a lease was taken over, its former holder can neither store nor release.
 
 import { onAbort } from '../../base/abort.js'
@@ -29,8 +32,15 @@ const highWord = 2
 const threadWord = 3
 const lifeWord = 4
 const awaitedWord = 5
+/** A place in a line uses the same word for its time of arrival. It is 0 until the place is complete. */
+const arrivalWord = awaitedWord
 /** A double, in words 6 and 7. */
 const deadlineWord = 6
+
+/** The places of one line are spread over this many adjacent sets, which have room for 128 threads. */
+const setsPerLine = 8
+/** At this resolution, times of arrival can be compared for 37 hours. */
+const arrivalsPerMs = 16
 
 const free = 0
 const loading = 1
@@ -51,6 +61,8 @@ export function createLeases(): SharedArrayBuffer {
 export interface LeaseKey {
   readonly low: number
   readonly high: number
+  /** True if the key names a line, in which every thread gets a lease. */
+  readonly isLine?: boolean
 }
 
 /** One turn of a slot. */
@@ -59,6 +71,8 @@ export interface Lease {
   readonly turn: number
   /** Whether this thread took it; otherwise another load has it. */
   readonly isOwn: boolean
+  /** In a line, the lease of the thread directly ahead. Undefined for the first thread. */
+  readonly ahead?: Lease | undefined
 }
 
 export class Leases {
@@ -87,6 +101,7 @@ export class Leases {
 
   /** Takes the key's lease for so long, or returns that of another load. Undefined: all slots for this key are taken by others. */
   take(key: LeaseKey, msMax: Millis): Lease | undefined {
+    if (key.isLine === true) return this.takePlace(key, msMax)
     const set = (key.low >>> 0) % sets
     this.lock(set)
     try {
@@ -127,6 +142,51 @@ export class Leases {
     // Threads that waited for the former holder look again.
     this.waits.wake(vacant)
     return { at: vacant, turn, isOwn: true }
+  }
+
+  /** True if any thread has a place in this line. */
+  hasLine(line: LeaseKey): boolean {
+    return this.placesIn(line).length > 0
+  }
+
+  /** Joins the end of a line, or renews this thread's place in it. */
+  private takePlace(line: LeaseKey, msMax: Millis): Lease | undefined {
+    const { words, thread } = this
+    let at = this.placesIn(line).find((place) => words[place + threadWord] === thread)
+    if (at === undefined) {
+      at = this.take({ low: line.low + (thread % setsPerLine), high: line.high + thread }, msMax)?.at
+      if (at === undefined) return undefined
+      Atomics.store(words, at + arrivalWord, (now() * arrivalsPerMs) | 0 || 1)
+    } else this.doubles[(at + deadlineWord) / 2] = now() + msMax
+    let ahead: Lease | undefined
+    for (const place of this.placesIn(line)) {
+      // The turn is read first. If the place is reused meanwhile, a wait for it ends at once.
+      const turn = Atomics.load(words, place) >>> 2
+      if (this.isBefore(place, at) && (ahead === undefined || this.isBefore(ahead.at, place)))
+        ahead = { at: place, turn, isOwn: false }
+    }
+    return { at, turn: Atomics.load(words, at) >>> 2, isOwn: true, ahead }
+  }
+
+  /** Reads without a lock. Two threads that join at the same instant may miss each other, and then race. */
+  private placesIn({ low, high }: LeaseKey): number[] {
+    const { words } = this
+    const places: number[] = []
+    for (let offset = 0; offset < setsPerLine; offset++) {
+      const first = slotsAt + (((low + offset) >>> 0) % sets) * slotsPerSet * wordsPerSlot
+      for (let at = first; at < first + slotsPerSet * wordsPerSlot; at += wordsPerSlot) {
+        if (words[at + lowWord] !== ((low + offset) | 0)) continue
+        if (words[at + highWord] !== ((high + (words[at + threadWord] as number)) | 0)) continue
+        const isTaken = (Atomics.load(words, at) & phaseMask) !== free
+        if (isTaken && Atomics.load(words, at + arrivalWord) !== 0 && !this.isOver(at)) places.push(at)
+      }
+    }
+    return places
+  }
+
+  private isBefore(a: number, b: number): boolean {
+    const earlierBy = ((this.words[b + arrivalWord] as number) - (this.words[a + arrivalWord] as number)) | 0
+    return earlierBy > 0 || (earlierBy === 0 && a < b)
   }
 
   /** A thread holds a lock for a microsecond, unless it ends in between: then the next thread takes the lock over. */

@@ -1,0 +1,82 @@
+// Merges consecutive puts of one key into one request, and derives each put's response from the response to
+// that request.
+//
+// Invariant: the stored value and every response are the same as if the puts had run one after the other with
+// no other writer in between.
+
+import type { Put, PutAnswered, PutFailed } from '../../protocol/write.js'
+import { wall } from '../../runtime/threads/clock.js'
+
+type Outcome = PutAnswered | PutFailed
+
+export interface Merger {
+  /** Appends the next put. Returns false if it cannot join. */
+  add(put: Put): boolean
+  merged(): Put
+  /** One outcome per put. Undefined if the request had no effect and each put must be sent on its own. */
+  split(outcome: Outcome): readonly Outcome[] | undefined
+}
+
+/** Undefined if nothing can be merged with this put. */
+export function mergerFor(first: Put): Merger | undefined {
+  return isOverwrite(first) ? new Overwrites(first) : undefined
+}
+
+/** True if two puts go to the same generation of the key and ask for the same guarantees. */
+function haveSameNeeds(a: Put, b: Put): boolean {
+  const isSameQuorum = a.n === b.n && a.w === b.w && a.dw === b.dw && a.pw === b.pw
+  return isSameQuorum && a.key === b.key && a.level === b.level && a.conflicts === b.conflicts
+}
+
+/** True for a put or delete that replaces whatever the key holds, without looking at it. */
+function isOverwrite({ change, conflicts, condition, keepExpiry, returnPrevious, context }: Put): boolean {
+  const isBlind = condition === 'none' && !keepExpiry && !returnPrevious && context === undefined
+  return isBlind && conflicts === 'last-write-wins' && (change === 'value' || change === 'delete')
+}
+
+function answerLike(
+  { stored, durable, level, context, existed }: PutAnswered,
+  changes: Partial<PutAnswered>,
+): PutAnswered {
+  return { type: 'put-answered', stored, durable, level, context, existed, previous: undefined, ...changes }
+}
+
+/** Only the last of several overwrites needs to be stored. */
+class Overwrites implements Merger {
+  private readonly first: Put
+  private readonly puts: Put[]
+
+  constructor(first: Put) {
+    this.first = first
+    this.puts = [first]
+  }
+
+  add(put: Put): boolean {
+    // The first call learns `existed` from the request, and a delete reports it more strictly than a put.
+    if (this.first.change === 'delete' && put.change !== 'delete') return false
+    if (!isOverwrite(put) || !haveSameNeeds(this.first, put)) return false
+    this.puts.push(put)
+    return true
+  }
+
+  merged(): Put {
+    return this.puts.at(-1) as Put
+  }
+
+  split(outcome: Outcome): readonly Outcome[] {
+    const { puts } = this
+    if (outcome.type === 'put-failed') return puts.map(() => outcome)
+    // A superseded put gets a context that matches no version, so `condition: 'unchanged'` fails with it.
+    const superseded = { clock: [], stamp: outcome.context.stamp }
+    const at = wall()
+    let { existed } = outcome
+    return puts.map(({ change, expires }, index) => {
+      const answer = answerLike(
+        outcome,
+        index === puts.length - 1 ? { existed } : { existed, context: superseded },
+      )
+      existed = change === 'value' && (expires === 0 || expires > at)
+      return answer
+    })
+  }
+}

@@ -1,0 +1,73 @@
+// A delete without a context in a bucket of siblings. It deletes the siblings that a read returns, so it reads
+// only when its turn has come. A value that another writer adds in the meantime stays.
+
+import { ClientPut, type Put } from '../../protocol/write.js'
+import { now } from '../../runtime/threads/clock.js'
+import { contextOf } from '../../versions/read.js'
+import type { KeyInput, RequestOptions, WriteResult } from '../api.js'
+import { copyKey } from '../call-arguments.js'
+import { QueuedWrite, timeLeftOf } from '../requests/queued-write.js'
+import type { KeyQueue } from '../requests/write-queue.js'
+import type { Writes } from './parts.js'
+import { type FoundObject, readObject, readShared } from './read-object.js'
+
+export class QueuedDelete<T> extends QueuedWrite<WriteResult<T>> {
+  private readonly writes: Writes<T>
+  private readonly userKey: KeyInput
+  private readonly put: Put
+  private readonly isExplained: boolean
+
+  /** `put` is the delete without its context. */
+  constructor(
+    writes: Writes<T>,
+    key: KeyInput,
+    put: Put,
+    options: RequestOptions & { readonly explain?: boolean | undefined },
+  ) {
+    super(writes.core, put, options)
+    this.writes = writes
+    this.userKey = copyKey(key)
+    this.put = put
+    this.isExplained = options.explain === true
+  }
+
+  protected get verb(): string {
+    return 'delete'
+  }
+
+  protected get counted(): Put {
+    return this.put
+  }
+
+  protected override get lateReason(): string {
+    return 'the timeout passed before the values to delete had been read'
+  }
+
+  start(queue: KeyQueue): void {
+    this.read().then(
+      (found) => (this.isLiveAt(now()) ? this.send(found, queue) : queue.release()),
+      (error: unknown) => {
+        this.reject(error)
+        queue.release()
+      },
+    )
+  }
+
+  private async read(): Promise<FoundObject> {
+    const { core, bucket, keys } = this.writes
+    const { properties } = bucket
+    const { key, hash } = this.writes.locate(this.userKey)
+    const found = this.isExplained ? undefined : readShared(core, properties, keys.words)
+    const reader = { requests: this.requests.admitted, shared: core.shared }
+    return (
+      found ?? readObject(reader, properties, hash, key, { timeout: timeLeftOf([this]), signal: this.signal })
+    )
+  }
+
+  private send({ object, fastest }: FoundObject, queue: KeyQueue): void {
+    const { put, writes } = this
+    const seen = { context: object && contextOf(object), coordinator: object === undefined ? 0 : fastest }
+    const message = new ClientPut(writes.locate(this.userKey), put, put, seen, put)
+    this.resolve(this.requests.sendWrite(message, timeLeftOf([this]), this.signal, writes.reader, queue))
+  }
+}

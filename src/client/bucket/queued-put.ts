@@ -1,0 +1,136 @@
+// Sends a put in call order. While a key has a write in flight, further puts wait, and then go out merged
+// where possible (merge-puts.ts), so that a hot key costs one round trip per group and not per call.
+
+import { RingspunError } from '../../base/errors.js'
+import type { Put, PutAnswered, PutFailed } from '../../protocol/write.js'
+import { now } from '../../runtime/threads/clock.js'
+import type { RequestOptions } from '../api.js'
+import type { ClusterCore } from '../core.js'
+import { timeoutOf } from '../option-checks.js'
+import { verbOf } from '../requests/failure.js'
+import { countedBytes } from '../requests/pace.js'
+import { markUnsent, QueuedWrite, sendForAll, timeLeftOf, withRoom } from '../requests/queued-write.js'
+import type { Answer, WriteReader } from '../requests/requests.js'
+import type { KeyQueue } from '../requests/write-queue.js'
+import { type Merger, mergerFor } from './merge-puts.js'
+
+/** `isOrdered` is false for a caller that orders its writes itself. */
+export function sendPut<R>(
+  core: ClusterCore,
+  put: Put,
+  waits: RequestOptions,
+  reader: WriteReader<R>,
+  isOrdered: boolean,
+): Promise<R> {
+  const { requests } = core
+  const { writes } = requests
+  const { key, hash } = put
+  // Gets that were called before this write must not see it.
+  core.group?.read()
+  if (put.value.length >= countedBytes || (isOrdered && writes.find(key, hash) !== undefined))
+    return new QueuedPut(core, put, waits, reader).reserve(isOrdered).begin()
+  const timeoutMs = timeoutOf(waits)
+  const { signal } = waits
+  return (
+    requests.admit(put, signal) ??
+    requests.sendWrite(
+      put,
+      timeoutMs,
+      signal,
+      reader,
+      isOrdered ? writes.create(key, hash).occupy() : undefined,
+    )
+  )
+}
+
+const outcomeReader: WriteReader<PutAnswered | PutFailed> = {
+  answered: (answer: Answer) => answer as PutAnswered,
+  refused: (failure) => failure,
+}
+
+const ignore = () => {}
+
+export class QueuedPut<R> extends QueuedWrite<R> {
+  private readonly put: Put
+  private readonly reader: WriteReader<R>
+  /** False after a merged request with this put in it was refused for a reason that may not apply to it. */
+  private mayMerge = true
+
+  constructor(core: ClusterCore, put: Put, waits: RequestOptions, reader: WriteReader<R>) {
+    super(core, put, waits)
+    this.put = put
+    this.reader = reader
+  }
+
+  protected get verb(): string {
+    return verbOf(this.put)
+  }
+
+  protected get counted(): Put {
+    return this.put
+  }
+
+  start(queue: KeyQueue): void {
+    const merger = this.mayMerge && queue.peek() !== undefined ? mergerFor(this.put) : undefined
+    if (merger === undefined) return this.sendAlone(queue)
+    const group: QueuedPut<unknown>[] = [this as QueuedPut<unknown>]
+    queue.takeWhile(group, (next) => next instanceof QueuedPut && next.mayMerge && merger.add(next.put))
+    if (group.length === 1) this.sendAlone(queue)
+    else void QueuedPut.sendMerged(group, merger, queue).then(() => queue.release())
+  }
+
+  /** The request takes over the timeout, the signal and the queue. */
+  private sendAlone(queue: KeyQueue): void {
+    let isHandedOver = false
+    const done = withRoom([this], this.put, () => {
+      if (!this.isLiveAt(now())) return Promise.resolve()
+      isHandedOver = true
+      const sent = this.requests.sendWrite(this.put, timeLeftOf([this]), this.signal, this.reader, queue)
+      this.resolve(sent)
+      // Only flow control waits for the end of the request.
+      return this.put.value.length < countedBytes ? Promise.resolve() : sent.then(ignore, ignore)
+    })
+    if (isHandedOver) return
+    void done
+      .catch((error: unknown) => this.reject(error))
+      .then(() => {
+        if (!isHandedOver) queue.release()
+      })
+  }
+
+  private static async sendMerged(
+    group: readonly QueuedPut<unknown>[],
+    merger: Merger,
+    queue: KeyQueue,
+  ): Promise<void> {
+    try {
+      const outcome = await sendForAll(group, merger.merged(), outcomeReader)
+      if (outcome === undefined) return queue.putBack(group)
+      const outcomes = merger.split(outcome)
+      if (outcomes !== undefined) {
+        // The request has already been counted once.
+        for (const [at, call] of group.entries()) call.finish(outcomes[at] ?? outcome, at > 0)
+        return
+      }
+      for (const call of group) call.mayMerge = false
+      markUnsent(group)
+      queue.putBack(group)
+    } catch (error) {
+      const { meter } = (group[0] as QueuedPut<unknown>).requests
+      for (const [at, call] of group.entries()) {
+        if (at > 0 && error instanceof RingspunError) meter.ended(call.put, call.begunAt, error.code)
+        call.failLike(error)
+      }
+    }
+  }
+
+  private finish(outcome: PutAnswered | PutFailed, mustCount: boolean): void {
+    const { put, reader } = this
+    const code = outcome.type === 'put-failed' ? outcome.code : undefined
+    if (mustCount) this.requests.meter.ended(put, this.begunAt, code)
+    if (outcome.type === 'put-answered') return this.resolve(reader.answered(outcome, put))
+    const expected = reader.refused?.(outcome)
+    if (expected === undefined) this.fail(outcome.code, outcome.details)
+    else this.resolve(expected)
+  }
+}

@@ -1,0 +1,263 @@
+// The gets of a bucket. They read shared memory where it can answer, and use messages otherwise.
+
+import { Malformed } from '../../base/bytes.js'
+import { absent } from '../../buffer/reader.js'
+import type { Get, GetAnswered } from '../../protocol/read.js'
+import type { KeyWords } from '../../ring/hash.js'
+import { findOnly, ValuePlace } from '../../versions/encoded-object.js'
+import type { BucketProperties, GetResult, KeyInput, ReadOptions } from '../api.js'
+import { copyKey, copyKeys } from '../call-arguments.js'
+import type { ClusterCore } from '../core.js'
+import { explainCall } from '../explain.js'
+import { HomeWaits } from '../home/homed-requests.js'
+import { timeoutOf } from '../option-checks.js'
+import { checkPr, getManyShape, getShape, readQuorum } from '../options.js'
+import { type GroupedGet, groupMax } from '../requests/read-group.js'
+import type { Answer } from '../requests/requests.js'
+import { decodeBytes, isRaw } from '../values/codec.js'
+import { checkBatch, windowMax } from './batch.js'
+import type { BucketKeys } from './bucket-keys.js'
+import type { OpenBucket } from './parts.js'
+import { valuesIn } from './read-object.js'
+import { ObjectResult, SingleValueResult } from './results.js'
+
+export class BucketReads<T> {
+  readonly name: string
+  private readonly bucket: OpenBucket<T>
+  private readonly core: ClusterCore
+  private readonly internalKeys: BucketKeys
+  private readonly codec: 'auto' | 'bytes'
+  private readonly place = new ValuePlace()
+
+  constructor(bucket: OpenBucket<T>, core: ClusterCore) {
+    this.name = bucket.name
+    this.bucket = bucket
+    this.core = core
+    this.internalKeys = bucket.internalKeys
+    this.codec = bucket.codec
+  }
+
+  private get properties(): BucketProperties {
+    return this.core.propertiesOf(this.name)
+  }
+
+  private readonly toGetResult = (answer: Answer, message: Get): GetResult<T> => {
+    const { object, fastest } = answer as GetAnswered
+    const latest = this.core.shared?.withOwnWrites(message, this.properties.w, object) ?? object
+    this.core.meter.countValues(this.internalKeys.counts, valuesIn(latest))
+    return new ObjectResult(this.bucket.sourceOf(message.key), latest, message.hash, fastest, false)
+  }
+
+  get(key: KeyInput, options: ReadOptions): Promise<GetResult<T>> {
+    try {
+      const { properties } = this
+      const r = readQuorum(options, properties, getShape)
+      if (options.home === true) return this.getAfterRefresh(key, options)
+      if (options.explain === true) return this.getExplained(key, r, options)
+      const { core, internalKeys } = this
+      const text = internalKeys.prepare(key)
+      const keyWords = internalKeys.words
+      if (properties.exact === true)
+        return this.requestGet(text, keyWords.hash, properties, r, options, properties.w)
+      const get = core.group?.join() as GroupedGet<T> | undefined
+      if (get !== undefined) return this.joinGroup(get, text, properties, r, options)
+      const begunAt = this.core.meter.beginGets()
+      const found = this.readShared(text, keyWords, properties, r, options.signal, false)
+      this.core.meter.endGets(begunAt)
+      return found === undefined
+        ? this.requestGet(text, keyWords.hash, properties, r, options)
+        : core.pace.resolve(found)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  private getAfterRefresh(key: KeyInput, options: ReadOptions): Promise<GetResult<T>> {
+    const own = copyKey(key)
+    const { r, pr, signal, explain } = options
+    const home = new HomeWaits(this.core, this.name, [own], options)
+    return home.refresh((timeout) => this.get(own, { r, pr, signal, explain, timeout }))
+  }
+
+  /** Always reads by messages, so that the explanation can show what each replica holds. */
+  private getExplained(
+    key: KeyInput,
+    r: number,
+    { pr, timeout, signal }: ReadOptions,
+  ): Promise<GetResult<T>> {
+    const own = copyKey(key)
+    return explainCall(this.core, this.name, 'get', own, async (ready) => {
+      await ready
+      const { properties, internalKeys } = this
+      const text = internalKeys.prepare(own)
+      const exactW = properties.exact === true ? properties.w : undefined
+      return this.requestGet(text, internalKeys.words.hash, properties, r, { pr, timeout, signal }, exactW)
+    })
+  }
+
+  /** Adds the get to the group of gets that are read together. `readGrouped` answers it. */
+  private joinGroup(
+    get: GroupedGet<T>,
+    text: string,
+    properties: BucketProperties,
+    r: number,
+    { pr, timeout, signal }: ReadOptions,
+  ): Promise<GetResult<T>> {
+    get.keyWords.copyFrom(this.internalKeys.words)
+    get.reader = this
+    get.properties = properties
+    get.text = text
+    get.r = r
+    get.pr = pr
+    get.timeout = timeout
+    get.signal = signal
+    const promise = new Promise<GetResult<T>>((resolve) => {
+      get.resolve = resolve
+    })
+    this.core.group?.placeFilled()
+    return promise
+  }
+
+  /** Answers a get of a group whose memory has been prefetched. */
+  readGrouped(get: GroupedGet<T>): GetResult<T> | Promise<GetResult<T>> {
+    const { keyWords, text, r } = get
+    const properties = get.properties as BucketProperties
+    return (
+      this.readShared(text, keyWords, properties, r, get.signal, true) ??
+      this.requestGet(text, keyWords.hash, properties, r, get)
+    )
+  }
+
+  getSync(key: KeyInput, options: ReadOptions): GetResult<T> | undefined {
+    const begunAt = this.core.meter.beginGets()
+    const { properties } = this
+    const r = readQuorum(options, properties)
+    const text = this.internalKeys.prepare(key)
+    this.core.requests.check(options.signal)
+    const found = this.readShared(text, this.internalKeys.words, properties, r, options.signal, false)
+    this.core.meter.endGets(begunAt)
+    return found
+  }
+
+  /**
+   * Reads a key from the shared memory of r replicas (runtime/shared/shared-reads.ts). Returns undefined if
+   * only messages can answer. `isLoaded` means that the memory has been prefetched.
+   */
+  private readShared(
+    text: string,
+    keyWords: KeyWords,
+    { n, w, conflicts, home }: BucketProperties,
+    r: number,
+    signal: AbortSignal | undefined,
+    isLoaded: boolean,
+  ): GetResult<T> | undefined {
+    const { shared, requests } = this.core
+    if (shared === undefined || requests.refuses(signal)) return undefined
+    const found = shared.read(keyWords, n, r, isLoaded)
+    if (found === undefined) return undefined
+    const { hash } = keyWords
+    const { copy, firstNode: first } = shared
+    const { bytes, valueStart, valueEnd } = copy
+    const { bucket } = this
+    const source = home === 'all' ? bucket.sourceOf(this.internalKeys.internal(text)) : bucket
+    const isEnough = shared.isEnough(hash, n, r, w)
+    if (found === absent && isEnough) {
+      this.core.meter.countSharedGet(this.internalKeys.counts, 0)
+      return new ObjectResult(source, undefined, hash, first, true)
+    }
+    if (isEnough && shared.isVerified(hash, r) && findOnly(bytes, valueStart, valueEnd, this.place)) {
+      const { encoding, start, end } = this.place
+      const value = isRaw(encoding, this.codec)
+        ? copy.aligned(start, end)
+        : decodeBytes(bytes, start, end, encoding)
+      this.core.meter.countSharedGet(this.internalKeys.counts, 1)
+      return new SingleValueResult(source, value as T, hash, first, copy)
+    }
+    try {
+      const object = shared.object(found, keyWords, n, conflicts, isEnough)
+      this.core.meter.countSharedGet(this.internalKeys.counts, valuesIn(object))
+      return new ObjectResult(source, object, hash, first, true)
+    } catch (error) {
+      // The checksum is wrong. A read by messages repairs this copy.
+      if (error instanceof Malformed) return undefined
+      throw error
+    }
+  }
+
+  /** Reads by messages, which is the only path that needs the internal key. An exact read passes `exactW`. */
+  private requestGet(
+    text: string,
+    hash: number,
+    { n, conflicts }: BucketProperties,
+    r: number,
+    options: ReadOptions,
+    exactW?: number,
+  ): Promise<GetResult<T>> {
+    const pr = options.pr === undefined ? 0 : checkPr(options.pr, r)
+    const key = this.internalKeys.internal(text)
+    const plain: Get = { type: 'get', key, hash, conflicts, n, r, pr }
+    const message = exactW === undefined ? plain : { ...plain, w: exactW }
+    return this.core.requests.sendFor(message, timeoutOf(options), options.signal, this.toGetResult)
+  }
+
+  async getMany(keys: readonly KeyInput[], options: ReadOptions): Promise<GetResult<T>[]> {
+    checkBatch(keys)
+    const own = copyKeys(keys)
+    const { properties } = this
+    const r = readQuorum(options, properties, getManyShape)
+    const { pr, timeout, signal } = options
+    if (options.home === true) {
+      const home = new HomeWaits(this.core, this.name, own, options)
+      return home.refresh((left) => this.getMany(own, { r, pr, signal, timeout: left }))
+    }
+    const wanted = { properties, r, pr, timeout, signal }
+    const results = new Array<GetResult<T>>(own.length)
+    for (let start = 0; start < own.length; start += windowMax) {
+      const requested: Promise<unknown>[] = []
+      const end = Math.min(own.length, start + windowMax)
+      try {
+        for (let at = start; at < end; at += groupMax) {
+          this.readTogether(own, at, Math.min(end, at + groupMax), wanted, results, requested)
+        }
+      } catch (error) {
+        // The results of the other reads are not needed any more.
+        void Promise.allSettled(requested)
+        throw error
+      }
+      if (requested.length > 0) await Promise.all(requested)
+      else if (end < own.length) await this.core.pace.yield()
+    }
+    return results
+  }
+
+  /** Reads a group of keys into `results`. Reads that need messages add their promises to `requested`. */
+  private readTogether(
+    keys: readonly KeyInput[],
+    start: number,
+    end: number,
+    options: ReadOptions & { readonly r: number; readonly properties: BucketProperties },
+    results: GetResult<T>[],
+    requested: Promise<unknown>[],
+  ): void {
+    const { shared } = this.core
+    const { properties, r } = options
+    const begunAt = this.core.meter.beginGets()
+    for (let at = start; at < end; at++) {
+      this.internalKeys.prepare(keys[at] as KeyInput)
+      shared?.expect(this.internalKeys.words.hash, r)
+    }
+    shared?.load()
+    for (let at = start; at < end; at++) {
+      const text = this.internalKeys.prepare(keys[at] as KeyInput)
+      const keyWords = this.internalKeys.words
+      const { hash } = keyWords
+      const found = this.readShared(text, keyWords, properties, r, options.signal, true)
+      if (found !== undefined) results[at] = found
+      else
+        requested.push(
+          this.requestGet(text, hash, properties, r, options).then((result) => (results[at] = result)),
+        )
+    }
+    this.core.meter.endGets(begunAt)
+  }
+}

@@ -1,0 +1,79 @@
+// Makes the threads that update one key take turns, first come, first served. Without turns the fastest thread
+// wins every race, and the others run into their timeouts. The line lives in the lease table
+// (runtime/threads/leases.ts), and a thread joins it only when the key is contended.
+//
+// Invariant: the line only orders the writers. Whether a write succeeds is decided where the key is stored.
+
+import type { Millis } from '../../base/units.js'
+import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
+import { type Lease, type LeaseKey, Leases } from '../../runtime/threads/leases.js'
+import type { CacheTables } from '../cache/tables.js'
+
+/** A thread that does not renew its place for this long loses it, so a hung thread cannot block the others. */
+const placeMsMax: Millis = 1_000
+const renewEveryMs: Millis = 250
+/** For this long after it has met another writer, a thread joins the line before its first try. */
+const contestedMs: Millis = 1_000
+/** The number of keys that a thread remembers as contended. Forgetting one costs a wasted try at most. */
+const contestedMax = 1_000
+
+export class UpdateLine {
+  /** A lease belongs to the table in which it was taken, even if other nodes have taken over since. */
+  private readonly tables: CacheTables
+  private readonly key: LeaseKey
+  private place: Lease | undefined
+  private renewedAt: Millis = 0
+
+  constructor(tables: CacheTables, hash: number) {
+    this.tables = tables
+    this.key = { low: hash, high: ~hash, isLine: true }
+  }
+
+  get isJoined(): boolean {
+    return this.place !== undefined
+  }
+
+  /** True if other threads are in the line, or were a moment ago. */
+  get isContested(): boolean {
+    const { contested, leases } = this.tables
+    if (leases instanceof Leases && leases.hasLine(this.key)) return true
+    if (contested.size === 0) return false
+    const name = String(this.key.low)
+    if (now() < (contested.get(name) ?? 0)) return true
+    contested.delete(name)
+    return false
+  }
+
+  get needsRenewal(): boolean {
+    return this.isJoined && now() > this.renewedAt + renewEveryMs
+  }
+
+  /** Joins the line or renews the place in it. Resolves when it is this thread's turn or `isWanted` is false. */
+  async waitForTurn(isWanted: () => boolean): Promise<void> {
+    const { leases } = this.tables
+    while (isWanted()) {
+      // If the table is full, the update goes ahead without a turn.
+      this.place = await leases.take(this.key, placeMsMax)
+      this.renewedAt = now()
+      const ahead = this.place?.ahead
+      if (ahead === undefined) return
+      this.noteContested()
+      const renewal = new AbortController()
+      const timer = setTimeout(() => renewal.abort(), renewEveryMs)
+      await leases.wait(ahead, renewal.signal)
+      clearTimeout(timer)
+    }
+  }
+
+  leave(): void {
+    if (this.place !== undefined) this.tables.leases.release(this.place)
+  }
+
+  private noteContested(): void {
+    const { contested } = this.tables
+    const name = String(this.key.low)
+    contested.delete(name)
+    contested.set(name, now() + contestedMs)
+    if (contested.size > contestedMax) contested.delete(contested.keys().next().value as string)
+  }
+}

@@ -1,0 +1,264 @@
+// Serves the updates of one key that are waiting in this thread. A round reads the key once, passes the value
+// through the functions in call order, and stores the last result with one conditional put. If another writer
+// came in between, the round is repeated, after this thread has waited for its turn (update-line.ts).
+//
+// Invariant: an outcome that rests on an unstored value reaches its caller only after the put has succeeded.
+// Otherwise the function runs again.
+
+import type { Millis } from '../../base/units.js'
+import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../protocol/write.js'
+import { now, wall } from '../../runtime/threads/clock.js'
+import type { Context } from '../../versions/object.js'
+import { contextOf } from '../../versions/read.js'
+import type { ContextToken, KeyInput } from '../api.js'
+import { traced } from '../diagnostics.js'
+import { markUnsent, sendForAll, timeLeftOf } from '../requests/queued-write.js'
+import type { WriteReader } from '../requests/requests.js'
+import type { KeyQueue } from '../requests/write-queue.js'
+import { type FoundObject, readObject, readUnconfirmed, valuesIn } from './read-object.js'
+import { type Invocation, UpdateCall, type Version } from './update.js'
+import { UpdateLine } from './update-line.js'
+
+/** An update that starts a turn when it reaches the head of its queue, unless an earlier turn takes it along. */
+export class QueuedUpdate<T> extends UpdateCall<T> {
+  start(queue: KeyQueue): void {
+    this.scope.runInAsyncScope(() => void new UpdateTurn(this as Update, queue).run())
+  }
+}
+
+type Update = UpdateCall<unknown>
+
+/** Bounds the work that a conflict can waste, and the time for which a turn blocks the event loop. */
+const updatesMax = 1024
+/** How long a finished update waits for the functions behind it before it is written without them. */
+const gatherMsMax: Millis = 20
+
+/** An update whose function has returned during this round. */
+interface Step {
+  readonly update: Update
+  readonly outcome: NonNullable<Invocation<unknown>['outcome']>
+  /** The state of the key after this update. */
+  readonly version: Version
+  readonly isWrite: boolean
+}
+
+const conditionalReader: WriteReader<PutAnswered | PutFailed> = {
+  answered: (answer) => answer as PutAnswered,
+  refused: (failure) => failure,
+}
+
+const noContext: Context = { clock: [], stamp: 0 }
+
+class UpdateTurn {
+  /** The name of the bucket, for tracers. */
+  readonly name: string
+  private readonly first: Update
+  private readonly queue: KeyQueue
+  private readonly line: UpdateLine
+  private updates: Update[]
+  private hasConflicted = false
+
+  constructor(first: Update, queue: KeyQueue) {
+    this.name = first.writes.name
+    this.first = first
+    this.queue = queue
+    this.line = new UpdateLine(first.writes.core.caches, first.hash)
+    this.updates = [first]
+  }
+
+  async run(): Promise<void> {
+    const { line } = this
+    try {
+      // Updates that are called in the same tick share the first write. The pace keeps a loop of updates
+      // that write nothing from blocking the event loop.
+      await this.first.writes.core.pace.resolve(undefined)
+      this.gather()
+      while (this.hasUpdates()) {
+        if (!line.isJoined && (this.hasConflicted || line.isContested)) {
+          await line.waitForTurn(() => this.hasUpdates())
+          // Later arrivals wait for the next turn, behind the other threads.
+          this.gather()
+        } else if (line.needsRenewal) await line.waitForTurn(() => this.hasUpdates())
+        if (this.hasUpdates()) await this.round()
+      }
+    } catch (error) {
+      for (const update of this.updates) update.failLike(error)
+    } finally {
+      line.leave()
+      this.queue.release()
+    }
+  }
+
+  private gather(): void {
+    const { first, updates } = this
+    this.queue.takeWhile(updates, (next) => updates.length < updatesMax && first.accepts(next))
+  }
+
+  private hasUpdates(): boolean {
+    if (this.updates.some((update) => update.isSettled))
+      this.updates = this.updates.filter((update) => !update.isSettled)
+    return this.updates.length > 0
+  }
+
+  private async round(): Promise<void> {
+    const head = this.updates[0] as Update
+    const earlier = head.invocation?.input
+    // A function that has outlasted its round keeps its input. That may be too old for the other updates.
+    const isContinued = earlier?.isStored === true
+    const base = isContinued ? earlier : (this.readShared() ?? (await this.readByMessages()))
+    const steps: Step[] = []
+    let closesAt = Number.POSITIVE_INFINITY
+    for (const update of isContinued ? [head] : this.updates) {
+      const input = steps.at(-1)?.version ?? base
+      // The last try of an update must not depend on the fate of other updates.
+      if (steps.length > 0 && (update.triesLeft <= 1 || now() >= closesAt)) break
+      let outcome = this.outcomeOf(update, input)
+      while (outcome === undefined && !update.isSettled) {
+        const until = Math.min(closesAt, (update.invocation as Invocation<unknown>).yieldsAt)
+        await update.waitForFunction(until)
+        if (update.invocation?.outcome === undefined) break
+        outcome = this.outcomeOf(update, input)
+      }
+      if (update.isSettled) continue
+      if (outcome === undefined) {
+        if (steps.length > 0) break
+        return this.setAside(update)
+      }
+      const step = this.stepOf(update, outcome, input)
+      if (steps.length === 0 && !step.isWrite) this.deliver(step, this.tokenOf(base.context, base))
+      else if (steps.push(step) === 1) closesAt = now() + gatherMsMax
+    }
+    if (steps.length > 0) await this.write(steps, base)
+  }
+
+  /** Runs the function on `input` unless it is already running. Undefined if it has not returned yet. */
+  private outcomeOf(update: Update, input: Version): Step['outcome'] | undefined {
+    if (update.isSettled) return undefined
+    let { invocation } = update
+    if (invocation === undefined || (invocation.outcome !== undefined && invocation.input !== input)) {
+      if (update.triesLeft === 0) return void update.fail('condition-failed', { changed: true })
+      invocation = update.invoke(input, this.queue)
+    }
+    update.invocation = invocation.outcome === undefined ? invocation : undefined
+    return invocation.outcome
+  }
+
+  private setAside(update: Update): void {
+    this.updates = this.updates.filter((each) => each !== update)
+    update.stepAside()
+  }
+
+  private stepOf(update: Update, outcome: Step['outcome'], input: Version): Step {
+    if ('error' in outcome || outcome.value === undefined)
+      return { update, outcome, version: input, isWrite: false }
+    let put: Put
+    try {
+      put = update.putOf(outcome.value)
+    } catch (error) {
+      return { update, outcome: { error }, version: input, isWrite: false }
+    }
+    // The expiry to keep is the one that the previous update has set, if that has not passed.
+    if (put.keepExpiry && input.put !== undefined) put = withExpiryOf(put, input.put)
+    const { context, fastest } = input
+    return {
+      update,
+      outcome,
+      version: { object: undefined, put, context, fastest, isStored: false },
+      isWrite: true,
+    }
+  }
+
+  private async write(steps: readonly Step[], base: Version): Promise<void> {
+    const writers = steps.flatMap(({ update, isWrite }) => (isWrite ? update : []))
+    const { version } = steps.at(-1) as Step
+    const last = version.put as Put
+    const { change, expires, keepExpiry } = last
+    const wanted = { change, expires, keepExpiry, condition: 'unchanged', returnPrevious: false } as const
+    const put = new ClientPut(last, wanted, last, { context: base.context, coordinator: base.fastest }, last)
+    let answer: PutAnswered | PutFailed | undefined
+    try {
+      answer = await traced('bucket', this, 'put', this.send, this.first.userKey, put, writers)
+    } catch (error) {
+      for (const writer of writers) writer.failLike(error)
+      return
+    }
+    if (answer === undefined) return
+    if (answer.type === 'put-failed') return this.refused(writers, answer)
+    version.context = answer.context
+    version.isStored = true
+    const stored = this.tokenOf(answer.context, undefined)
+    // An intermediate value was never a version of its own. It gets the context of the version that it
+    // replaced, which is out of date in the same way.
+    const superseded = writers.length > 1 ? this.tokenOf(base.context ?? noContext, undefined) : undefined
+    for (const step of steps) this.deliver(step, step.version === version ? stored : superseded)
+  }
+
+  private send(
+    _key: unknown,
+    put: Put,
+    writers: readonly Update[],
+  ): Promise<PutAnswered | PutFailed | undefined> {
+    // Gets that were called before this write must not see it.
+    this.first.writes.core.group?.read()
+    return sendForAll(writers, put, conditionalReader)
+  }
+
+  private refused(writers: readonly Update[], { code, details }: PutFailed): void {
+    const isConflict = code === 'condition-failed'
+    for (const writer of writers) if (!isConflict || writer.triesLeft === 0) writer.fail(code, details)
+    this.hasConflicted ||= isConflict
+    markUnsent(writers)
+  }
+
+  private deliver({ update, outcome, version, isWrite }: Step, context: ContextToken | undefined): void {
+    if ('error' in outcome) return update.reject(outcome.error)
+    if (!isWrite) return update.resolveDeclined(version, context)
+    const { core, keys } = update.writes
+    core.meter.countWrite(keys.counts)
+    update.resolveWritten(outcome.value, context)
+  }
+
+  /** The token of a read names the replica that answered first. */
+  private tokenOf(context: Context | undefined, read: Version | undefined): ContextToken | undefined {
+    const { writes, key, hash } = this.first
+    return context && writes.bucket.sourceOf(key).token(context, hash, read?.fastest ?? 0)
+  }
+
+  /** Even an exact bucket may be read from shared memory here, because the put checks what was read. */
+  private readShared(): Version | undefined {
+    const { writes, userKey, isExplained } = this.first
+    if (isExplained) return undefined
+    const { core, keys, bucket } = writes
+    const begunAt = core.meter.beginGets()
+    keys.prepare(userKey)
+    const found = readUnconfirmed(core, bucket.properties, keys.words)
+    if (found === undefined) return undefined
+    core.meter.countSharedGet(keys.counts, valuesIn(found.object))
+    core.meter.endGets(begunAt)
+    return versionOf(found)
+  }
+
+  private async readByMessages(): Promise<Version> {
+    const { core, keys } = this.first.writes
+    const found = await traced('bucket', this, 'get', this.fetch, this.first.userKey)
+    core.meter.countValues(keys.counts, valuesIn(found.object))
+    return versionOf(found)
+  }
+
+  private fetch(userKey: KeyInput): Promise<FoundObject> {
+    const { writes, requests } = this.first
+    const { key, hash } = writes.locate(userKey)
+    const reader = { requests: requests.admitted, shared: writes.core.shared }
+    return readObject(reader, writes.bucket.properties, hash, key, { timeout: timeLeftOf(this.updates) })
+  }
+}
+
+function versionOf({ object, fastest }: FoundObject): Version {
+  return { object, put: undefined, context: object && contextOf(object), fastest, isStored: true }
+}
+
+function withExpiryOf(put: Put, { keepExpiry, expires }: Put): Put {
+  if (keepExpiry) return put
+  const wanted = { ...put, keepExpiry: false, expires: expires > wall() ? expires : 0 }
+  return new ClientPut(put, wanted, put, put, put)
+}

@@ -1,0 +1,219 @@
+// The writes of a bucket. It validates a call, takes a place in the queue of the key (requests/write-queue.ts),
+// and handles the options `explain` and `home`.
+//
+// Invariant: a call takes its place before it returns, so the order of the queue is the order of the calls.
+
+import { RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
+import type { Put, PutAnswered } from '../../protocol/write.js'
+import type {
+  DeleteOptions,
+  KeyInput,
+  PutEntry,
+  PutOptions,
+  UpdateOptions,
+  UpdateResult,
+  WriteOptions,
+  WriteResult,
+} from '../api.js'
+import { copyKeys } from '../call-arguments.js'
+import type { ClusterCore } from '../core.js'
+import { traced } from '../diagnostics.js'
+import { explainCall } from '../explain.js'
+import { homeWaitsFor, valueBytesMaxOf } from '../home/homed-requests.js'
+import { describe } from '../keys.js'
+import { checkOptions, copyWaitOptions, timeoutOf } from '../option-checks.js'
+import type { QueuedWrite } from '../requests/queued-write.js'
+import type { WriteReader } from '../requests/requests.js'
+import { type EncodedValue, encodeValue } from '../values/codec.js'
+import { checkBatch, windowMax, writeAll } from './batch.js'
+import type { BucketKeys } from './bucket-keys.js'
+import {
+  type Change,
+  deleteManyShape,
+  deletion,
+  entryOptions,
+  putManyShape,
+  touch,
+  valueChange,
+} from './change.js'
+import { makePut } from './make-put.js'
+import type { OpenBucket, Writes } from './parts.js'
+import { QueuedDelete } from './queued-delete.js'
+import { QueuedPut, sendPut } from './queued-put.js'
+import { PutResult } from './results.js'
+import type { Updater } from './update.js'
+import { QueuedUpdate } from './update-turn.js'
+
+export type ExpireOptions = WriteOptions & { readonly returnPrevious?: boolean | undefined }
+export type DeleteManyOptions = Omit<ExpireOptions, 'context'>
+
+const noBytes = Buffer.alloc(0)
+
+export class BucketWrites<T> implements Writes<T> {
+  readonly name: string
+  readonly bucket: OpenBucket<T>
+  readonly core: ClusterCore
+  readonly keys: BucketKeys
+  readonly reader: WriteReader<WriteResult<T>>
+  private readonly isOrdered: boolean
+
+  constructor(bucket: OpenBucket<T>, core: ClusterCore, isOrdered: boolean) {
+    this.name = bucket.name
+    this.bucket = bucket
+    this.core = core
+    this.keys = bucket.internalKeys
+    this.isOrdered = isOrdered
+    this.reader = {
+      answered: (answer, { key, hash }) => {
+        core.meter.countWrite(this.keys.counts)
+        return new PutResult(bucket.sourceOf(key), answer as PutAnswered, hash)
+      },
+    }
+  }
+
+  put(key: KeyInput, value: T, options: PutOptions): Promise<WriteResult<T>> {
+    try {
+      return this.write('put', key, options, valueChange(value, options, this.bucket.properties.ttl))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  delete(key: KeyInput, options: DeleteOptions): Promise<WriteResult<T>> {
+    try {
+      return this.write('delete', key, options, deletion(options))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  expire(key: KeyInput, expiresAt: Millis, options: ExpireOptions): Promise<WriteResult<T>> {
+    try {
+      return this.write('expire', key, options, touch(expiresAt, options))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  update(key: KeyInput, change: Updater<T>, options: UpdateOptions): Promise<UpdateResult<T>> {
+    try {
+      return this.submit('update', key, options, new QueuedUpdate(this, key, change, options))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  /** All entries are validated before the first is sent, so a batch with an invalid entry has no effect. */
+  async putMany(entries: readonly PutEntry<T>[], options: PutOptions): Promise<WriteResult<T>[]> {
+    checkBatch(entries)
+    checkOptions(options, putManyShape, 'putMany')
+    const { ttl } = this.bucket.properties
+    const puts = Array.from(entries, (entry) => {
+      if (!Array.isArray(entry)) {
+        throw new RingspunError('option-invalid', `an entry must be [key, value], got ${describe(entry)}`)
+      }
+      const [key, value, own] = entry as readonly [KeyInput, T, PutOptions | undefined]
+      const all = entryOptions(own, options)
+      return this.makePut(key, all, valueChange(value, all, ttl))
+    })
+    const keys = entries.map(([key]) => key)
+    return this.writeBatch(keys, puts, options, (_key, send) => send())
+  }
+
+  /** All keys are validated before the first is deleted. */
+  async deleteMany(keys: readonly KeyInput[], options: DeleteManyOptions): Promise<WriteResult<T>[]> {
+    checkBatch(keys)
+    checkOptions(options, deleteManyShape, 'deleteMany')
+    const change = deletion(options)
+    const own = copyKeys(keys)
+    const puts = own.map((key) => this.makePut(key, options, change))
+    const run = (_key: KeyInput, send: () => Promise<WriteResult<T>>) => send()
+    return this.writeBatch(own, puts, options, (key, send) =>
+      traced('bucket', this, 'delete', run, key, send),
+    )
+  }
+
+  /** Entries beyond the first window are sent later, so they reserve their places now. */
+  private writeBatch(
+    keys: readonly KeyInput[],
+    puts: readonly Put[],
+    options: WriteOptions,
+    run: (key: KeyInput, send: () => Promise<WriteResult<T>>) => Promise<WriteResult<T>>,
+  ): Promise<WriteResult<T>[]> {
+    const waits = copyWaitOptions(options, 'write')
+    timeoutOf(waits)
+    const home = homeWaitsFor(this.core, this.name, keys, options)
+    const queued = (at: number) =>
+      this.queued(keys[at] as KeyInput, puts[at] as Put, waits).reserve(this.isOrdered)
+    this.core.group?.read()
+    const reserved = puts.length > windowMax ? puts.map((_, at) => queued(at)) : undefined
+    const send = (at: number) => {
+      const put = puts[at] as Put
+      if (reserved === undefined && !readsFirst(put))
+        return sendPut(this.core, put, waits, this.reader, this.isOrdered)
+      return (reserved?.[at] ?? queued(at)).begin()
+    }
+    let written = writeAll(keys, (key, at) => run(key, () => send(at)))
+    if (reserved !== undefined) {
+      written = written.finally(() => {
+        for (const write of reserved) write.cancel()
+      })
+    }
+    return home === undefined ? written : home.carry(written)
+  }
+
+  private write(
+    operation: string,
+    key: KeyInput,
+    options: WriteOptions,
+    change: Change,
+  ): Promise<WriteResult<T>> {
+    const put = this.makePut(key, options, change)
+    if (options.explain === true || options.home === true || readsFirst(put))
+      return this.submit(operation, key, options, this.queued(key, put, options))
+    return sendPut(this.core, put, options, this.reader, this.isOrdered)
+  }
+
+  private queued(key: KeyInput, put: Put, options: WriteOptions): QueuedWrite<WriteResult<T>> {
+    return readsFirst(put)
+      ? new QueuedDelete(this, key, put, options)
+      : new QueuedPut(this.core, put, options, this.reader)
+  }
+
+  private submit<R extends object>(
+    operation: string,
+    key: KeyInput,
+    options: WriteOptions,
+    write: QueuedWrite<R>,
+  ): Promise<R> {
+    const { core, name, isOrdered } = this
+    const home = homeWaitsFor(core, name, [key], options)
+    // Gets that were called before this write must not see it.
+    core.group?.read()
+    const written =
+      options.explain === true
+        ? explainCall(core, name, operation, key, (ready) => write.reserve(isOrdered).beginAfter(ready))
+        : write.reserve(isOrdered).begin()
+    return home === undefined ? written : home.carry(written)
+  }
+
+  locate(key: KeyInput): Pick<Put, 'key' | 'hash'> {
+    const { keys } = this
+    return { key: keys.internal(keys.prepare(key)), hash: keys.words.hash }
+  }
+
+  makePut(key: KeyInput, options: WriteOptions, wanted: Change): Put {
+    return makePut(this.core, this.keys, this.bucket.properties, key, options, wanted, this.encode)
+  }
+
+  private readonly encode = (wanted: Change): EncodedValue => {
+    if (wanted.change !== 'value') return { encoding: 0, bytes: noBytes }
+    return encodeValue(wanted.value, this.bucket.codec, valueBytesMaxOf(this.core, this.name))
+  }
+}
+
+/** True for a delete that must read the key to learn which siblings it replaces. */
+function readsFirst({ change, conflicts, context, condition }: Put): boolean {
+  return change === 'delete' && conflicts === 'siblings' && context === undefined && condition === 'none'
+}

@@ -1,0 +1,98 @@
+// Builds the error of a failed request. Its message names the operation, the key and the reason, and says
+// whether a write may have taken effect.
+
+import { type ErrorCode, type ErrorDetails, errorTable, RingspunError } from '../../base/errors.js'
+import type { Key } from '../../base/units.js'
+import type { Message } from '../../protocol/envelope.js'
+import type { Put } from '../../protocol/write.js'
+import { splitKey } from '../keys.js'
+
+/** The number of characters of a key that a message shows. `details` contains the whole key. */
+const shownMax = 60
+
+const verbs = {
+  value: 'put',
+  delete: 'delete',
+  touch: 'expire',
+  operation: 'change',
+  merge: 'merge',
+} as const
+
+export function verbOf({ change }: Put): string {
+  return verbs[change]
+}
+
+/** The error of a failed request. `reason` defaults to a description of the code. */
+export function failureOf(
+  message: Message,
+  code: ErrorCode,
+  details: ErrorDetails = {},
+  reason = reasonOf(code, details),
+): RingspunError {
+  if (message.type === 'put') return keyFailure(verbOf(message), message.key, code, details, reason)
+  if (message.type === 'get') return keyFailure('get', message.key, code, details, reason)
+  return new RingspunError(code, withNotes(reason, notesOf(details)), details)
+}
+
+/** The error of a call for one key. Every verb except 'get' stands for a write. */
+export function keyFailure(
+  verb: string,
+  internalKey: Key,
+  code: ErrorCode,
+  details: ErrorDetails = {},
+  reason = reasonOf(code, details),
+): RingspunError {
+  const notes = notesOf(details)
+  if (verb !== 'get') notes.push(errorTable[code].outcome === 'refused' ? 'no effect' : 'may have happened')
+  const { bucket, key: bytes } = splitKey(internalKey)
+  const key = Buffer.from(bytes).toString()
+  const what = `${verb} ${JSON.stringify(key.slice(0, shownMax))} in ${bucket}`
+  return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, { ...details, bucket, key })
+}
+
+function notesOf(details: ErrorDetails): string[] {
+  const shown = Object.entries(details).filter(([name]) => !wordedDetails.includes(name))
+  return shown.map(([name, value]) => `${name} ${String(value)}`)
+}
+
+function withNotes(reason: string, notes: readonly string[]): string {
+  return notes.length === 0 ? reason : `${reason} (${notes.join(', ')})`
+}
+
+const settled = Promise.resolve()
+
+/**
+ * Creates the error two microtasks later. By then the caller's promise has adopted the returned one, so V8
+ * finds the functions that await it, and the stack trace includes the line of the application.
+ */
+export function rejectedWithStack(createError: () => unknown): Promise<never> {
+  return settled
+    .then(() => {})
+    .then(() => {
+      throw createError()
+    })
+}
+
+/** Details that the reason puts into words. */
+const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refused', 'number']
+
+/** Why an operation on a counter, map or set was refused. `number` is the value of the key or field. */
+const refusals: Readonly<Record<string, (number: unknown) => string>> = {
+  'wrong-type': () => 'it holds another type',
+  'not-a-number': () => 'it holds no whole number',
+  'not-a-decimal': () => 'it holds no number',
+  overflow: (number) => `the number is ${String(number)}, and would not fit 64 bits`,
+  'too-long': (number) => `the value would have ${String(number)} bytes, more than \`valueBytesMax\``,
+  'out-of-bounds': (number) => `the number is ${String(number)}, and would leave its bounds (min, max)`,
+}
+
+function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }: ErrorDetails): string {
+  const refusal = refusals[String(refused)]
+  if (refusal !== undefined) return refusal(number)
+  if (code === 'condition-failed') {
+    if (cleared === true) return 'the bucket was cleared meanwhile'
+    if (changed === true) return 'the key has changed since the context was made'
+    if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
+  }
+  return code.replaceAll('-', ' ')
+}

@@ -1,0 +1,60 @@
+// A request that has been handed to `Requests` and has not ended.
+
+import type { ErrorCode } from '../../base/errors.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import type { ClientMessage, Envelope } from '../../protocol/envelope.js'
+import type { Put, PutFailed } from '../../protocol/write.js'
+import type { KeyQueue } from './write-queue.js'
+
+/** Not a failure, which has a code. `receive` does not compile without a case for each failure. */
+export type Answer = Exclude<ClientMessage, { readonly code: ErrorCode }>
+
+/** Makes the result of an answer. An error that it throws rejects the request. */
+export type ReadAnswer<M, R> = (answer: Answer, message: M) => R
+
+export interface WriteReader<R> {
+  readonly answered: ReadAnswer<Put, R>
+  /** Turns a refusal that the caller expects into a result. If it returns undefined, the write fails. */
+  readonly refused?: ((failure: PutFailed) => R | undefined) | undefined
+}
+
+/** A class, like `PlainEnvelope`, because constructed objects are cheaper than literals here. */
+export class OpenRequest {
+  readonly resolve: (result: never) => void
+  readonly reject: (error: unknown) => void
+  readonly read: ReadAnswer<never, unknown>
+  envelope: Envelope
+  readonly signal: AbortSignal | undefined
+  readonly begunAt: Millis
+  refused: WriteReader<unknown>['refused']
+  /** The queue that this write occupies until it ends. */
+  queue: KeyQueue | undefined
+  unsubscribe: (() => void) | undefined
+  /** The caller has aborted this write. It stays open only so that the next write cannot overtake it. */
+  isAbandoned = false
+
+  constructor(
+    resolve: (result: never) => void,
+    reject: (error: unknown) => void,
+    read: ReadAnswer<never, unknown>,
+    envelope: Envelope,
+    signal: AbortSignal | undefined,
+    begunAt: Millis,
+  ) {
+    this.resolve = resolve
+    this.reject = reject
+    this.read = read
+    this.envelope = envelope
+    this.signal = signal
+    this.begunAt = begunAt
+  }
+
+  get gateway(): NodeId {
+    return this.envelope.to.node
+  }
+
+  get isWrite(): boolean {
+    const { type } = this.envelope.message
+    return type === 'put' || type === 'publish'
+  }
+}

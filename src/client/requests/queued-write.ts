@@ -1,0 +1,222 @@
+// A call that waits in the queue of its key (write-queue.ts), with its own timeout, signal and promise.
+//
+// Invariant: a call that fails before it is marked as sent has no effect, and its error says so.
+
+import { onAbort } from '../../base/abort.js'
+import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
+import type { Key, Millis } from '../../base/units.js'
+import type { Put } from '../../protocol/write.js'
+import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
+import type { RequestOptions } from '../api.js'
+import type { ClusterCore } from '../core.js'
+import { timeoutOf } from '../option-checks.js'
+import { keyFailure, rejectedWithStack } from './failure.js'
+import { countedBytes, type Flow } from './pace.js'
+import { graceMs, type Requests, type WriteReader } from './requests.js'
+import { KeyQueue, type Waiter } from './write-queue.js'
+
+const ignore = () => {}
+
+export abstract class QueuedWrite<R> implements Waiter {
+  /** The requests that admitted the call. They pass it on if another process takes over the nodes. */
+  readonly requests: Requests
+  readonly flow: Flow
+  readonly key: Key
+  readonly hash: number
+  readonly signal: AbortSignal | undefined
+  isReady = false
+  isSettled = false
+  begunAt: Millis = 0
+  /** The deadline of the request that carries this call; 0 while there is none. */
+  sentUntil: Millis = 0
+  /** Called when the call settles, for code that is waiting on its behalf. */
+  onSettled: (() => void) | undefined
+  private readonly timeoutMs: Millis
+  private queue: KeyQueue | undefined
+  private timer: NodeJS.Timeout | undefined
+  private unsubscribe: (() => void) | undefined
+  private settle: (result: R | Promise<R>) => void = ignore
+
+  constructor(
+    { requests, flow }: ClusterCore,
+    { key, hash }: Pick<Put, 'key' | 'hash'>,
+    waits: RequestOptions,
+  ) {
+    this.requests = requests
+    this.flow = flow
+    this.key = key
+    this.hash = hash
+    this.timeoutMs = timeoutOf(waits)
+    this.signal = waits.signal
+  }
+
+  abstract start(queue: KeyQueue): void
+  /** Names the operation in error messages. */
+  protected abstract get verb(): string
+  /** The request that the metrics count if the call fails without being sent. */
+  protected abstract get counted(): Put | undefined
+
+  get deadline(): Millis {
+    return this.begunAt + this.timeoutMs
+  }
+
+  get isSent(): boolean {
+    return this.sentUntil !== 0
+  }
+
+  /** Takes the last place in the key's queue. The caller must go on to `begin` or `cancel`. */
+  reserve(isOrdered: boolean): this {
+    const { key, hash } = this
+    const { writes } = this.requests
+    this.queue = isOrdered
+      ? (writes.find(key, hash) ?? writes.create(key, hash))
+      : new KeyQueue(undefined, key, hash)
+    this.queue.add(this)
+    return this
+  }
+
+  /** Starts the timeout, and lets the write run when its turn comes. */
+  begin(): Promise<R> {
+    const refusal = this.requests.admit(this.counted, this.signal)
+    if (refusal !== undefined) {
+      this.cancel()
+      return refusal
+    }
+    const promise = new Promise<R>((resolve) => {
+      this.settle = resolve
+    })
+    this.begunAt = now()
+    this.isReady = true
+    this.queue?.resume()
+    if (this.isSettled) return promise
+    this.requests.writes.pending.add(this)
+    this.timer = setTimeout(() => this.timedOut(), this.timeoutMs)
+    this.unsubscribe = this.signal && onAbort(this.signal, () => this.aborted())
+    return promise
+  }
+
+  /** Keeps the write's place until `ready` resolves. */
+  beginAfter(ready: Promise<unknown>): Promise<R> {
+    return ready.then(
+      () => this.begin(),
+      (error: unknown) => {
+        this.cancel()
+        throw error
+      },
+    )
+  }
+
+  /** Gives up the place of a write that has not begun. */
+  cancel(): void {
+    if (!this.isReady) this.end()
+  }
+
+  /** Moves a write that has left its queue to the end of that queue. */
+  protected requeue(): void {
+    this.reserve(true)
+    this.requests.writes.pending.add(this)
+    this.queue?.resume()
+  }
+
+  resolve(result: R | Promise<R>): void {
+    if (this.end()) this.settle(result)
+  }
+
+  reject(error: unknown): void {
+    if (this.end()) this.settle(Promise.reject(error))
+  }
+
+  fail(code: ErrorCode, details?: ErrorDetails, reason?: string): void {
+    if (this.end())
+      this.settle(rejectedWithStack(() => keyFailure(this.verb, this.key, code, details, reason)))
+  }
+
+  /** Fails with a private copy of an error that several calls share. */
+  failLike(error: unknown): void {
+    if (!(error instanceof RingspunError)) return this.reject(error)
+    const { code, message, details, cause } = error
+    if (this.end()) this.settle(rejectedWithStack(() => new RingspunError(code, message, details, cause)))
+  }
+
+  /** Returns whether the call is still wanted. It fails the call if its timer is overdue. */
+  isLiveAt(at: Millis): boolean {
+    if (!this.isSettled && at >= this.deadline) this.timedOut()
+    return !this.isSettled
+  }
+
+  /** Says why the call ran out of time before it was sent. */
+  protected get lateReason(): string {
+    return 'the timeout passed while the write was waiting for earlier writes'
+  }
+
+  private timedOut(): void {
+    if (!this.isSent) this.interrupt('expired', this.lateReason)
+    // Otherwise the request ends at about the same time, and knows more about the outcome.
+    else if (this.sentUntil > this.deadline + graceMs) this.fail('deadline', {}, 'no answer by the deadline')
+  }
+
+  private aborted(): void {
+    if (this.isSent) this.fail('aborted-in-flight', {}, 'the signal was aborted after the request was sent')
+    else this.interrupt('aborted', 'the signal was aborted before the request was sent')
+  }
+
+  private interrupt(code: ErrorCode, reason: string): void {
+    const { counted } = this
+    if (counted !== undefined) this.requests.meter.refused(counted)
+    this.fail(code, {}, reason)
+  }
+
+  private end(): boolean {
+    if (this.isSettled) return false
+    this.isSettled = true
+    clearTimeout(this.timer)
+    this.unsubscribe?.()
+    this.requests.writes.pending.delete(this)
+    this.onSettled?.()
+    // A ready write keeps its queue busy, or stands behind a write that does or that is not ready.
+    if (!this.isReady) this.queue?.resume()
+    return true
+  }
+}
+
+/** The time until the last of these calls gives up. */
+export function timeLeftOf(calls: readonly { readonly deadline: Millis }[]): Millis {
+  let latest = 0
+  for (const { deadline } of calls) latest = Math.max(latest, deadline)
+  return Math.max(1, Math.ceil(latest - now()))
+}
+
+type Caller = Pick<QueuedWrite<unknown>, 'requests' | 'flow' | 'deadline' | 'sentUntil' | 'isLiveAt'>
+
+/** Calls `send` when flow control has room for the put. */
+export function withRoom<R>(calls: readonly Caller[], put: Put, send: () => Promise<R>): Promise<R> {
+  const { length } = put.value
+  return length < countedBytes ? send() : (calls[0] as Caller).flow.pass(length, timeLeftOf(calls), send)
+}
+
+/**
+ * Sends one put on behalf of several calls. Resolves with undefined, and sends nothing, if any of the calls has
+ * timed out or was aborted: its change is part of the put, and it has been told that it had no effect.
+ */
+export function sendForAll<R>(
+  calls: readonly Caller[],
+  put: Put,
+  reader: WriteReader<R>,
+): Promise<R | undefined> {
+  return withRoom<R | undefined>(calls, put, () => {
+    const at = now()
+    if (!calls.every((call) => call.isLiveAt(at))) return Promise.resolve(undefined)
+    const timeoutMs = timeLeftOf(calls)
+    for (const call of calls) call.sentUntil = at + timeoutMs
+    return (calls[0] as Caller).requests.sendWrite(put, timeoutMs, undefined, reader)
+  })
+}
+
+/** The request that carried these calls was refused, and they will be tried again. */
+export function markUnsent(calls: readonly Caller[]): void {
+  const at = now()
+  for (const call of calls) {
+    call.sentUntil = 0
+    call.isLiveAt(at)
+  }
+}

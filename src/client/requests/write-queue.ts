@@ -1,0 +1,153 @@
+// Keeps the writes of one thread to one key in call order. A key with a write in flight has a queue, in which
+// later writes wait. When its turn comes, a write may take the writes behind it along in one request.
+//
+// Invariant: a key has at most one write request in flight. Retries, second coordinators and different
+// gateways therefore cannot reorder its writes, whatever route each of them takes.
+
+import { withoutGeneration } from '../../base/internal-key.js'
+import { NumberMap } from '../../base/number-map.js'
+import type { Key } from '../../base/units.js'
+
+/** The part of a queued write that its queue uses (queued-write.ts). */
+export interface Waiter {
+  /** False while the write only reserves its place. The writes behind it wait. */
+  readonly isReady: boolean
+  readonly isSent: boolean
+  readonly isSettled: boolean
+  /** Called when the write has reached the head of the queue. It must call `release` eventually. */
+  start(queue: KeyQueue): void
+  reject(error: unknown): void
+}
+
+/** A queue drops its consumed prefix once that is this long and at least half of the array. */
+const compactAt = 1024
+const settled = Promise.resolve()
+
+export class KeyQueue {
+  readonly key: Key
+  readonly slot: number
+  /** Another queue whose key has the same hash. */
+  next: KeyQueue | undefined
+  /** The number of writes that have ever been added. */
+  added = 0
+  private readonly owner: WriteQueues | undefined
+  private waiting: Waiter[] | undefined
+  private head = 0
+  private isBusy = false
+
+  /** A queue without an owner serves a single write that needs no order. */
+  constructor(owner: WriteQueues | undefined, key: Key, slot: number) {
+    this.owner = owner
+    this.key = key
+    this.slot = slot
+  }
+
+  /** Occupies a new queue for a write that is sent at once. */
+  occupy(): this {
+    this.isBusy = true
+    return this
+  }
+
+  add(write: Waiter): void {
+    this.added++
+    if (this.waiting === undefined) this.waiting = [write]
+    else this.waiting.push(write)
+  }
+
+  /** The first write that is still waiting. */
+  peek(): Waiter | undefined {
+    const { waiting } = this
+    if (waiting === undefined) return undefined
+    while (waiting[this.head]?.isSettled === true) this.head++
+    if (this.head === waiting.length || (this.head >= compactAt && 2 * this.head >= waiting.length)) {
+      waiting.splice(0, this.head)
+      this.head = 0
+    }
+    return waiting[this.head]
+  }
+
+  /** Moves waiting writes to `group` for as long as they are ready and `accepts` them. */
+  takeWhile<W extends Waiter>(group: W[], accepts: (write: Waiter) => boolean): void {
+    for (let write = this.peek(); write?.isReady === true && accepts(write); write = this.peek()) {
+      this.head++
+      group.push(write as W)
+    }
+  }
+
+  /** Returns writes that were taken, and had no effect, to the head of the queue. */
+  putBack(writes: readonly Waiter[]): void {
+    this.waiting = writes.concat(this.waiting?.slice(this.head) ?? [])
+    this.head = 0
+  }
+
+  /** Lets the next write start. It does so in a microtask, because the host is running when a response arrives. */
+  release(): void {
+    if (this.peek() === undefined) this.advance()
+    else this.advanceSoon()
+  }
+
+  /** Starts the first write if the queue was only waiting for it to become ready or to give up. */
+  resume(): void {
+    if (!this.isBusy) this.advance()
+  }
+
+  private advanceSoon(): void {
+    void settled.then(() => this.advance())
+  }
+
+  private advance(): void {
+    const first = this.peek()
+    this.isBusy = first?.isReady === true
+    if (first === undefined) this.owner?.remove(this)
+    else if (this.isBusy) {
+      this.head++
+      first.start(this)
+    }
+  }
+}
+
+/** The queues of one thread, by the hash of their key. The hash does not change when a bucket is cleared. */
+export class WriteQueues {
+  /** Writes that were admitted and are not settled. They count as open requests. */
+  readonly pending = new Set<Waiter>()
+  private readonly queues = new NumberMap<KeyQueue>()
+
+  find(key: Key, hash: number): KeyQueue | undefined {
+    let queue = this.queues.get(slotOf(hash))
+    while (queue !== undefined && !isSameKey(queue.key, key)) queue = queue.next
+    return queue
+  }
+
+  /** The key must not have a queue yet. */
+  create(key: Key, hash: number): KeyQueue {
+    const queue = new KeyQueue(this, key, slotOf(hash))
+    queue.next = this.queues.get(queue.slot)
+    this.queues.set(queue.slot, queue)
+    return queue
+  }
+
+  remove(queue: KeyQueue): void {
+    const { slot, next } = queue
+    let before = this.queues.get(slot)
+    if (before === queue) {
+      if (next === undefined) this.queues.delete(slot)
+      else this.queues.set(slot, next)
+      return
+    }
+    while (before !== undefined && before.next !== queue) before = before.next
+    if (before !== undefined) before.next = next
+  }
+
+  refuseUnsent(reason: unknown): void {
+    for (const write of [...this.pending]) if (!write.isSent) write.reject(reason)
+  }
+}
+
+/** A `NumberMap` has no key 0. */
+function slotOf(hash: number): number {
+  return hash === 0 ? 1 : hash
+}
+
+function isSameKey(a: Key, b: Key): boolean {
+  return a === b || withoutGeneration(a) === withoutGeneration(b)
+}
