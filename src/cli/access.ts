@@ -11,10 +11,14 @@ import { type Arguments, type Option, UsageError } from './arguments.js'
 import { passwordsIn, textIn } from './secret-files.js'
 
 export const accessOptions: readonly Option[] = [
-  { name: 'password-file', value: 'FILE', help: 'a password that clients need; a second line is valid too' },
-  { name: 'tls-cert', value: 'FILE', help: 'certificate: both ports speak TLS only' },
-  { name: 'tls-key', value: 'FILE', help: 'its private key' },
-  { name: 'tls-ca', value: 'FILE', help: 'clients need a certificate that this authority has signed' },
+  {
+    name: 'password-file',
+    value: 'FILE',
+    help: 'require the password in FILE; a second line adds another, for rotation',
+  },
+  { name: 'tls-cert', value: 'FILE', help: 'PEM certificate; the Redis and HTTP ports then accept only TLS' },
+  { name: 'tls-key', value: 'FILE', help: 'PEM private key for --tls-cert' },
+  { name: 'tls-ca', value: 'FILE', help: 'require client certificates signed by this CA' },
 ]
 
 type Log = (level: 'info' | 'warn' | 'error', text: string) => void
@@ -31,7 +35,7 @@ export function readAccess(given: Arguments, log: Log): Access {
   const path = (name: string) => (given[name] === undefined ? undefined : String(given[name]))
   const [passwordFile, cert, key, ca] = ['password-file', 'tls-cert', 'tls-key', 'tls-ca'].map(path)
   if ((cert === undefined) !== (key === undefined)) {
-    throw new UsageError('--tls-cert and --tls-key need each other')
+    throw new UsageError('--tls-cert and --tls-key must be used together')
   }
   if (ca !== undefined && cert === undefined) throw new UsageError('--tls-ca needs --tls-cert and --tls-key')
   return {
@@ -55,7 +59,7 @@ function readIdentity(cert: string, key: string, ca: string | undefined, log: Lo
   })
   const warnIfRefused = () => {
     const problem = tls.problem(Date.now())
-    if (problem !== undefined) log('warn', `${problem}: clients refuse it`)
+    if (problem !== undefined) log('warn', `${problem}: clients will reject it`)
   }
   followFiles(ca === undefined ? [cert, key] : [cert, key, ca], log, () => {
     tls.renew(files())
@@ -87,9 +91,12 @@ function followFiles(paths: readonly string[], log: Log, readAgain: () => void):
     const names = paths.join(', ')
     try {
       readAgain()
-      log('info', `read again, because it has changed: ${names}`)
+      log('info', `reloaded after a change: ${names}`)
     } catch (error) {
-      log('error', `the change of ${names} is without effect: ${(error as Error).message}`)
+      log(
+        'error',
+        `cannot reload ${names}, so the previous settings stay in effect: ${(error as Error).message}`,
+      )
     }
   }
   setInterval(look, lookEveryMs).unref()

@@ -30,7 +30,7 @@ export function readWithWord(
   const { given, words } = parse(args, options, true)
   const [word, second] = words
   if (second === undefined) return { given, word }
-  throw new UsageError(`one of ${JSON.stringify(word)} and ${JSON.stringify(second)} is too many`)
+  throw new UsageError(`unexpected argument ${JSON.stringify(second)}`)
 }
 
 function parse(args: readonly string[], options: readonly Option[], allowPositionals: boolean) {

@@ -20,20 +20,20 @@ interface Answer {
 }
 
 const verifyOptions: readonly Option[] = [
-  { name: 'trees', help: 'compare hash trees, and read only the objects where they differ: quick' },
+  { name: 'trees', help: 'faster: compare hash trees, and read objects only where they differ' },
   ...serverOptions,
 ]
 
 const repairOptions: readonly Option[] = [
-  { name: 'now', help: 'compare all replicas now; nodes also do so by themselves, in the background' },
+  { name: 'now', help: 'compare all replicas now; nodes also do this in the background' },
   { name: 'deep', help: 'compare all replicas now, and check every object, not only hash trees' },
   ...serverOptions,
 ]
 
 const verifyHelp = `Usage: ringspun verify [--trees] [OPTIONS]
 
-Compares all replicas of all objects and reports differences. Reads every object and checks its checksum; changes
-nothing. Exit code 0 when all replicas are equal, 1 when some differ or could not be reached.
+Compares all replicas of all objects and reports differences. It reads every object, verifies its checksum, and
+changes nothing. The exit code is 0 if all replicas are equal, and 1 if some differ or are unreachable.
 
 Options:
 ${optionLines(verifyOptions)}`

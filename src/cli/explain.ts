@@ -14,22 +14,27 @@ import { print, printJson } from './output.js'
 import { sendCommand, serverOf, serverOptions } from './send-command.js'
 
 const rangeOptions: readonly Option[] = [
-  { name: 'index', value: 'NAME', help: 'a range in the order of this index, not of the keys' },
-  { name: 'equals', value: 'VALUE', help: 'what the first field of the index holds', isRepeatable: true },
-  { name: 'from', value: 'VALUE', help: 'the first key, or the least value of the next field' },
-  { name: 'to', value: 'VALUE', help: 'the first that is not in the range any more' },
-  { name: 'prefix', value: 'TEXT', help: 'only keys, or texts of the field, that begin with this' },
-  { name: 'reverse', help: 'the greatest first' },
-  { name: 'limit', value: 'COUNT', help: 'entries of the page', default: '128' },
+  { name: 'index', value: 'NAME', help: 'order the range by this index instead of by key' },
+  {
+    name: 'equals',
+    value: 'VALUE',
+    help: 'required value of the next leading index field; repeatable',
+    isRepeatable: true,
+  },
+  { name: 'from', value: 'VALUE', help: 'inclusive lower bound for the key or the next index field' },
+  { name: 'to', value: 'VALUE', help: 'exclusive upper bound for the key or the next index field' },
+  { name: 'prefix', value: 'TEXT', help: 'only keys or field values that start with TEXT' },
+  { name: 'reverse', help: 'descending order' },
+  { name: 'limit', value: 'COUNT', help: 'entries per page', default: '128' },
 ]
 
 const help = `Usage: ringspun explain get BUCKET KEY [OPTIONS]
        ringspun explain range BUCKET [OPTIONS]
 
-Reads a key, or the first page of a range, and tells which nodes were asked, what each answered and when, which version
-won, and what the nodes have decided meanwhile.
+Reads a key, or the first page of a range, and shows which nodes were asked, how and when each responded, which
+version won, and which decisions the nodes made during the request.
 
-Options of a range. A VALUE of a field is a number, true, false, or a text; a date is '{"$date":"2026-01-31"}':
+Range options. A field VALUE is a number, true, false or a string. Write a date as '{"$date":"2026-01-31"}':
 ${optionLines(rangeOptions)}
 
 Options:

@@ -7,16 +7,16 @@ import { sendCommand, sendOrder, serverOf, serverOptions } from './send-command.
 import { bytes, duration, table } from './table.js'
 
 const options: readonly Option[] = [
-  { name: 'pause', value: 'NODE', help: 'stop the delivery of hints to this node' },
-  { name: 'resume', value: 'NODE', help: 'deliver them again' },
-  { name: 'drop', value: 'NODE', help: 'delete them; comparing replicas repairs the node later' },
+  { name: 'pause', value: 'NODE', help: 'pause the delivery of hints to this node' },
+  { name: 'resume', value: 'NODE', help: 'resume the delivery of hints to this node' },
+  { name: 'drop', value: 'NODE', help: 'delete the hints for this node; anti-entropy repairs it later' },
   ...serverOptions,
 ]
 
 const help = `Usage: ringspun hints [--pause NODE | --resume NODE | --drop NODE] [OPTIONS]
 
-Shows hints: writes that a node keeps for another node that is down or slow, until it is back. For each pair of
-nodes their number, their size, the age of the oldest, and whether their delivery is paused.
+Shows hints, the writes that a node stores for another node while that node is down or slow. Each row has the
+number and size of the hints, the age of the oldest one, and whether delivery is paused.
 
 Options:
 ${optionLines(options)}`
@@ -28,7 +28,7 @@ async function showHints(args: readonly string[]): Promise<number> {
   const server = serverOf(given)
   const wanted = (['pause', 'resume', 'drop'] as const).filter((name) => given[name] !== undefined)
   if (wanted.length > 1)
-    throw new UsageError(`--${wanted.join(' and --')} exclude each other: use one of them`)
+    throw new UsageError(`--${wanted.join(' and --')} cannot be combined: use one of them`)
   const [what] = wanted
   if (what !== undefined) {
     const node = integerOption(given, what, 1, nodesMax) as number

@@ -10,13 +10,13 @@ export const httpOptions: readonly Option[] = [
   {
     name: 'http',
     value: 'PORT',
-    help: 'port of a live page for people, and of /metrics for Prometheus; 0: any free one',
+    help: 'serve the dashboard and /metrics on this port; 0 picks a free port',
   },
-  { name: 'http-host', value: 'HOST', help: 'address to listen on for them', default: '127.0.0.1' },
+  { name: 'http-host', value: 'HOST', help: 'address for --http to listen on', default: '127.0.0.1' },
   {
     name: 'http-name',
     value: 'NAME',
-    help: 'another name by which browsers and Prometheus call that address',
+    help: 'additional host name that HTTP requests may use',
   },
 ]
 
@@ -39,7 +39,7 @@ export function readHttp(
     throw new UsageError('--http-host and --http-name need --http PORT')
   }
   // Node.js takes it for all addresses. Mostly it is a variable of the shell that is not set.
-  if (host === '') throw new UsageError('--http-host must be an address or a name, got an empty text')
+  if (host === '') throw new UsageError('--http-host must be an address or a name, got an empty string')
   if (port !== 0 && port === taken?.port && !areDistinct(host, taken.host))
     throw new UsageError(`--http and --port must differ, got ${port} for both`)
   return { host, port, names: name === undefined ? [] : [String(name)] }
@@ -77,13 +77,13 @@ export async function openMonitor(
     const remedy = access === undefined ? '' : '. Set --password-file'
     log(
       'warn',
-      `the live page on ${host} has no password: every client that reaches this address can read it${remedy}`,
+      `the dashboard on ${host} has no password: every client that reaches this address can read it${remedy}`,
     )
   }
   // Most servers run without it, and start sooner.
   const { startMonitor } = await import('../monitor/http-server.js')
   const monitor = await startMonitor({ ...http, passwords, tls, source, log })
   const shown = monitor.host.includes(':') ? `[${monitor.host}]` : monitor.host
-  log('info', `the live page is at ${tls === undefined ? 'http' : 'https'}://${shown}:${monitor.port}/`)
+  log('info', `the dashboard is at ${tls === undefined ? 'http' : 'https'}://${shown}:${monitor.port}/`)
   return monitor
 }

@@ -39,9 +39,10 @@ export async function showScale(
 ): Promise<number> {
   const [target = 'cluster:'] = targets
   if (targets.length > 1 || !target.startsWith('cluster:')) {
-    throw new UsageError('--scale measures one cluster of this process: --target cluster: or none')
+    throw new UsageError('--scale needs a single in-process cluster: use --target cluster:, or omit --target')
   }
-  if (options.arrivals !== undefined) throw new UsageError('--scale finds the highest rate: leave out --rate')
+  if (options.arrivals !== undefined)
+    throw new UsageError('--scale finds the highest throughput: omit --rate')
   const cores = availableParallelism()
   const measured = [await measure(target, options, cores, undefined, isJson)]
   const [{ costs, copies }] = measured as [Measurement]
@@ -126,10 +127,10 @@ function render(
   return [
     ...table(['CORES', 'CLIENT THREADS', 'NODES', 'MEASURED', 'CALCULATED', 'LIMITED BY'], rows),
     '',
-    `measured here: an operation takes ${costs.client.toFixed(1)} µs of processor time in client threads and ` +
+    `measured here: an operation takes ${costs.client.toFixed(1)} µs of CPU time in client threads and ` +
       `${costs.nodes.toFixed(1)} µs in nodes,`,
     `and ${copies.toFixed(2)} copies; the busiest node has ${costs.imbalance.toFixed(2)} times the mean`,
-    'calculated: an upper bound, in which memory, disk and shared caches cost nothing',
+    'calculated: an upper bound that ignores contention for memory, disk and CPU caches',
     ...measured.flatMap(({ report }) => report.problems.map((problem) => `FAILED: ${problem}`)),
   ]
 }

@@ -22,50 +22,50 @@ const options: readonly Option[] = [
   {
     name: 'target',
     value: 'URL',
-    help: 'redis://HOST:PORT, cluster: or empty:; several take turns',
+    help: 'redis://HOST:PORT, cluster: or empty:; repeat it to alternate between targets',
     default: 'cluster:',
     isRepeatable: true,
   },
   {
     name: 'workload',
     value: 'NAME',
-    help: 'name or module, with :PARAMETER=VALUE,... behind it',
+    help: 'workload name or module, optionally followed by :PARAMETER=VALUE,...',
     default: 'ycsb-a',
   },
   { name: 'list', help: 'list the workloads and their parameters' },
   { name: 'seconds', value: 'S', help: 'how long to measure each target', default: '10' },
-  { name: 'warm-up', value: 'S', help: 'load before measuring begins', default: '1' },
+  { name: 'warm-up', value: 'S', help: 'warm-up time before measuring starts', default: '1' },
   { name: 'threads', value: 'T', help: 'client threads', default: '1' },
-  { name: 'in-flight', value: 'N', help: 'operations that each thread has open', default: '64' },
-  { name: 'rate', value: 'R', help: 'operations a second, whatever the target answers' },
+  { name: 'in-flight', value: 'N', help: 'operations in flight per thread', default: '64' },
+  { name: 'rate', value: 'R', help: 'operations per second, regardless of response times (open loop)' },
   { name: 'keys', value: 'K', help: 'keys that exist before the run', default: '10000' },
   { name: 'seed', value: 'N', help: 'the same seed gives the same random numbers', default: '1' },
   {
     name: 'event',
     value: 'TEXT',
-    help: "what happens to nodes, such as '10s kill node 2'; repeatable",
+    help: "a fault or membership change, such as '10s kill node 2'; repeatable",
     isRepeatable: true,
   },
   {
     name: 'sla',
     value: 'TEXT',
-    help: 'exit status 1 unless it holds, such as p99.9=20ms@5000rps; repeatable',
+    help: 'exit with 1 unless this service level is met, such as p99.9=20ms@5000rps; repeatable',
     isRepeatable: true,
   },
-  { name: 'scale', help: 'say what 4, 16 and 64 cores would give' },
+  { name: 'scale', help: 'estimate the throughput on 4, 16 and 64 cores' },
   ...httpOptions,
-  { name: 'csv', value: 'FILE', help: 'write a line for each second' },
+  { name: 'csv', value: 'FILE', help: 'write one CSV row per second' },
   { name: 'json', help: 'print JSON, and no progress' },
   { name: 'help', help: 'show this help' },
 ]
 
 const help = `Usage: ringspun load [--target URL] [--workload NAME] [OPTIONS]
 
-Measures rate and latencies of a cluster, and checks afterwards that no acknowledged write is missing. A target is
+Measures throughput and latency, then checks that no acknowledged write is missing. A target is one of:
   cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./data&w=3 sets options of Cluster.open
-  redis://HOST:PORT        a server: ringspun serve, Redis, Valkey. The run touches only keys of its own and deletes them
-  rediss://default@HOST    the same by TLS (&ca=FILE names the authority), with the password in RINGSPUN_PASSWORD
-  empty:                   answers at once: measures the generator
+  redis://HOST:PORT        a server: ringspun serve, Redis, Valkey. The run uses only its own keys and deletes them afterwards
+  rediss://default@HOST    a server with TLS (&ca=FILE names the CA), with the password in RINGSPUN_PASSWORD
+  empty:                   responds immediately, to measure the generator itself
 
 Options:
 ${optionLines(options)}
@@ -78,7 +78,7 @@ Examples:
   ringspun load --target redis://127.0.0.1:6379 --target redis://127.0.0.1:7379
   ringspun load --sla p99.9=20ms@5000rps
 
-Exit codes: 0 when no acknowledged write is missing and every --sla holds; 1 otherwise; 64 wrong options; 69 no server.`
+Exit codes: 0 when no acknowledged write is missing and every --sla is met; 1 otherwise; 64 invalid options; 69 no server.`
 
 function secondsOption(given: Arguments, name: string, min: number): number | undefined {
   const text = given[name]
@@ -121,7 +121,7 @@ async function run(args: readonly string[]): Promise<number> {
   const isJson = given['json'] === true
   const http = readHttp(given)
   if (given['scale'] === true) {
-    if (http !== undefined) throw new UsageError('--http does not go with --scale')
+    if (http !== undefined) throw new UsageError('--http cannot be combined with --scale')
     const { showScale } = await import('./load-scale.js')
     return showScale(targets, common, isJson)
   }
@@ -147,7 +147,7 @@ async function measure(
   const interruption = new AbortController()
   const interrupt = () => {
     if (interruption.signal.aborted) process.exit(130)
-    progress.say('ends early: reads back what was written, and deletes it (Ctrl+C again leaves it there)')
+    progress.say('stopping early: verifying and deleting the written keys (press Ctrl+C again to leave them)')
     interruption.abort()
   }
   process.on('SIGINT', interrupt)

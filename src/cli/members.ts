@@ -23,7 +23,7 @@ const planHelp = `Usage: ringspun plan join [--weight W] [--node-host NAME] [--z
        ringspun plan replace NODE [--weight W] [--node-host NAME] [--zone NAME] [OPTIONS]
        ringspun plan weight NODE --weight W [OPTIONS]
 
-Plans a change of members and shows what it would do: how many partitions and bytes move, how even the ring is,
+Plans a membership change and shows its effect: how many partitions and bytes move, how even the ring is,
 and how many partitions have two replicas on one node, host or zone. Nothing happens until \`ringspun commit\`;
 a later plan replaces an earlier one. \`replace\` also works for a dead node.
 
@@ -32,14 +32,14 @@ ${optionLines(planOptions)}`
 
 const commitHelp = `Usage: ringspun commit [OPTIONS]
 
-Carries out the latest plan. Clients are served meanwhile; \`ringspun transfers\` shows the progress.
+Applies the latest plan. The cluster keeps serving requests; \`ringspun transfers\` shows the progress.
 
 Options:
 ${optionLines(serverOptions)}`
 
 const transfersHelp = `Usage: ringspun transfers [OPTIONS]
 
-Shows the replicas that move from one node to another: how much was copied, how fast, and why others wait.
+Shows the replicas that are moving between nodes: bytes copied, transfer rate, and why a transfer is waiting.
 
 Options:
 ${optionLines(serverOptions)}`
@@ -66,7 +66,7 @@ async function showPlan(args: readonly string[]): Promise<number> {
   }
   const plan = (await sendCommand(serverOf(given), words)) as Plan
   if (given['json'] === true) printJson(plan)
-  else print([...render(plan), '', 'nothing has changed yet: ringspun commit carries out the plan'])
+  else print([...render(plan), '', 'nothing has changed yet: run ringspun commit to apply the plan'])
   return 0
 }
 
@@ -79,7 +79,7 @@ function render(plan: Plan): string[] {
   const violations = (kinds: Plan['violationsBefore']) =>
     `${kinds.nodes} nodes, ${kinds.hosts} hosts, ${kinds.zones} zones`
   return [
-    `${moved} partitions get another owner, ${replicaMoves} replicas move, about ${bytes(plan.bytes)}`,
+    `${moved} partitions change owner, ${replicaMoves} replicas move, about ${bytes(plan.bytes)}`,
     `balance     ${balanceBefore.toFixed(3)} before, ${balanceAfter.toFixed(3)} after`,
     `violations  ${violations(violationsBefore)} before; ${violations(violationsAfter)} after`,
     '',
@@ -96,7 +96,7 @@ async function showCommit(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
   const plan = (await sendCommand(serverOf(given), ['RS.COMMIT'])) as Plan
   if (given['json'] === true) printJson(plan)
-  else print([...render(plan), '', 'the change has begun: ringspun transfers shows its progress'])
+  else print([...render(plan), '', 'the change has started: ringspun transfers shows its progress'])
   return 0
 }
 
@@ -120,7 +120,7 @@ async function showTransfers(args: readonly string[]): Promise<number> {
       `${transfers.length} transfers: ${transfers.filter(({ stage }) => stage === 'done').length} done, ${waiting} waiting`,
       '',
       ...table(
-        ['partition', 'place', 'from', 'to', 'stage', 'objects', 'size', 'tries', 'why it waits'],
+        ['partition', 'place', 'from', 'to', 'stage', 'objects', 'size', 'tries', 'waiting for'],
         shown.map((each) => [
           String(each.partition),
           String(each.place),

@@ -38,15 +38,15 @@ const options: readonly Option[] = [
     value: 'DIR',
     help: 'also write each plot as a picture (SVG), and the machine as run.txt',
   },
-  { name: 'dir', value: 'DIR', help: 'directory on the disk to measure (default: for temporary files)' },
+  { name: 'dir', value: 'DIR', help: 'directory on the disk to measure (default: the temporary directory)' },
   { name: 'seed', value: 'S', help: 'seed of keys, arrivals and rings', default: '1' },
   { name: 'json', help: 'print JSON' },
 ]
 
 const help = `Usage: ringspun paper [--quick] [--only LIST] [OPTIONS]
 
-Runs what the Dynamo paper learned in production on clusters of its own, prints the paper's numbers beside those of this
-machine, and writes a page with plots. Ctrl+C ends the run, and leaves the page of the lessons that are done.
+Repeats the production experiments of the Dynamo paper on temporary clusters, prints the paper's results beside the
+local ones, and writes a page with plots. Ctrl+C stops the run and keeps the finished experiments.
 
 Options:
 ${optionLines(options)}`

@@ -21,7 +21,7 @@ ${optionLines(ringOptions)}`
 const nodesHelp = `Usage: ringspun nodes [OPTIONS]
 
 Shows the nodes: state, number of starts, partitions, whether their data is complete, objects and bytes in
-memory, hints for other nodes, comparisons of replicas, objects repaired by them, and tombstones removed.
+memory, hints for other nodes, anti-entropy comparisons, objects repaired, and tombstones removed.
 
 Options:
 ${optionLines(serverOptions)}`

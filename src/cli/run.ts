@@ -14,26 +14,26 @@ const help = `ringspun ${version}: a replicated, durable key-value store inside 
 Usage: ringspun COMMAND [OPTIONS]
 
 Commands:
-  serve     run a cluster and serve it by the Redis protocol
+  serve     run a cluster and serve it over the Redis protocol
   status    show the nodes of a running application or server: state, memory, operations per second
-  top       show requests, buckets, caches and nodes in the terminal, and go on
-  explain   read a key, and tell what each node has answered and when
+  top       show a live view of requests, buckets, caches and nodes
+  explain   read a key or a range, and show how each node responded
   ring      show which nodes hold which partitions
   nodes     show the nodes: state, data, hints, repairs
-  plan      plan a change of nodes: join, leave, replace, weight
-  commit    carry out the latest plan
-  transfers show the progress of a change
-  hints     show writes that nodes keep for other nodes that are down; pause, resume or drop them
-  repair    show what comparing replicas has repaired; with --now, compare and repair all of them
-  backup    write a backup while requests go on, or check one
-  restore   make a data directory of a backup
-  export    write a bucket as lines of JSON
-  import    fill a bucket from lines of JSON, a CSV file or a Redis
+  plan      plan a membership change: join, leave, replace, weight
+  commit    apply the latest plan
+  transfers show the progress of a membership change
+  hints     show, pause, resume or drop the writes stored for unreachable nodes
+  repair    show anti-entropy statistics; with --now, repair all replicas
+  backup    write a live backup, or check a backup file
+  restore   create a data directory from a backup
+  export    write a bucket as JSON Lines
+  import    fill a bucket from JSON, CSV or a Redis server
   verify    compare all replicas and report differences
   load      measure a cluster or a server under load, and check that no acknowledged write is missing
-  paper     run the lessons of the Dynamo paper, and write a page with plots
+  paper     repeat the experiments of the Dynamo paper, and write a page with plots
   sim       run a simulated cluster with random faults, and check its guarantees
-  tune      recommend n, r, w and dw for wished latency, staleness and availability
+  tune      recommend n, r, w and dw for your latency, staleness and availability targets
 
   ringspun COMMAND --help shows the options of a command.
   ringspun --version prints the version.

@@ -14,20 +14,20 @@ export const serverOptions: readonly Option[] = [
   {
     name: 'dir',
     value: 'DIR',
-    help: 'ask the application or server that has this data directory open, without address and password',
+    help: 'connect to the process that has this data directory open; needs no address or password',
   },
   { name: 'host', value: 'HOST', help: 'address of the server', default: '127.0.0.1' },
   { name: 'port', value: 'PORT', help: 'port of the server', default: '7379' },
   {
     name: 'password-file',
     value: 'FILE',
-    help: 'password of the server',
-    default: 'the variable RINGSPUN_PASSWORD',
+    help: 'read the server password from FILE',
+    default: '$RINGSPUN_PASSWORD',
   },
-  { name: 'tls', help: 'connect by TLS; the next three options do so too' },
-  { name: 'tls-ca', value: 'FILE', help: "the authority that has signed the server's certificate" },
-  { name: 'tls-cert', value: 'FILE', help: 'certificate of this client, for a server with --tls-ca' },
-  { name: 'tls-key', value: 'FILE', help: 'its private key' },
+  { name: 'tls', help: 'connect with TLS; implied by --tls-ca, --tls-cert and --tls-key' },
+  { name: 'tls-ca', value: 'FILE', help: 'CA certificate for verifying the server' },
+  { name: 'tls-cert', value: 'FILE', help: 'client certificate, for a server started with --tls-ca' },
+  { name: 'tls-key', value: 'FILE', help: 'private key for --tls-cert' },
   { name: 'json', help: 'print JSON' },
   { name: 'help', help: 'show this help' },
 ]
@@ -44,7 +44,9 @@ export function serverOf(given: Arguments): Server {
       ({ name }) => given[name] !== undefined && !['dir', 'json', 'help'].includes(name),
     )
     if (other !== undefined)
-      throw new UsageError(`--dir and --${other.name} exclude each other: use a directory or a server`)
+      throw new UsageError(
+        `--dir and --${other.name} cannot be combined: name either a directory or a server`,
+      )
     return { host: '', port: 0, password: '', dir: String(dir) }
   }
   return {
@@ -97,7 +99,7 @@ async function send(
       socket.destroy()
       reject(unreachable(reason))
     }
-    socket.setTimeout(idleMsMax, () => fail('the server does not answer'))
+    socket.setTimeout(idleMsMax, () => fail('the server did not respond'))
     socket.on('error', (error) => fail(failureOf(error)))
     socket.on('end', () => fail('the server closed the connection'))
     const reader = new ReplyReader((reply) => {
@@ -136,7 +138,7 @@ export function errorOf(text: string): RingspunError {
     const reason = text.startsWith('NOAUTH') ? 'needs a password' : 'does not accept the password'
     return new RingspunError(
       'server-unreachable',
-      `the server ${reason}: give it by --password-file, or in the variable RINGSPUN_PASSWORD`,
+      `the server ${reason}: use --password-file, or set RINGSPUN_PASSWORD`,
     )
   }
   if (!isErrorCode(code)) return new RingspunError('server-unreachable', `the server replied: ${text}`)

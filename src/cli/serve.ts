@@ -25,33 +25,33 @@ import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
 import { print } from './output.js'
 
 const options: readonly Option[] = [
-  { name: 'dir', value: 'DIR', help: 'data directory, made if it does not exist', default: './data' },
+  { name: 'dir', value: 'DIR', help: 'data directory, created if it does not exist', default: './data' },
   {
     name: 'nodes',
     value: 'K',
-    help: 'worker threads, each a node; fixed when DIR is made',
+    help: 'number of nodes (worker threads); fixed when DIR is created',
     default: 'cores, 3 to 16',
   },
-  { name: 'n', value: 'N', help: 'copies of each key, on N different nodes', default: '3' },
-  { name: 'r', value: 'R', help: 'replicas that must answer a read', default: '2' },
-  { name: 'w', value: 'W', help: 'replicas that must have stored a write', default: '2' },
-  { name: 'dw', value: 'DW', help: 'how many of these must have it durably', default: '1' },
+  { name: 'n', value: 'N', help: 'replicas of each key, on N different nodes', default: '3' },
+  { name: 'r', value: 'R', help: 'replicas that must respond to a read', default: '2' },
+  { name: 'w', value: 'W', help: 'replicas that must store a write', default: '2' },
+  { name: 'dw', value: 'DW', help: 'replicas that must store a write durably', default: '1' },
   {
     name: 'durability',
     value: 'LEVEL',
-    help: 'what durably means: memory, os (written to a file) or disk (fsync)',
+    help: 'durability level: memory, os (written to a file) or disk (fsync)',
     default: 'disk',
   },
   {
     name: 'conflicts',
     value: 'MODE',
-    help: 'concurrent writes in new buckets: siblings or last-write-wins',
+    help: 'conflict resolution for new buckets: siblings or last-write-wins',
     default: 'siblings',
   },
   {
     name: 'partitions',
     value: 'Q',
-    help: 'partitions of the ring; fixed when DIR is made',
+    help: 'partitions of the ring; fixed when DIR is created',
     default: '256',
   },
   {
@@ -60,25 +60,30 @@ const options: readonly Option[] = [
     help: 'memory for objects on each node, in MiB, up to 4095',
     default: '256, or less',
   },
-  { name: 'value-max', value: 'BYTES', help: 'longest value in bytes, up to 67108864', default: '1048576' },
+  {
+    name: 'value-max',
+    value: 'BYTES',
+    help: 'maximum value size in bytes, up to 67108864',
+    default: '1048576',
+  },
   {
     name: 'reap-after',
     value: 'SECONDS',
-    help: 'how long deleted and expired keys leave a tombstone; 0: for ever',
+    help: 'how long tombstones of deleted and expired keys are kept; 0 keeps them forever',
     default: '600',
   },
-  { name: 'home', value: 'FILE', help: 'module with the home by which several hosts share buckets' },
+  { name: 'home', value: 'FILE', help: 'module that exports the home, for replication between hosts' },
   {
     name: 'host',
     value: 'HOST',
-    help: 'address to listen on; beyond this machine set --password-file and --tls-cert',
+    help: 'address to listen on; for remote clients, also set --password-file and --tls-cert',
     default: '127.0.0.1',
   },
-  { name: 'port', value: 'PORT', help: 'port to listen on; 0: any free one', default: '7379' },
-  { name: 'socket', value: 'PATH', help: 'Unix socket to listen on too' },
+  { name: 'port', value: 'PORT', help: 'port to listen on; 0 picks a free port', default: '7379' },
+  { name: 'socket', value: 'PATH', help: 'also listen on this Unix socket' },
   ...accessOptions,
   ...httpOptions,
-  { name: 'http-keys', help: 'the live page shows keys and values too; needs --password-file' },
+  { name: 'http-keys', help: 'show keys and values in the dashboard; requires --password-file' },
   { name: 'faults', help: 'allow RS.FAULT, which kills, stalls, wipes and isolates nodes' },
   { name: 'quiet', help: 'log warnings and errors only' },
   { name: 'help', help: 'show this help' },
@@ -86,16 +91,16 @@ const options: readonly Option[] = [
 
 const help = `Usage: ringspun serve [OPTIONS]
 
-Runs a cluster of K nodes in this process and serves it by the Redis protocol (RESP2 and RESP3).
-Programs on this machine use the same nodes by Cluster.open({ dir: DIR, shared: true }).
-When it is ready it prints one line: ringspun ready resp=HOST:PORT nodes=K pid=PID, with --socket also socket=PATH,
-with --http also http=HOST:PORT
+Runs a cluster of K nodes in this process and serves it over the Redis protocol (RESP2 and RESP3).
+Programs on this machine can use the same cluster with Cluster.open({ dir: DIR, shared: true }).
+When the server is ready, it prints one line:
+  ringspun ready resp=HOST:PORT nodes=K pid=PID [socket=PATH] [http=HOST:PORT]
 
 Options:
 ${optionLines(options)}
 
-What a write survives depends on n, w, dw and durability: docs/reference/guarantees.md has a table. Common choices:
-  a safe store    the defaults: 3 copies, and one of them is on disk before the answer
+Which failures a write survives depends on n, w, dw and durability (see docs/reference/guarantees.md). Common choices:
+  a safe store    the defaults: 3 replicas, one of them on disk before the write is acknowledged
   a fast store    --dw 0: writes do not wait for the disk
   a cache         --durability memory --dw 0: nothing is written to disk
 
@@ -105,8 +110,8 @@ Examples:
   ringspun serve --durability memory --dw 0 --memory 1024
   ringspun serve --host 0.0.0.0 --password-file password --tls-cert cert.pem --tls-key key.pem
 
-Exit codes: 0 after SIGTERM, SIGINT or SIGHUP; 64 wrong options; 69 port in use; 74 disk failure, or DIR is gone;
-75 another process has DIR open; 78 DIR was made with other settings.`
+Exit codes: 0 after SIGTERM, SIGINT or SIGHUP; 64 invalid options; 69 port in use; 74 disk failure, or DIR is gone;
+75 another process has DIR open; 78 DIR was created with different settings.`
 
 function clusterOptions(args: readonly string[]) {
   const given = readArguments(args, options)
@@ -200,7 +205,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   })
   const connectionsMax = fewerConnections(connectionsDefault)
   if (connectionsMax !== undefined) {
-    log('warn', `takes at most ${connectionsMax} connections, because of the limit of open files (ulimit -n)`)
+    log('warn', `accepting at most ${connectionsMax} connections because of the open file limit (ulimit -n)`)
   }
   const server = await startRedisServer({
     cluster,

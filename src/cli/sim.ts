@@ -25,10 +25,10 @@ const options: readonly Option[] = [
   {
     name: 'hosts',
     value: 'H',
-    help: 'so many clusters, 2 to 4, with one home for their data (default: one alone)',
+    help: 'simulate 2 to 4 clusters that replicate through one home (default: a single cluster)',
   },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
-  { name: 'copies', value: 'N', help: 'copies of a key (default: drawn from the seed)' },
+  { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
   { name: 'seconds', value: 'T', help: 'virtual seconds with faults (default: drawn from the seed)' },
   { name: 'faults', value: 'LIST', help: 'only these faults of the plan, such as 1-3,7 or none' },
   { name: 'operations', value: 'LIST', help: 'only these operations of the plan' },

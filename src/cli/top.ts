@@ -15,7 +15,8 @@ import { table } from './table.js'
 
 const help = `Usage: ringspun top [OPTIONS]
 
-Shows what a running application or server does, once a second: requests, buckets, caches and nodes. It ends by q or Ctrl+C.
+Shows the requests, buckets, caches and nodes of a running application or server, updated every second.
+Press q or Ctrl+C to exit.
 
 Options:
 ${optionLines(serverOptions)}

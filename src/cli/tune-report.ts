@@ -36,8 +36,8 @@ export function renderReport({ matrix, choice, checks }: TuneReport, wishes: Wis
       ? noSetting(choice, wishes, matrix)
       : recommended(choice.row, wishes, matrix)),
     '',
-    'Staleness: reads that miss a write, so long after its acknowledgement. A thread reads every second write of another;',
-    'the others give the prediction:',
+    'Staleness: reads that miss a write, by time since its acknowledgement. One thread reads every second write of another;',
+    'the remaining writes give the prediction:',
     '',
     ...checksTable(checks),
     '',
@@ -59,7 +59,7 @@ function brokenGuarantee(broken: readonly StalenessCheck[]): string[] {
   const settings = broken.map(nameOf).join('; ')
   return [
     `A GUARANTEE IS BROKEN: reads missed acknowledged writes although r + w > n (${settings}).`,
-    'This is a bug of ringspun, unless a node was down meanwhile. Please report it with this output.',
+    'This is a bug in ringspun, unless a node was down during the run. Please report it with this output.',
     '',
   ]
 }
@@ -74,7 +74,7 @@ function recommended(row: MatrixRow, wishes: Wishes, { conflicts, staleAfterMs }
     '',
     `- Latency: 99.9 % of reads take up to ${time(reads.p999)}, of writes up to ${time(writes.p999)}.${wishedMs}`,
     `- Staleness: ${stalenessOf(row, wishes, staleAfterMs)}`,
-    `- Availability: reads go on with ${down(survived.reads)}, writes with ${down(survived.writes)}.`,
+    `- Availability: reads succeed with ${down(survived.reads)}, writes with ${down(survived.writes)}.`,
     `- Durability: ${durabilityOf(dw)}`,
   ]
 }
@@ -101,10 +101,10 @@ function durabilityOf(dw: number): string {
 
 function noSetting({ nearest, keepsOthers }: Choice, wishes: Wishes, matrix: QuorumMatrix): string[] {
   return [
-    'No setting meets all wishes.',
+    'No setting meets all targets.',
     keepsOthers
-      ? 'If you give up one and keep the others, this is the nearest to it:'
-      : 'Nor does one if you give up a single wish. The nearest to each, whatever the others are:',
+      ? 'If you relax one target and keep the others, these settings come closest:'
+      : 'Relaxing a single target is not enough. These settings come closest to each target alone:',
     '',
     ...nearest.map((each) => `- ${wishText(each.wish, wishes)}: ${nearestText(each, wishes, matrix)}`),
   ]
@@ -120,7 +120,7 @@ function nearestText({ wish, row }: Nearest, wishes: Wishes, { staleAfterMs }: Q
   const at = staleAfterMs.indexOf(wishes.stale?.afterMs ?? 0)
   const reached = {
     p999Ms: `99.9 % take up to ${time(slowest(row))}`,
-    survive: `requests go on with ${down(survivedNodes(row))}`,
+    survive: `requests succeed with ${down(survivedNodes(row))}`,
     stale: `${percent(row.stale[at] as number)} of reads are stale`,
   }
   return `${reached[wish]} with ${nameOf(row)}`
@@ -179,13 +179,13 @@ function notes(
   const each = Math.round(puts / measured.size)
   return [
     isInMemory &&
-      'This directory lies in memory, not on a disk: give --dir a directory on the disk that you will use.',
+      'This directory is in memory, not on a disk: set --dir to a directory on the disk that you will use.',
     load > cores / 2 &&
       `Other programs kept this machine busy (a load of ${load.toFixed(1)} on ${count(cores, 'core')}): measure again when it is idle.`,
     warnings.length > 0 &&
-      `The cluster gave ${count(warnings.length, 'warning')}: nodes waited for a processor or for the disk.`,
+      `The cluster gave ${count(warnings.length, 'warning')}: nodes waited for a CPU or for the disk.`,
     each < putsMin &&
-      `A p99.9 rests on about ${each.toLocaleString('en')} puts: give --seconds more for a better one.`,
+      `A p99.9 rests on about ${each.toLocaleString('en')} puts: raise --seconds for a more reliable figure.`,
     failures > 0 && `${failures.toLocaleString('en')} requests failed.`,
   ].filter((note) => note !== false)
 }

@@ -84,7 +84,7 @@ const requests: readonly Metric[] = [
   {
     type: 'counter',
     name: 'ringspun_operations_total',
-    help: 'Operations of clients that have ended. Ok: answered, also that a condition is not met. Refused ones had no effect; indeterminate ones may have happened.',
+    help: 'Completed client operations. The outcome ok includes conditions that were not met. Refused operations had no effect, and indeterminate ones may have taken effect.',
     labels: ['operation', 'outcome'],
     read: ({ counters, buckets }) =>
       operationKinds.flatMap((operation) =>
@@ -98,7 +98,7 @@ const requests: readonly Metric[] = [
   {
     type: 'histogram',
     name: 'ringspun_operation_duration_seconds',
-    help: 'How long operations took. Put stands for all writes, other for scans and the rest.',
+    help: 'Operation latency. The label put covers all writes, and other covers scans and everything else.',
     labels: ['operation'],
     read: ({ counters }) =>
       latencyKinds.map((operation) => {
@@ -109,13 +109,13 @@ const requests: readonly Metric[] = [
   single(
     'counter',
     'ringspun_gets_by_messages_total',
-    'Gets that nodes have answered by messages. All others were read from shared memory.',
+    'Gets that were served through messages to nodes. All other gets were read from shared memory.',
     ({ counters }) => counters.operations('get', 'ok'),
   ),
   {
     type: 'counter',
     name: 'ringspun_get_versions_total',
-    help: 'Gets by the number of concurrent values that they have found. 0: the key does not exist.',
+    help: 'Gets by the number of siblings found. 0 means that the key did not exist.',
     labels: ['versions'],
     read: ({ buckets }) =>
       versions.map((label, field) => ({ labels: { versions: label }, value: sumOf(buckets, field) })),
@@ -137,7 +137,7 @@ const requests: readonly Metric[] = [
   {
     type: 'counter',
     name: 'ringspun_bucket_conflicts_total',
-    help: 'Gets of each bucket that have found more than one value.',
+    help: 'Gets that found siblings, per bucket.',
     labels: ['bucket'],
     read: ({ buckets }) =>
       buckets.map((group) => ({
@@ -155,7 +155,7 @@ const caches: readonly Metric[] = [
   {
     type: 'counter',
     name: 'ringspun_cache_calls_total',
-    help: 'Calls of each cache. Hit: a fresh value. Stale: an old one. Miss: none. Joined: waited for the load of another call.',
+    help: 'Cache calls by result: hit (a fresh value), stale (an expired value), miss, or joined (waited for a load that another call had started).',
     labels: ['cache', 'answer'],
     read: ({ caches }) =>
       caches.flatMap((group) =>
@@ -168,7 +168,7 @@ const caches: readonly Metric[] = [
   {
     type: 'counter',
     name: 'ringspun_cache_loads_total',
-    help: 'Loads of each cache that have ended.',
+    help: 'Completed loader calls, per cache.',
     labels: ['cache', 'outcome'],
     read: ({ caches }) =>
       caches.flatMap((group) => {
@@ -183,7 +183,7 @@ const caches: readonly Metric[] = [
   {
     type: 'counter',
     name: 'ringspun_cache_load_seconds_total',
-    help: 'The time that the loads of each cache took together.',
+    help: 'Total time spent in loaders, per cache.',
     labels: ['cache'],
     read: ({ caches }) =>
       caches.map((group) => ({
@@ -197,20 +197,20 @@ const nodes: readonly Metric[] = [
   {
     type: 'gauge',
     name: 'ringspun_node_state',
-    help: 'The state of each node: 1 for the present state, 0 for the others.',
+    help: 'The state of each node: 1 for the current state, 0 for the others.',
     labels: ['node', 'state'],
     read: ({ status }) =>
       status.nodes.flatMap(({ node, state: present }) =>
         states.map((state) => ({ labels: { node, state }, value: state === present ? 1 : 0 })),
       ),
   },
-  ofNodes('counter', 'ringspun_node_restarts_total', 'Starts of the node after the first.', (node) =>
+  ofNodes('counter', 'ringspun_node_restarts_total', 'Restarts of the node.', (node) =>
     Math.max(0, node.generation - 1),
   ),
   ofNodes(
     'gauge',
     'ringspun_node_complete',
-    '0 while the node copies from others what it has lost.',
+    '0 while the node is catching up on lost data, otherwise 1.',
     (node) => Number(node.complete),
   ),
   ofNodes(
@@ -219,17 +219,17 @@ const nodes: readonly Metric[] = [
     'Partitions of which the node is a primary.',
     (node) => node.partitions,
   ),
-  ofNodes('gauge', 'ringspun_node_queued_messages', 'Messages that wait in the node.', (node) => node.queued),
+  ofNodes('gauge', 'ringspun_node_queued_messages', 'Messages queued in the node.', (node) => node.queued),
   ofNodes(
     'gauge',
     'ringspun_node_delay_seconds',
-    'The longest delay of the event loop of the node in the last second.',
+    'The longest event loop delay of the node in the last second.',
     (node) => node.loopDelayMs / 1000,
   ),
   ofNodes(
     'counter',
     'ringspun_node_copies_stored_total',
-    'Copies that the node has stored.',
+    'Replica writes that the node has stored.',
     (node) => node.replications,
   ),
   ofNodes('gauge', 'ringspun_node_objects', 'Objects in the memory of the node.', (node) => node.objects),
@@ -237,7 +237,7 @@ const nodes: readonly Metric[] = [
   ofNodes(
     'gauge',
     'ringspun_node_unflushed_bytes',
-    'Bytes in memory that have no row in the store yet.',
+    'Bytes in memory that are not flushed to the store yet.',
     (node) => node.dirtyBytes,
   ),
   ofNodes('gauge', 'ringspun_node_heap_bytes', 'Bytes of the JavaScript heap.', (node) => node.heapBytes),
@@ -250,40 +250,55 @@ const nodes: readonly Metric[] = [
   ofNodes(
     'counter',
     'ringspun_node_evictions_total',
-    'Objects that were dropped from memory to make room.',
+    'Objects evicted from memory to make room.',
     (node) => node.evictions,
   ),
   ofNodes('counter', 'ringspun_node_batches_total', 'Batches written to disk.', (node) => node.commits),
-  ofNodes('counter', 'ringspun_node_fsyncs_total', 'Syncs of files to disk.', (node) => node.fsyncs),
+  ofNodes('counter', 'ringspun_node_fsyncs_total', 'Calls of fsync.', (node) => node.fsyncs),
 ]
 
 const repair: readonly Metric[] = [
   ofNodes(
     'gauge',
     'ringspun_hints',
-    'Writes that the node keeps for others that are away.',
+    'Hints that the node currently stores for unreachable nodes.',
     (node) => node.hints,
   ),
-  ofNodes('gauge', 'ringspun_hint_bytes', 'Bytes of these writes.', (node) => node.hintBytes),
-  counted('counter', 'ringspun_hints_kept_total', 'Writes kept for other nodes.', 'hintsKept'),
-  counted('counter', 'ringspun_hints_delivered_total', 'Hints that reached their node.', 'hintsDelivered'),
+  ofNodes(
+    'gauge',
+    'ringspun_hint_bytes',
+    'Bytes of the hints that the node currently stores.',
+    (node) => node.hintBytes,
+  ),
+  counted('counter', 'ringspun_hints_kept_total', 'Hints stored for other nodes.', 'hintsKept'),
+  counted(
+    'counter',
+    'ringspun_hints_delivered_total',
+    'Hints delivered to their target node.',
+    'hintsDelivered',
+  ),
   ofNodes(
     'counter',
     'ringspun_hints_lost_total',
-    'Hints that were refused for lack of room, damaged or dropped. Comparing replicas repairs these writes.',
+    'Hints that were refused for lack of space, corrupt, or dropped. Anti-entropy repairs these writes.',
     (node) => node.hintsLost,
   ),
   single(
     'counter',
     'ringspun_read_repairs_total',
-    'Stale or damaged copies that reads have repaired.',
+    'Stale or corrupt replicas fixed by read repair.',
     ({ status }) => status.readRepairs,
   ),
-  ofNodes('counter', 'ringspun_syncs_total', 'Comparisons of two replicas.', (node) => node.compared),
+  ofNodes(
+    'counter',
+    'ringspun_syncs_total',
+    'Anti-entropy comparisons of two replicas.',
+    (node) => node.compared,
+  ),
   ofNodes(
     'counter',
     'ringspun_sync_repairs_total',
-    'Objects that were copied because two replicas differed.',
+    'Objects repaired by anti-entropy.',
     (node) => node.mended,
   ),
   ofNodes(
@@ -295,11 +310,14 @@ const repair: readonly Metric[] = [
   single(
     'counter',
     'ringspun_transfers_total',
-    'Replicas of partitions that have moved to another node.',
+    'Partition replicas transferred to another node.',
     ({ counters }) => counters.total('transfers'),
   ),
-  single('counter', 'ringspun_transferred_bytes_total', 'Bytes that have moved with them.', ({ counters }) =>
-    counters.total('transferBytes'),
+  single(
+    'counter',
+    'ringspun_transferred_bytes_total',
+    'Bytes copied by partition transfers.',
+    ({ counters }) => counters.total('transferBytes'),
   ),
   counted(
     'counter',
@@ -310,19 +328,19 @@ const repair: readonly Metric[] = [
   counted(
     'gauge',
     'ringspun_background_waiting',
-    'Background tasks that wait for their next page.',
+    'Background tasks waiting to read their next page.',
     'slicesWaiting',
   ),
   ofNodes(
     'gauge',
     'ringspun_background_slices_limit',
-    'Pages that background work may read per second. Few while requests are late.',
+    'Pages that background work may read per second. The limit drops while requests are slow.',
     ({ slices }) => slices ?? Number.POSITIVE_INFINITY,
   ),
   {
     type: 'gauge',
     name: 'ringspun_background_reason',
-    help: 'Why the limit is what it is: 1 for the present reason, 0 for the others.',
+    help: 'The reason for the background limit: 1 for the current reason, 0 for the others.',
     labels: ['node', 'reason'],
     read: ({ status, counters }) =>
       status.nodes.flatMap(({ node }) =>
@@ -335,27 +353,27 @@ const repair: readonly Metric[] = [
 ]
 
 const home: readonly Metric[] = [
-  ofHome('ringspun_home_connected', '1 while the home of shared buckets answers.', ({ connected }) =>
+  ofHome('ringspun_home_connected', '1 while the home is reachable, otherwise 0.', ({ connected }) =>
     Number(connected),
   ),
   ofHome(
     'ringspun_home_owed_keys',
-    'Keys of which this host has something that the home lacks.',
+    'Keys with local changes that are not replicated to the home yet.',
     ({ owedKeys }) => owedKeys,
   ),
   ofHome(
     'ringspun_home_oldest_owed_seconds',
-    'For how long the home has lacked the oldest of them.',
+    'Age of the oldest change that is not replicated to the home yet.',
     ({ oldestOwedMs }) => oldestOwedMs / 1000,
   ),
   ofHome(
     'ringspun_home_behind_seconds',
-    'How far this host is behind the home.',
+    'Replication lag of this host behind the home.',
     ({ behindMs }) => behindMs / 1000,
   ),
   ofHome(
     'ringspun_home_clock_skew_seconds',
-    "This host's clock minus that of the home.",
+    "This host's clock minus the home's clock.",
     ({ clockSkewMs }) => clockSkewMs / 1000,
   ),
 ]
@@ -373,30 +391,30 @@ const machine: readonly Metric[] = [
     'Free space on the disk of the data directory.',
     (disk) => disk.freeBytes,
   ),
-  ofDisk('ringspun_disk_size_bytes', 'Size of that disk.', (disk) => disk.sizeBytes),
+  ofDisk('ringspun_disk_size_bytes', 'Size of the disk of the data directory.', (disk) => disk.sizeBytes),
   ofServer(
     'gauge',
     'ringspun_connections',
-    'Open connections of the Redis protocol.',
+    'Open Redis protocol connections.',
     (server) => server.connections,
   ),
   ofServer('counter', 'ringspun_connections_total', 'Accepted connections.', (server) => server.accepted),
   ofServer(
     'counter',
     'ringspun_connections_rejected_total',
-    'Connections over the limit.',
+    'Connections rejected because of the connection limit.',
     (server) => server.rejected,
   ),
   ofServer(
     'counter',
     'ringspun_commands_total',
-    'Commands of the Redis protocol.',
+    'Redis protocol commands received.',
     (server) => server.commands,
   ),
   ofServer(
     'counter',
     'ringspun_command_errors_total',
-    'Commands that ended with an error.',
+    'Commands that returned an error.',
     (server) => server.errors,
   ),
   ofServer(
@@ -406,7 +424,7 @@ const machine: readonly Metric[] = [
     (server) => server.bytesIn,
   ),
   ofServer('counter', 'ringspun_sent_bytes_total', 'Bytes sent to connections.', (server) => server.bytesOut),
-  single('counter', 'process_cpu_seconds_total', 'Processor time of the process.', () => {
+  single('counter', 'process_cpu_seconds_total', 'CPU time of the process.', () => {
     const { user, system } = process.cpuUsage()
     return (user + system) / 1e6
   }),

@@ -24,67 +24,66 @@ import type { Copies, KeyBrowser, MonitorSource, Panel, Row, Sample, Table, Tile
 const panels: readonly Panel[] = [
   {
     title: 'Requests',
-    about: 'What the application asks for. Failed requests were refused, or got no answer in time.',
+    about: 'Throughput of gets and writes. Failed requests were refused or timed out.',
     unit: 'per second',
     lines: ['gets', 'writes', 'failed'],
   },
   {
-    title: 'How long gets take',
-    about:
-      'Half of all gets are faster than the first line. One in a hundred is slower than the second, one in a thousand than the third.',
+    title: 'Get latency',
+    about: 'Latency percentiles of gets over the last 5 seconds.',
     unit: 'ms',
     scale: 'log',
-    lines: ['half', '99 %', '99.9 %'],
+    lines: ['p50', 'p99', 'p99.9'],
   },
   {
-    title: 'How long writes take',
-    about: 'The same for writes. With dw above 0 they wait for the disk.',
+    title: 'Write latency',
+    about:
+      'Latency percentiles of writes over the last 5 seconds. With dw above 0, writes wait for the disk.',
     unit: 'ms',
     scale: 'log',
-    lines: ['half', '99 %', '99.9 %'],
+    lines: ['p50', 'p99', 'p99.9'],
   },
   {
     title: 'Caches',
-    about: 'Calls that were answered from memory, and values that had to be loaded.',
+    about: 'Cache hits, and calls of the loader function.',
     unit: 'per second',
     lines: ['hits', 'loads'],
   },
   {
-    title: 'Writes kept for other nodes',
-    about: 'When a node is away, another one keeps its writes as hints, and delivers them when it is back.',
+    title: 'Hinted handoff',
+    about: 'While a node is down, other nodes store its writes as hints and deliver them when it is back.',
     unit: 'count',
     isOfNodes: true,
-    lines: ['hints that wait', 'delivered per second'],
+    lines: ['pending hints', 'delivered per second'],
   },
   {
-    title: 'Gets with several values',
-    about:
-      'Clients that write at the same time without knowing of each other leave several values. The next writer merges them.',
+    title: 'Gets with siblings',
+    about: 'Concurrent writes to a key leave several values (siblings), which the next writer merges.',
     unit: 'per second',
     isOfNodes: true,
-    lines: ['two values', 'three', 'more'],
+    lines: ['2 siblings', '3 siblings', '4 or more'],
   },
   {
-    title: 'Repaired copies',
-    about: 'Copies that had missed a write. A read has noticed it, or a comparison of two nodes.',
+    title: 'Replica repair',
+    about: 'Outdated replicas that were repaired by a read, or by the background comparison of nodes.',
     unit: 'per second',
     isOfNodes: true,
-    lines: ['by reads', 'by comparisons'],
+    lines: ['read repair', 'anti-entropy'],
   },
   {
     title: 'Background work',
     about:
-      'Pages of the disk that repair, comparisons and moving partitions read. They get few while requests are late.',
+      'Pages read from the store for repair and partition transfers. This work is throttled while requests are slow.',
     unit: 'per second',
     isOfNodes: true,
-    lines: ['pages', 'tasks that wait'],
+    lines: ['pages', 'waiting tasks'],
   },
   {
     title: 'Memory and disk',
-    about: 'Objects that left the memory to make room, and how often data was forced to disk.',
+    about: 'Objects evicted from memory to make room, and fsync calls.',
     unit: 'per second',
     isOfNodes: true,
-    lines: ['evicted objects', 'syncs to disk'],
+    lines: ['evictions', 'fsyncs'],
   },
 ]
 
@@ -92,12 +91,12 @@ const panels: readonly Panel[] = [
 const latencySamples = 5
 
 const stateTexts: Readonly<Partial<Record<NodeStatus['state'], string>>> = {
-  slow: 'is slow: it has not answered for a moment. Requests go to other nodes.',
-  full: 'has a full disk: it answers reads and takes no writes.',
-  down: 'is down and starts again. Other nodes take its writes.',
-  failed: 'has failed too often. It is started again every 15 seconds. Other nodes take its writes.',
+  slow: 'is slow to respond. Requests go to other nodes.',
+  full: 'has a full disk. It serves reads and refuses writes.',
+  down: 'is down and restarting. Other nodes accept its writes.',
+  failed: 'keeps failing and is restarted every 15 seconds. Other nodes accept its writes.',
   starting: 'is starting.',
-  draining: 'is closing.',
+  draining: 'is shutting down.',
 }
 
 interface Before {
@@ -183,12 +182,12 @@ export class ClusterSource implements MonitorSource {
     const found = nodes.flatMap(({ node, state, complete }) => {
       const text = stateTexts[state]
       if (text !== undefined) return [`Node ${node} ${text}`]
-      return complete ? [] : [`Node ${node} copies from other nodes what it has missed.`]
+      return complete ? [] : [`Node ${node} is catching up on writes that it missed.`]
     })
     const { ring } = this.cluster
     if (ring.change !== undefined)
       found.push(
-        `Partitions move to other nodes: ${movedPartitions(ring)} of ${ring.partitions} have arrived.`,
+        `Partitions are moving between nodes: ${movedPartitions(ring)} of ${ring.partitions} are in place.`,
       )
     return found
   }
@@ -260,19 +259,19 @@ function tilesOf(
       ? []
       : [
           {
-            label: 'Hits of caches',
+            label: 'Cache hit rate',
             value: percent(sum(caches.map(hitsOf)) / calls, 1),
-            about: 'of all calls since the start',
+            about: 'since startup',
           },
         ]),
     { label: 'Requests per second', value: count(perSecond), about: 'gets and writes' },
-    { label: '99 % of gets within', value: duration(getMs), about: 'in the last 5 seconds' },
-    { label: '99 % of writes within', value: duration(writeMs), about: 'in the last 5 seconds' },
-    { label: 'Memory', value: bytes(memory), about: 'of all objects on all nodes' },
+    { label: 'Get latency, p99', value: duration(getMs), about: 'in the last 5 seconds' },
+    { label: 'Write latency, p99', value: duration(writeMs), about: 'in the last 5 seconds' },
+    { label: 'Memory', value: bytes(memory), about: 'used by objects on all nodes' },
     {
       label: 'Nodes up',
       value: `${up} of ${status.nodes.length}`,
-      about: `with ${status.n} copies of each value`,
+      about: `with ${status.n} replicas of each key`,
       isAlarming: up < status.nodes.length,
     },
     ...(hints === 0
@@ -281,7 +280,7 @@ function tilesOf(
           {
             label: 'Hints',
             value: count(hints),
-            about: 'writes kept for nodes that are away',
+            about: 'writes stored for unreachable nodes',
             isAlarming: true,
           },
         ]),
@@ -291,7 +290,7 @@ function tilesOf(
           {
             label: 'Gets without a conflict',
             value: percent(1 - conflictsOf(buckets) / gets),
-            about: 'since the start; the others found concurrent writes',
+            about: 'since startup; the rest found siblings',
           },
         ]),
     ...(disk === undefined
@@ -308,10 +307,10 @@ function tilesOf(
 }
 
 const reasons = {
-  'no-requests': 'free: no requests',
-  'requests-late': 'few: requests are late',
-  'requests-in-time': 'more: requests are in time',
-  'no-tasks': 'nothing to do',
+  'no-requests': 'unthrottled: no requests',
+  'requests-late': 'throttled: requests are slow',
+  'requests-in-time': 'increasing: requests are fast',
+  'no-tasks': 'idle',
 } as const
 
 function nodeTable({ status, counters }: Reading, before: Before, seconds: number): Table {
@@ -336,16 +335,16 @@ function nodeTable({ status, counters }: Reading, before: Before, seconds: numbe
   })
   return {
     title: 'Nodes',
-    about: 'Each node is a thread that stores copies. The others go on when one fails.',
+    about: 'Each node is a thread that stores replicas. When one fails, the others keep serving requests.',
     isOfNodes: true,
     columns: [
       'node',
       'state',
-      'copies stored per second',
+      'replica writes per second',
       'objects in memory',
       'memory',
       'evictions',
-      'hints for others',
+      'hints',
       'restarts',
       'background work',
     ],
@@ -382,14 +381,14 @@ function bucketTable(buckets: Reading['buckets'], before: Reading['buckets'], se
   })
   return {
     title: 'Buckets',
-    about: 'A bucket is a named set of keys with settings of its own.',
+    about: 'A bucket is a named set of keys with its own settings.',
     columns: [
       'bucket',
       'keys found',
       'gets per second',
       'writes per second',
       ...memoryColumns,
-      'gets with several values',
+      'gets with siblings',
     ],
     rows,
   }
@@ -415,15 +414,15 @@ function cacheTable(caches: Reading['caches'], before: Reading['caches'], second
   })
   return {
     title: 'Caches',
-    about: 'A cache is shared by all threads. One of them loads a missing value.',
+    about: 'A cache is shared by all threads. On a miss, only one of them calls the loader.',
     columns: [
       'cache',
       'hits',
       'calls per second',
       'loads per second',
-      'time of a load',
+      'mean load time',
       'failed loads',
-      'by timeout',
+      'timed out',
       ...memoryColumns,
     ],
     rows,

@@ -118,8 +118,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
       )
       return
     }
-    if (path !== '/events')
-      return send(response, 404, 'There is / for people, and /metrics for Prometheus.\n')
+    if (path !== '/events') return send(response, 404, notFound)
     const headers = { ...securityHeaders, 'Content-Type': 'text/event-stream', Connection: 'close' }
     response.writeHead(200, headers)
     if (request.method === 'HEAD') response.end()
@@ -132,7 +131,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
     } catch (error) {
       log('error', `http: ${(error as Error).message}`)
       if (response.headersSent) response.destroy()
-      else send(response, 500, 'This failed. The log of the server says why.\n')
+      else send(response, 500, 'Internal error. See the server log for the cause.\n')
     }
   }
   server.on('request', (request, response) => {
@@ -159,6 +158,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   }
 }
 
+const notFound = 'Not found. The dashboard is at /, and Prometheus metrics are at /metrics.\n'
 const browsed = ['/buckets', '/keys', '/value']
 
 async function browse(keys: KeyBrowser, path: string, query: URLSearchParams): Promise<unknown> {
@@ -185,24 +185,24 @@ function refusal(
     tls?.covers(namedHost(headers.host) ?? '') === true
   if (!isOwn) {
     const text =
-      'This server does not answer to that name. Use its address, or allow the name: by --http-name NAME on the command line, by the option names of monitorCluster in an application.\n'
+      'This host name is not allowed. Use the IP address, or allow the name with --http-name NAME or with the "names" option of monitorCluster.\n'
     return { status: 421, text }
   }
   // A browser adds the password to requests that other sites make. They may show a link to the page, and load nothing.
   const site = headers['sec-fetch-site']
   const isForeign = site === 'cross-site' || site === 'same-site'
   if (isForeign && headers['sec-fetch-mode'] !== 'navigate') {
-    return { status: 403, text: 'Only the page itself may load this.\n' }
+    return { status: 403, text: 'Cross-site requests are not allowed.\n' }
   }
   if (method === 'GET' || method === 'HEAD') return undefined
-  return { status: 405, text: 'Only GET and HEAD.\n', headers: { Allow: 'GET, HEAD' } }
+  return { status: 405, text: 'Only GET and HEAD are allowed.\n', headers: { Allow: 'GET, HEAD' } }
 }
 
 const loginRefusals: Readonly<Record<Verdict, Refusal | undefined>> = {
   right: undefined,
   wrong: {
     status: 401,
-    text: 'This server needs its password, with any user name.\n',
+    text: 'A password is required. Any user name is accepted.\n',
     headers: { 'WWW-Authenticate': 'Basic realm="ringspun", charset="UTF-8"' },
   },
   'too-many': {
@@ -296,7 +296,7 @@ export class Broadcast {
       sample = this.source.sample()
     } catch (error) {
       // The cluster may be closing. The server of the application must go on.
-      if (!this.hasFailed) this.log(`the live page has no figures: ${(error as Error).message}`)
+      if (!this.hasFailed) this.log(`cannot read metrics for the dashboard: ${(error as Error).message}`)
       this.hasFailed = true
       return
     }

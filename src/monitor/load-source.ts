@@ -49,18 +49,18 @@ function panelsOf(targets: readonly string[]): Panel[] {
   return [
     {
       title: 'Load',
-      about: 'Operations that the clients of this load have finished.',
+      about: 'Operations completed by the load generator.',
       unit: 'per second',
       lines: isOne ? ['operations'] : targets,
     },
     {
-      title: 'How long its operations take',
+      title: 'Latency under load',
       about: isOne
-        ? 'Half are faster than the first line, one in a hundred is slower than the second, one in a thousand than the third.'
-        : 'One operation in a hundred is slower.',
+        ? 'Latency percentiles, as the load generator measures them.'
+        : 'The p99 latency of each target.',
       unit: 'ms',
       scale: 'log',
-      lines: isOne ? ['half', '99 %', '99.9 %'] : targets,
+      lines: isOne ? ['p50', 'p99', 'p99.9'] : targets,
     },
   ]
 }
@@ -109,17 +109,17 @@ export class LoadSource implements MonitorSource {
         {
           label: 'Load per second',
           value: count(running?.perSecond ?? 0),
-          about: 'operations of its clients',
+          about: 'operations completed',
         },
         {
-          label: '99 % of them within',
+          label: 'Latency, p99',
           value: duration(running?.latencies.p99),
           about: 'in the last second',
         },
         {
           label: 'Failed operations',
           value: count(failed),
-          about: 'since the load began',
+          about: 'since the run started',
           isAlarming: failed > 0,
         },
         ...(below?.tiles ?? []),
@@ -133,8 +133,16 @@ export class LoadSource implements MonitorSource {
       samples: this.targets.map((target) => ({ labels: { target: target.name }, value: value(target) })),
     })
     return [
-      ofTargets('ringspun_load_operations_total', 'Operations of the load.', ({ operations }) => operations),
-      ofTargets('ringspun_load_failed_total', 'Those that have failed.', ({ failed }) => failed),
+      ofTargets(
+        'ringspun_load_operations_total',
+        'Operations completed by the load generator.',
+        ({ operations }) => operations,
+      ),
+      ofTargets(
+        'ringspun_load_failed_total',
+        'Operations of the load generator that failed.',
+        ({ failed }) => failed,
+      ),
       ...(this.cluster?.metrics() ?? []),
     ]
   }

@@ -117,14 +117,14 @@ export function metricsOf(cluster: Cluster | AttachedCluster): string {
 /** Node.js takes an empty host for all addresses. Mostly it is a setting that is missing. */
 function checkHost(option: string, host: unknown): void {
   if (typeof host === 'string' && host !== '') return
-  const reason = `host must be an address or a name, got ${host === '' ? 'an empty text' : describe(host)}`
+  const reason = `host must be an address or a name, got ${host === '' ? 'an empty string' : describe(host)}`
   throw new RingspunError('option-invalid', reason, { option })
 }
 
 /** The message does not show the value. */
 function checkPassword(option: string, password: unknown): void {
   if (typeof password === 'string' && password !== '') return
-  throw new RingspunError('option-invalid', 'password must be a text that is not empty', { option })
+  throw new RingspunError('option-invalid', 'password must be a non-empty string', { option })
 }
 
 function identityOf(tls: PageTls): TlsIdentity {
@@ -139,6 +139,6 @@ function identityOf(tls: PageTls): TlsIdentity {
 
 function checkCluster(cluster: unknown): void {
   if (typeof cluster === 'object' && cluster !== null && 'counters' in cluster) return
-  const reason = 'cluster must be what Cluster.open returned, or Cluster.attach'
+  const reason = 'cluster must be the result of Cluster.open or Cluster.attach'
   throw new RingspunError('option-invalid', reason, { option: 'cluster' })
 }

@@ -18,7 +18,7 @@ export function nodeEvents(nodes: readonly Seen[], before: readonly Seen[]): str
 function changesOf({ node, generation, state }: Seen, last: Seen): string[] {
   // Generation 0: the node has not started yet.
   const hasRestarted = last.generation > 0 && last.generation < generation
-  const restarted = hasRestarted ? [`Node ${node} has ended and was started again.`] : []
+  const restarted = hasRestarted ? [`Node ${node} was restarted.`] : []
   if (last.state === state) return restarted
   if (state !== 'up') return [...restarted, `Node ${node} is ${state}.`]
   const isFirstTime = generation <= 1 && (last.generation === 0 || last.state === 'starting')

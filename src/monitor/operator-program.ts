@@ -60,7 +60,7 @@ class Page {
       this.port = port
       void this.open(port, true)
     } else if (port !== 0 && port !== this.port)
-      this.log('warn', `the live page is at port ${this.port}, not at ${port}`)
+      this.log('warn', `the dashboard is already on port ${this.port}, not on ${port}`)
   }
 
   private async open(port: number, isFirst: boolean): Promise<void> {
@@ -71,11 +71,12 @@ class Page {
       const monitor = await startMonitor({ source, host: '127.0.0.1', port, log })
       this.monitor = monitor
       if (this.isClosed) return void monitor.close()
-      log('info', `the live page is at http://127.0.0.1:${monitor.port}/`)
+      log('info', `the dashboard is at http://127.0.0.1:${monitor.port}/`)
     } catch (error) {
       const { code, message } = error as RingspunError
       const isTaken = code === 'address-in-use'
-      if (isFirst) log('warn', `there is no live page${isTaken ? ' until the port is free' : ''}: ${message}`)
+      if (isFirst)
+        log('warn', `the dashboard is unavailable${isTaken ? ' until the port is free' : ''}: ${message}`)
       if (!isTaken || this.isClosed) return
       this.retry = setTimeout(() => void this.open(port, false), retryMs)
       this.retry.unref()

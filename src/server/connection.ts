@@ -138,8 +138,7 @@ export class Connection {
       return
     }
     if (this.isTooSlow(now)) return this.refuseLate('the request was not complete in time')
-    if (this.isQuiet())
-      return this.refuseLate('nothing came for too long within a large request or transaction')
+    if (this.isQuiet()) return this.refuseLate('timed out in the middle of a large request or transaction')
     if (now > this.loginDue) return this.destroy()
     if (!this.output.isStuck(now, this.session.closing || this.inputEnded)) return
     this.session.server.warnings.warn(

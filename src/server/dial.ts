@@ -43,7 +43,7 @@ export async function dial(destination: Destination): Promise<Socket> {
       clearTimeout(timer)
       resolve(socket)
     })
-    const timer = setTimeout(() => socket.destroy(new Error('the server does not answer')), connectMsMax)
+    const timer = setTimeout(() => socket.destroy(new Error('the server did not respond')), connectMsMax)
     socket.once('error', (error) => {
       clearTimeout(timer)
       reject(error)
@@ -69,5 +69,5 @@ const unknownAuthority = /^(UNABLE_TO_|DEPTH_ZERO_|SELF_SIGNED_)/
 /** Why the connection has failed, for a message. */
 export function failureOf({ code, message }: NodeJS.ErrnoException): string {
   if (!unknownAuthority.test(code ?? '')) return message
-  return `${message}: name the authority that has signed the server's certificate`
+  return `${message}: name the CA that signed the server's certificate`
 }

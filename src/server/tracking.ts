@@ -336,7 +336,7 @@ export class KeyspaceNotifications {
 
 /** Resolves when all nodes tell of changes. After a failure the caller ends the watches. */
 async function beginWatches(cluster: Cluster, watches: readonly BucketWatch[]): Promise<void> {
-  const reason = 'a node does not answer, and its changes would be missed'
+  const reason = 'a node is not responding, so its changes would be missed'
   await within(eventsOf(cluster).watch(watches), {
     ms: timeoutOf({}),
     late: () => new RingspunError('unavailable', reason),

@@ -37,14 +37,18 @@ test.skipIf(!hasOpenssl)('commands, the load generator and the page use both', a
   const open = ['--password-file', password, '--tls-cert', cert, '--tls-key', key, '--http', '0']
   const serving = await serve('--dir', temporary(), ...few, ...open)
   expect(serving.stderr()).toContain(`every user of this machine can read ${password}: chmod 600 ${password}`)
-  expect(serving.stderr()).toContain('the live page is at https://127.0.0.1:')
+  expect(serving.stderr()).toContain('the dashboard is at https://127.0.0.1:')
   const at = ['--port', String(serving.port), '--json']
 
   expect(ringspunAs('secret', 'nodes', ...at, '--tls-ca', ca)).toMatchObject({ status: 0, stderr: '' })
   const byFile = ringspun('nodes', ...at, '--tls-ca', ca, '--password-file', password)
   expect(byFile).toMatchObject({ status: 0, stderr: '' })
-  expectRefused(ringspun('nodes', ...at, '--tls-ca', ca), 69, 'the server needs a password: give it by')
-  expectRefused(ringspunAs('secret', 'nodes', ...at, '--tls'), 69, 'name the authority that has signed')
+  expectRefused(
+    ringspun('nodes', ...at, '--tls-ca', ca),
+    69,
+    'the server needs a password: use --password-file',
+  )
+  expectRefused(ringspunAs('secret', 'nodes', ...at, '--tls'), 69, 'name the CA that signed')
   expectRefused(ringspunAs('wrong', 'nodes', ...at, '--tls-ca', ca), 69, 'does not accept the password')
 
   const target = `rediss://default@127.0.0.1:${serving.port}?ca=${ca}`
@@ -56,10 +60,7 @@ test.skipIf(!hasOpenssl)('commands, the load generator and the page use both', a
   copyFileSync(renewed.cert, cert)
   copyFileSync(renewed.key, key)
   writeFileSync(password, '\n')
-  await vi.waitFor(
-    () => expect(serving.stderr()).toContain(`read again, because it has changed: ${cert}`),
-    10_000,
-  )
+  await vi.waitFor(() => expect(serving.stderr()).toContain(`reloaded after a change: ${cert}`), 10_000)
   await vi.waitFor(() => expect(serving.stderr()).toContain(`${password} holds no password`), 10_000)
   const after = ringspunAs('secret', 'nodes', ...at, '--tls-ca', ca)
   expectRefused(after, 69, /does not match certificate's altnames/)
@@ -80,6 +81,6 @@ test('files that cannot be used, and half of the options', () => {
   const [empty, text] = [fileWith('\n'), fileWith('no PEM')]
   refuse(['--password-file', empty], `${empty} holds no password`)
   refuse(['--tls-cert', text, '--tls-key', text], `${text} holds no certificate in PEM form`)
-  refuse(['--tls-cert', text], '--tls-cert and --tls-key need each other')
+  refuse(['--tls-cert', text], '--tls-cert and --tls-key must be used together')
   refuse(['--tls-ca', text], '--tls-ca needs --tls-cert and --tls-key')
 })

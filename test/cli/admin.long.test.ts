@@ -40,7 +40,7 @@ describe('the commands for operators', () => {
       69,
       /^ringspun: .*9[^(]*\n.*check the cluster's current members.*\(membership-invalid\)$/m,
     )
-    expectRefused(ask('hints', '--drop', '1', '--pause', '1'), 64, /exclude each other/)
+    expectRefused(ask('hints', '--drop', '1', '--pause', '1'), 64, /cannot be combined/)
 
     const verify = ask('verify')
     expect(verify).toMatchObject({ status: 0, stderr: '' })

@@ -77,8 +77,8 @@ test('shows a running load and its cluster', async () => {
   })
   const port = await vi.waitFor(
     () => {
-      const [, found] = /live page is at http:\/\/127\.0\.0\.1:(\d+)\//.exec(stderr) ?? []
-      if (found === undefined) throw new Error(`no live page: ${stderr}`)
+      const [, found] = /dashboard is at http:\/\/127\.0\.0\.1:(\d+)\//.exec(stderr) ?? []
+      if (found === undefined) throw new Error(`no dashboard: ${stderr}`)
       return Number(found)
     },
     { timeout: 30_000 },
@@ -97,7 +97,7 @@ test('shows a running load and its cluster', async () => {
   expect(await once(child, 'exit')).toEqual([0, null])
 })
 
-test('ends when the live page cannot listen', async () => {
+test('ends when the dashboard cannot listen', async () => {
   const other = createServer().listen(0, '127.0.0.1')
   onTestFinished(() => void other.close())
   await once(other, 'listening')
@@ -125,7 +125,7 @@ test.each([
   [['--http', '7379'], '--http and --port must differ, got 7379 for both'],
   [['--http', '7379', '--http-host', 'localhost'], '--http and --port must differ, got 7379 for both'],
   [['--host', '0.0.0.0', '--http', '7379'], '--http and --port must differ, got 7379 for both'],
-  [['--http', '0', '--http-host', ''], '--http-host must be an address or a name, got an empty text'],
+  [['--http', '0', '--http-host', ''], '--http-host must be an address or a name, got an empty string'],
   [['--http-host', '127.0.0.1'], '--http-host and --http-name need --http PORT'],
   [['--http', 'x'], '--http must be an integer from 0 to 65535, got x'],
 ] as const)('refuses %j', (args, sentence) => {

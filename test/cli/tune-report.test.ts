@@ -33,7 +33,7 @@ describe('the report', () => {
       '',
       '- Latency: 99.9 % of reads take up to 0.2 ms, of writes up to 7 ms. You allow 10 ms.',
       '- Staleness: no read misses an acknowledged write, because r + w > n.',
-      '- Availability: reads go on with 1 node down, writes with 2 nodes down.',
+      '- Availability: reads succeed with 1 node down, writes with 2 nodes down.',
       '- Durability: an acknowledged write survives kill -9 and a power cut.',
     ])
   })
@@ -42,7 +42,7 @@ describe('the report', () => {
     const text = printed({ survive: 1, p999Ms: 0.5, stale: { share: 0, afterMs: 0 } })
     expect(text).toContain('- --p99.9 0.5ms: 99.9 % take up to 2 ms with n 3, r 2, w 2, dw 0')
     expect(printed({ survive: 4, p999Ms: 0.5 })).toContain(
-      '- --survive 4: requests go on with 3 nodes down with n 4',
+      '- --survive 4: requests succeed with 3 nodes down with n 4',
     )
   })
 

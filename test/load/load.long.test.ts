@@ -253,7 +253,7 @@ describe('the command', () => {
       if (!child.killed && /left/.test(progress)) child.kill('SIGINT')
     }
     expect(output).toMatch(/none is missing/)
-    expect(progress).toMatch(/ends early/)
+    expect(progress).toMatch(/stopping early/)
     expect(child.exitCode ?? (await once(child, 'exit'))[0]).toBe(0)
     const connection = await Connection.open(serving.port)
     expect(await connection.say('DBSIZE')).toBe(0)

@@ -20,5 +20,5 @@ test('each period without figures is logged once', () => {
     vi.advanceTimersByTime(3_000)
   }
   broadcast.close()
-  expect(lines).toEqual(Array(2).fill('the live page has no figures: away'))
+  expect(lines).toEqual(Array(2).fill('cannot read metrics for the dashboard: away'))
 })

@@ -117,7 +117,7 @@ test('the page opens on a free port, keys are shown as text, and wrong options a
   for (const wrong of [{ host: '' }, { host: null }, { names: 'host' }, { names: [1] }])
     await expect(monitorCluster(cluster, wrong as never)).rejects.toMatchObject({ code: 'option-invalid' })
   await expect(monitorCluster({} as never)).rejects.toMatchObject({ code: 'option-invalid' })
-  expect(() => metricsOf(undefined as never)).toThrow('cluster must be what Cluster.open returned')
+  expect(() => metricsOf(undefined as never)).toThrow('cluster must be the result of Cluster.open')
 })
 
 test('caches have figures of their own', async () => {

@@ -23,7 +23,7 @@ test('a new node joins, starts, is up, and leaves', () => {
 
 test('a node is up again after a restart or a bad state', () => {
   const restarted = { ...up, generation: 2 }
-  expect(nodeEvents([restarted], [up])).toEqual(['Node 1 has ended and was started again.'])
+  expect(nodeEvents([restarted], [up])).toEqual(['Node 1 was restarted.'])
   expect(nodeEvents([restarted], [{ ...restarted, state: 'starting' }])).toEqual(['Node 1 is up again.'])
   expect(nodeEvents([up], [{ ...up, state: 'slow' }])).toEqual(['Node 1 is up again.'])
 })

@@ -55,7 +55,7 @@ test.runIf(hasChromium)('says that the server has ended, and connects again when
   const status = () => page.evaluate(`document.getElementById('connection')?.textContent`)
   await vi.waitFor(async () => expect(await status()).toBe('live'), waiting)
   await monitor.close()
-  await vi.waitFor(async () => expect(await status()).toMatch(/^The program has ended/), waiting)
+  await vi.waitFor(async () => expect(await status()).toMatch(/^The program has exited/), waiting)
   // Another program, without tables and events: nothing of the first stays.
   const other = hostileSource()
   const sample = () => ({ ...other.sample(), tables: [], events: [] })

@@ -54,7 +54,9 @@ test('processes that share a directory have a live page, as soon as its port is 
   const [member] = members
   expect(await member?.do('put', { key: 'k', value: 1 })).toBeGreaterThan(0)
   const log = async () => String(await member?.do('log'))
-  await expect.poll(log, { timeout: 30_000 }).toMatch(/warn there is no live page until the port is free/)
+  await expect
+    .poll(log, { timeout: 30_000 })
+    .toMatch(/warn the dashboard is unavailable until the port is free/)
   other.close()
   const metrics = () => fetch(`http://127.0.0.1:${port}/metrics`).then((page) => page.text(), String)
   await expect.poll(metrics, { timeout: 30_000 }).toMatch(/^ringspun_node_state/m)

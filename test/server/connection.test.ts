@@ -229,7 +229,7 @@ describe('bounds', () => {
     const last = halves.at(-1) as Client
     last.send(Buffer.concat([tail, Buffer.from('\r\n')]))
     expect(await last.hear(5)).toBe('+OK\r\n')
-    expect(await (halves[0] as Client).hearEnd()).toMatch(/^-ERR Protocol error: nothing came for too long/)
+    expect(await (halves[0] as Client).hearEnd()).toMatch(/^-ERR Protocol error: timed out in the middle/)
   })
 
   test('large requests of many clients at once all end, one after the other', async () => {
@@ -294,9 +294,7 @@ describe('errors', () => {
       throw new TypeError('secret')
     }
     const client = await Client.open(server)
-    expect(await client.command('GET', 'k')).toBe(
-      '-ERR internal error: the log of the server has the cause\r\n',
-    )
+    expect(await client.command('GET', 'k')).toBe('-ERR internal error: see the server log for the cause\r\n')
     expect(lines.join()).toContain('secret')
   })
 

@@ -41,7 +41,9 @@ test('RS.BUCKET makes a cache of one database, and never siblings', async () => 
   expect(await setting(client, 'appendfsync')).toBe('always')
   await client.command('SELECT', '2')
   expect(await setting(client, 'appendfsync')).toBe('no')
-  expect(await client.command('RS.BUCKET', '@2', 'CONFLICTS', 'siblings')).toMatch(/^-ERR a database keeps /)
+  expect(await client.command('RS.BUCKET', '@2', 'CONFLICTS', 'siblings')).toMatch(
+    /^-ERR a database always uses last-write-wins: /,
+  )
   expect(await client.command('RS.BUCKET', '@16')).toMatch(/^-ERR bucket-invalid: /)
   expect(await client.command('RS.PUT', '@2', 'k', 'v')).toMatch(/^-ERR bucket-invalid: /)
 })

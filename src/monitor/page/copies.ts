@@ -49,7 +49,7 @@ export function drawCopies(copies: Copies): void {
       const line = document.createElement('li')
       line.append(
         dot(node),
-        `Node ${node}: ${isAway ? 'away' : `${Math.round(share * 100)} % of all copies`}`,
+        `Node ${node}: ${isAway ? 'unreachable' : `${Math.round(share * 100)} % of all replicas`}`,
       )
       if (isAway) line.className = 'alarm'
       return line
@@ -58,11 +58,12 @@ export function drawCopies(copies: Copies): void {
 }
 
 function sentenceOf({ wanted, fewest }: Copies): string {
-  const each = wanted === 1 ? 'Each key has one copy' : `Each key has ${wanted} copies, on different nodes`
-  if (fewest === wanted) return `${each}. All can be reached.`
+  const each =
+    wanted === 1 ? 'Each key has one replica' : `Each key has ${wanted} replicas on different nodes`
+  if (fewest === wanted) return `${each}. All replicas are reachable.`
   return fewest === 0
-    ? `${each}. Some keys cannot be reached.`
-    : `${each}. Of some keys only ${fewest} can be reached.`
+    ? `${each}. Some keys are unreachable.`
+    : `${each}. Some keys have only ${fewest} reachable.`
 }
 
 function arc(from: number, to: number): SVGPathElement {

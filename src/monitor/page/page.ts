@@ -196,18 +196,18 @@ function connect(): void {
     for (const text of sample.events) showEvent([sample.at, text])
     show(sample)
   })
-  on('end', () => say('The program has ended. This page connects when it runs again.', true))
+  on('end', () => say('The program has exited. This page reconnects when it restarts.', true))
   on('full', (pagesMax: number) => {
     say(
-      `${pagesMax} pages are open, and the server takes no more. This page connects when one is closed.`,
+      `The limit of ${pagesMax} open dashboards is reached. This page connects when another one is closed.`,
       true,
     )
     events.close()
     setTimeout(connect, retryMs)
   })
   events.addEventListener('error', () => {
-    if (!byId('connection').textContent?.startsWith('The program has ended'))
-      say('The server does not answer. This page connects again when it is back.', true)
+    if (!byId('connection').textContent?.startsWith('The program has exited'))
+      say('The server is not responding. This page reconnects automatically.', true)
     if (events.readyState === EventSource.CLOSED) setTimeout(connect, retryMs)
   })
 }
@@ -215,7 +215,7 @@ function connect(): void {
 setInterval(() => {
   const silentMs = Date.now() - heardAt
   if (byId('connection').className === '' && heardAt > 0 && silentMs > silentMsMax)
-    say(`no news for ${Math.round(silentMs / 1000)} seconds`, false)
+    say(`no update for ${Math.round(silentMs / 1000)} seconds`, false)
 }, 1_000)
 
 new ResizeObserver(() => {

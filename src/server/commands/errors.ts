@@ -43,7 +43,7 @@ export function failureReply(
     'error',
     `command ${command.name} failed: ${failure instanceof Error ? failure.stack : String(failure)}`,
   )
-  return error('ERR internal error: the log of the server has the cause')
+  return error('ERR internal error: see the server log for the cause')
 }
 
 export function failureText(failure: RingspunError, command: Command): string {

@@ -16,11 +16,11 @@ const groups: readonly (readonly [reason: string, names: string])[] = [
     'setbit bitfield bitop pfadd pfmerge',
   ],
   [
-    'needs a change of several keys at once, which this server does not have. MSET and MULTI write keys one by one',
+    'needs an atomic change of several keys, which this server does not support. MSET and MULTI write keys one by one',
     'msetnx rename renamenx copy sort sort_ro lcs',
   ],
   [
-    'needs a change of two databases at once, which this server does not have. SELECT the other database and SET the keys there',
+    'needs an atomic change of two databases, which this server does not support. SELECT the other database and SET the keys there',
     'move swapdb',
   ],
   [

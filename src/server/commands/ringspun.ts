@@ -93,7 +93,7 @@ async function setProperties({ server }: Session, args: Arguments): Promise<Buck
   const wanted = properties(args)
   if (isDatabaseBucket(name)) {
     if (wanted.conflicts === 'siblings') {
-      throw new CommandError('ERR a database keeps the last write: use a named bucket for siblings')
+      throw new CommandError('ERR a database always uses last-write-wins: use a named bucket for siblings')
     }
     return setDatabase(server.cluster, Number(name.slice(1)), wanted)
   }
