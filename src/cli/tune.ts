@@ -6,7 +6,7 @@ import { mkdtemp, rm, stat, statfs } from 'node:fs/promises'
 import { loadavg, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Millis } from '../base/units.js'
-import { nodesDefault } from '../client/options.js'
+import { nodesDefault } from '../client/default-sizes.js'
 import type { Wishes } from '../tune/check.js'
 import { brokenIn, tune as measure } from '../tune/tune.js'
 import {

@@ -43,6 +43,21 @@ export function checkMemories(
   throw new RingspunError('option-invalid', reason, { option: 'memory', limit })
 }
 
+/**
+ * The share of each bucket's limit on one node. If the limits do not fit, they are scaled down in proportion: the
+ * cluster may have less memory than when they were set.
+ */
+export function nodeLimits(
+  buckets: ReadonlyMap<string, Partial<BucketProperties>>,
+  nodes: number,
+  nodeBytes: number,
+): (readonly [bucket: string, bytes: number])[] {
+  const limited = [...buckets].flatMap(([name, { memory }]) => (memory ? [[name, memory] as const] : []))
+  const sum = limited.reduce((total, [, memory]) => total + memory, 0)
+  const scale = Math.min(1, (nodes * nodeBytes * shareMax) / sum)
+  return limited.map(([name, memory]) => [name, Math.floor((memory * scale) / nodes)])
+}
+
 /** What a bucket with a limit uses on these nodes, read from their memory. Undefined: it has no limit on any of them. */
 export function memoryUse(
   memories: readonly (SharedArrayBuffer | undefined)[],

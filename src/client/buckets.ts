@@ -13,8 +13,9 @@ import { type DataDirectory, damagedFile, bucketsFile as file } from '../storage
 import type { Conflicts } from '../versions/object.js'
 import type { BucketProperties } from './api.js'
 import { BucketGenerations } from './bucket-generations.js'
-import { checkMemories } from './bucket-memory.js'
+import { checkMemories, nodeLimits } from './bucket-memory.js'
 import { cacheProperties, isPlainCache } from './cache/bucket-properties.js'
+import { memoryForLimits } from './default-sizes.js'
 import { areSameIndexes, type Indexes } from './indexes.js'
 import { checkBucketName, isBucketName, isCacheBucket, isReservedName, isStoredName } from './keys.js'
 import { type ClusterSettings, checkBucketOptions, checkProperties } from './options.js'
@@ -236,7 +237,8 @@ export class Buckets {
     // An option with the value undefined counts as left out.
     const wanted = Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined))
     const { nodes, memory } = this.settings
-    if (properties.memory) checkMemories(this.effective, name, properties.memory, nodes * memory)
+    if (properties.memory)
+      checkMemories(this.effective, name, properties.memory, memoryForLimits(nodes, memory))
     const effective = this.apply(name, withoutNone({ ...(before ?? first), ...wanted }))
     // The quorums of an exact bucket stay, whatever defaults a later cluster has.
     if (effective.exact) this.apply(name, effective)
@@ -335,9 +337,7 @@ export class Buckets {
 
   /** The bytes that each of `nodes` nodes gives to buckets with a limit of their own. */
   memoryLimits(nodes: number): (readonly [bucket: string, bytes: number])[] {
-    return [...this.effective].flatMap(([name, { memory = 0 }]) =>
-      memory === 0 ? [] : [[name, Math.floor(memory / nodes)] as const],
-    )
+    return nodeLimits(this.effective, nodes, this.settings.memory)
   }
 
   /** The largest n of any bucket, the cluster's default included. */

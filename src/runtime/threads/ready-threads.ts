@@ -7,6 +7,7 @@ import { getEnvironmentData, setEnvironmentData, type Worker } from 'node:worker
 import type { Piscina } from 'piscina'
 import { findProgram, nodeProgram } from '../../program.js'
 import { loadPackage } from '../../system/load-package.js'
+import { availableBytes } from '../../system/machine-memory.js'
 import { threadFlags } from './thread-flags.js'
 
 const heapMiBMax = 1_024
@@ -19,6 +20,11 @@ export interface ReadyThread {
 }
 
 const ready = new Set<ReadyThread>()
+
+/** 64 MiB, and less below 4 GiB of memory: every node touches all of its young generation. */
+function youngMiB(): number {
+  return Math.min(64, Math.max(8, Math.floor(availableBytes() / 64 / 2 ** 20)))
+}
 
 export function beginThread(): ReadyThread {
   const { href: filename } = findProgram(nodeProgram)
@@ -34,7 +40,7 @@ export function beginThread(): ReadyThread {
     ...threadFlags(),
     // Most garbage dies with its turn: with a large young generation the collector seldom finds any of it alive.
     // Objects of the store are not in the heap, so a node that reaches this limit is faulty.
-    resourceLimits: { maxYoungGenerationSizeMb: 64, maxOldGenerationSizeMb: heapMiBMax },
+    resourceLimits: { maxYoungGenerationSizeMb: youngMiB(), maxOldGenerationSizeMb: heapMiBMax },
   })
   // Piscina reports errors here that belong to no task; the exit of the thread follows them.
   pool.on('error', () => {})

@@ -7,7 +7,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { memoryDefault, nodesDefault } from '../../../src/client/options.js'
+import { memoryDefault, nodesDefault } from '../../../src/client/default-sizes.js'
 import { threadFlags } from '../../../src/runtime/threads/thread-flags.js'
 import { temporary } from '../../threads/cluster-helpers.js'
 
@@ -132,11 +132,12 @@ describe('without options', () => {
     ['two cores', 2, 8192, 3, 256],
     ['eight cores', 8, 16_384, 8, 256],
     ['96 cores', 96, 262_144, 16, 256],
-    ['96 cores, a container of 512 MiB', 96, 512, 8, 32],
-    ['a container of 256 MiB', 8, 256, 4, 32],
+    ['96 cores, a container of 512 MiB', 96, 512, 3, 32],
+    ['a container of 256 MiB', 8, 256, 3, 32],
     ['very little', 1, 100, 3, 32],
     ['a small machine', 4, 2048, 4, 256],
-    ['many cores, little memory', 16, 4096, 16, 128],
+    ['many cores, little memory', 16, 4096, 16, 76],
+    ['many cores, a container of 1 GiB', 16, 1024, 4, 76],
   ])('%s', (_name, cores, roomMiB, nodes, memoryMiB) => {
     expect(nodesDefault(undefined, cores, roomMiB * MiB)).toBe(nodes)
     expect(memoryDefault(nodes, undefined, roomMiB * MiB)).toBe(memoryMiB * MiB)
