@@ -46,7 +46,7 @@ export function warnOnce(adapter: string, error: unknown): undefined {
   const { message, remedy, code = '' } = error as Partial<RingspunError>
   if (warned.has(adapter + code)) return undefined
   warned.add(adapter + code)
-  const text = `${adapter} goes on without its bucket: ${message}${remedy ? `: ${remedy}` : ''}`
+  const text = `${adapter} continues without its bucket: ${message}${remedy ? `: ${remedy}` : ''}`
   process.emitWarning(text, { type: 'RingspunWarning', code })
   return undefined
 }

@@ -122,7 +122,7 @@ class JetstreamHome implements Home {
       this.text = proposed
       return proposed
     }
-    throw new Error(`JetStream neither has the text of the home ${this.stream} nor takes a new one`)
+    throw new Error(`JetStream has no descriptor for the home ${this.stream}, and does not accept a new one`)
   }
 
   put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'> {

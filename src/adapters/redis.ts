@@ -43,7 +43,7 @@ export interface RedisTierOptions {
 export function redisTier<T>(client: RedisClient, options: RedisTierOptions): Tier<T> {
   const { prefix, timeout = 1_000 } = options ?? {}
   if (typeof prefix !== 'string' || prefix === '')
-    throw invalidOption('prefix', 'text that all keys of this cache in Redis begin with', prefix)
+    throw invalidOption('prefix', 'the string that prefixes all Redis keys of this cache', prefix)
   checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
   return new RedisTier(commandsOf(client), prefix, timeout)
 }
@@ -145,7 +145,7 @@ class RedisTier<T> implements Tier<T> {
 
   watch(changed: (what: TierChange) => void, lost: () => void, process: string): () => void {
     if (this.watcher !== undefined) {
-      const reason = 'this tier belongs to another cache: make one for each cache, with a prefix of its own'
+      const reason = 'this tier belongs to another cache: create one per cache, each with its own prefix'
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     }
     const { redis, prefix, timeout, logKey } = this
@@ -164,8 +164,7 @@ class RedisTier<T> implements Tier<T> {
 
   /** For loads, which go on without the tier. They do not wait for a server that has just been silent. */
   private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
-    if (now() < this.pausedUntil)
-      throw new RingspunError('tier-failed', 'Redis has just not answered in time')
+    if (now() < this.pausedUntil) throw new RingspunError('tier-failed', 'Redis timed out a moment ago')
     return this.ask(signal, work, () => {
       this.pausedUntil = now() + pauseMs
     })

@@ -106,10 +106,7 @@ function utf8Key(key: string): string {
   const utf8 = Buffer.from(key, 'utf8')
   // UTF-8 has no half of a surrogate pair: it would become U+FFFD, and different keys would become the same.
   if (utf8.toString('utf8') !== key) {
-    throw new RingspunError(
-      'key-invalid',
-      'the key is text with half of a surrogate pair, which has no UTF-8',
-    )
+    throw new RingspunError('key-invalid', 'the key contains a lone surrogate and cannot be encoded as UTF-8')
   }
   return utf8.toString('latin1')
 }

@@ -250,7 +250,7 @@ function emptyRecord(random: () => number): HostRecord {
 }
 
 function closedError(): RingspunError {
-  return new RingspunError('home-pending', 'the cluster was closed before the home had the write')
+  return new RingspunError('home-pending', 'the cluster was closed before the write reached the home')
 }
 
 const shown = (key: HomedKey) => JSON.stringify(key.slice(0, 60).replace('\0', '/'))

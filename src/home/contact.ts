@@ -41,7 +41,7 @@ const skewMsMax: Millis = 1_000
 const awayShare = 0.9
 const joinedLookMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
-const notJoined = new Error('the home has not said yet whether it is that of this host')
+const notJoined = new Error('the handshake with the home has not completed yet')
 
 export interface ContactParts extends CarrierParts {
   readonly exchange: Exchange
@@ -183,12 +183,15 @@ export class Contact {
     const awayMs = progress.beatAt === 0 ? 0 : at - progress.beatAt
     if (isSetBack || this.isSetBack) {
       this.isSetBack = false
-      log('warn', 'the home has lost entries: this host compares all keys, and brings back what it has')
+      log(
+        'warn',
+        'the home has lost entries: this host is comparing all keys, and will upload the missing ones',
+      )
       this.startOver()
     } else if ((isOldDirectory || awayMs >= hostAwayMs * awayShare) && hearing.comparing?.since !== 0) {
       log(
         'warn',
-        'this host was away for too long, or comes from a backup: it takes everything from the home anew',
+        'this host was offline for too long, or was restored from a backup: it is downloading everything from the home again',
       )
       exchange.renewSince ??= progress.through
       hearing.position = new Position(0)
@@ -226,7 +229,7 @@ export class Contact {
   private check(): void {
     const { clock, hearing } = this.parts
     const now = clock.now()
-    if (this.isSetBack) throw new Error('the home was set back')
+    if (this.isSetBack) throw new Error('the home was rolled back')
     if (hearing.isFull) this.fullUntil = now
     // Beats of other hosts may still be told when the home refuses those of this host. Entries come before a later beat, and may be many.
     const heardAt = this.phase === 'caught-up' ? Math.max(this.heardUntil, this.entryAt) : this.toldAt
@@ -307,7 +310,7 @@ export class Contact {
   private hearTwin({ position }: Beat): void {
     const { host, clock, failed } = this.parts
     this.twin = { position, heardAt: clock.now() }
-    failed(new RingspunError('home-mismatch', `several hosts are called ${host}: give each its own name`))
+    failed(new RingspunError('home-mismatch', `several hosts are named ${host}: give each its own name`))
   }
 
   /** The home has stored a beat at `at`, between `sentAt` and now by the wall clock here. */

@@ -60,7 +60,7 @@ export async function meet(
     // An earlier meeting has found out, and did not come to its end.
     if (told.isAfterLoss) isAfterLoss = true
   }
-  throw new RingspunError('home-mismatch', `several hosts are called ${host}: give each its own name`)
+  throw new RingspunError('home-mismatch', `several hosts are named ${host}: give each its own name`)
 }
 
 /** The first beat of this host that the home has after this revision. */
@@ -201,7 +201,7 @@ async function meetFirst(parts: CarrierParts): Promise<Identity> {
       if (error instanceof RingspunError) throw error
       await pauses.for(backOff(failures, 50, 1_000, random))
       if (clock.now() + tryMsMin < until) continue
-      const reason = `a host needs its home when it starts with it for the first time, and the home did not answer: ${String(error)}`
+      const reason = `the home must be reachable on the first start of a host, but it did not respond: ${String(error)}`
       throw new RingspunError('unavailable', reason, {}, error)
     }
   }

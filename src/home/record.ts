@@ -68,7 +68,7 @@ export function parseHomeText(text: string): Identity {
     throw new RingspunError('home-invalid', reason)
   }
   if (made === format && parts === 1 && isName(set) && isSecret(secret)) return { set, secret }
-  const reason = `the text that describes the home is damaged: ${JSON.stringify(text.slice(0, 200))}`
+  const reason = `the descriptor of the home is corrupt: ${JSON.stringify(text.slice(0, 200))}`
   throw new RingspunError('home-invalid', reason)
 }
 

@@ -45,7 +45,7 @@ export async function beginHolder(folder: string, dir: string, options: HolderOp
 
 /** `reason`: by default the last words in its log. */
 export function holderFailed(folder: string, reason: string = lastWords(logOf(folder))): RingspunError {
-  const text = `the process that should hold the nodes has ended: ${reason}`
+  const text = `the holder process exited during startup: ${reason}`
   return new RingspunError('holder-failed', text, { log: logOf(folder) })
 }
 
@@ -60,7 +60,7 @@ function openLog(path: string): number {
 
 function lastWords(log: string): string {
   const words = readFileSync(log, 'utf8').trimEnd().slice(-shownBytesMax)
-  return words === '' ? 'it has said nothing' : words
+  return words === '' ? 'it produced no output' : words
 }
 
 /** Returns the standard output of the new process. */
@@ -70,7 +70,7 @@ async function start(path: string, args: readonly string[]): Promise<Readable> {
     log = openLog(path)
     return await startOrphan(log, [process.execPath, ...args])
   } catch (error) {
-    const reason = `no process can be begun for the nodes: ${(error as Error).message}`
+    const reason = `the holder process could not be started: ${(error as Error).message}`
     throw new RingspunError('holder-failed', reason, { log: path }, error)
   } finally {
     if (log !== undefined) closeSync(log)

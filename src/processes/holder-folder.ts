@@ -29,7 +29,7 @@ export function openHolderFolder(dir: string): string {
   try {
     makeDirectory(folder)
   } catch (error) {
-    const reason = `${folder} cannot be made: ${(error as Error).message}`
+    const reason = `${folder} cannot be created: ${(error as Error).message}`
     throw new RingspunError('storage-unavailable', reason, { path: folder }, error)
   }
   checkOwner(dir)

@@ -40,8 +40,7 @@ export async function holdDirectory(
   const end = new End()
   const listener = new HolderListener({
     came: () => end.cancel(),
-    left: (lingerMs) =>
-      end.after(Math.min(lingerMs, limits.lingerMsMax), 'no process uses the nodes any more'),
+    left: (lingerMs) => end.after(Math.min(lingerMs, limits.lingerMsMax), 'the last client process has left'),
     asked: () => end.now('another process takes the directory over'),
   })
   process.on('SIGTERM', () => end.whenLeft())
@@ -61,7 +60,7 @@ export async function holdDirectory(
   }
   const isAwaited = report({ state: 'open' })
   if (!listener.isUsed)
-    end.after(isAwaited ? firstMsMax : 0, 'the process that wanted these nodes has not come')
+    end.after(isAwaited ? firstMsMax : 0, 'the process that started this holder never connected')
   listener.open(cluster, log)
   log('info', `process ${process.pid} holds the nodes of ${dir}`)
   const lost = new Promise<never>((_, reject) => {

@@ -137,7 +137,7 @@ export async function openShared(options: SharedClusterOptions): Promise<SharedC
   const cluster = await openHandle({ given, settings, folder, ...sharing })
   const differing = differences(given, cluster.options)
   if (differing.length > 0) {
-    const text = `the nodes of ${given.dir} run already, and keep their options until their process ends: ${differing.join(', ')}`
+    const text = `the nodes of ${given.dir} are already running, and keep their options until the holder process exits: ${differing.join(', ')}`
     settings.log('warn', text)
   }
   return cluster

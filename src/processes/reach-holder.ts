@@ -271,7 +271,7 @@ async function whileAnswering<T>(
 /** None listens, although a process has begun to open the directory. */
 function notBegun(folder: string): RingspunError {
   const dir = dirname(folder)
-  const reason = `a process has begun to open ${dir} for others, and stands still`
+  const reason = `a process started to open ${dir} for sharing, but is unresponsive`
   return new RingspunError('holder-silent', reason, { dir })
 }
 

@@ -84,7 +84,7 @@ export class MemoryFile {
   /** Takes the pages now, so that a lack of memory is an error here. Later it would end the process (SIGBUS). */
   private allocate(from: number, bytes: number): void {
     if (system().allocate(this.descriptor, from, bytes) !== 0)
-      throw new Error(`the system has not ${bytes} bytes of memory left`)
+      throw new Error(`the system cannot allocate ${bytes} bytes of memory`)
   }
 
   close(): void {

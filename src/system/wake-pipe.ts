@@ -28,7 +28,8 @@ let own: OwnPipe | undefined
 function openOwn(): OwnPipe {
   const system = libc()
   const ends = new Int32Array(2)
-  if (system === undefined || system.pipe(ends, closeOnExec) !== 0) throw new Error('no pipe can be made')
+  if (system === undefined || system.pipe(ends, closeOnExec) !== 0)
+    throw new Error('a pipe could not be created')
   const [reading, writing] = ends as unknown as [number, number]
   // One descriptor for both ends: without a writing end, the socket would end when the last other process leaves.
   const flags = constants.O_RDWR | constants.O_NONBLOCK | closeOnExec

@@ -76,7 +76,7 @@ export function encodeContext(
 
 /** Throws `context-invalid`, `context-mismatch` or `context-too-large`. */
 export function decodeContext(token: string, keyHash: number, secret: readonly [number, number]): Context {
-  if (typeof token !== 'string') throw new RingspunError('context-invalid', 'a context is a text')
+  if (typeof token !== 'string') throw new RingspunError('context-invalid', 'a context must be a string')
   const last = issued[keyHash & (issued.length - 1)]
   if (last?.token === token && last.keyHash === keyHash && last.secret === secret) return last.context
   if (token.length > Math.ceil((limits.contextBytesMax * 4) / 3)) {

@@ -12,8 +12,8 @@ export type Merge<T> = (a: T, b: T) => T
 function checkMerged<T>(merged: T, whose: string): T {
   const isThenable = typeof (merged as { then?: unknown } | undefined)?.then === 'function'
   if (merged !== undefined && !isThenable) return merged
-  const what = merged === undefined ? 'undefined' : 'a promise, and must answer at once'
-  throw new RingspunError('merge-invalid', `the merge function${whose} has returned ${what}`)
+  const what = merged === undefined ? 'undefined' : 'a promise, but must be synchronous'
+  throw new RingspunError('merge-invalid', `the merge function${whose} returned ${what}`)
 }
 
 /** Merges all values into one. `merge` gets two arguments and no more. */
@@ -23,12 +23,7 @@ export function mergeAll<T>(merge: Merge<T>, values: readonly T[], bucket: strin
   try {
     merged = values.reduce((a, b) => merge(a, b))
   } catch (error) {
-    throw new RingspunError(
-      'merge-invalid',
-      `the merge function${whose} has thrown: ${error}`,
-      { bucket },
-      error,
-    )
+    throw new RingspunError('merge-invalid', `the merge function${whose} threw: ${error}`, { bucket }, error)
   }
   return checkMerged(merged, whose)
 }
@@ -56,7 +51,7 @@ export function checkMerge<T>(
     const before = textOf([a, b])
     const merged = checkMerged(given(a, b), '')
     if (textOf([a, b]) === before) return merged
-    throw new RingspunError('merge-invalid', `the merge function changes what it is given: ${cut(before)}`)
+    throw new RingspunError('merge-invalid', `the merge function modifies its arguments: ${cut(before)}`)
   }
   for (const a of samples) {
     demand('idempotent', merge(a, a), a, [a])

@@ -307,7 +307,7 @@ describe('two hosts by one name', () => {
     put(twin, 'carts\0bob', 'bread')
     await scene.time.pass(20_000)
     expect([statusOf(one)?.lastError, statusOf(twin)?.lastError].join()).toContain(
-      'several hosts are called web',
+      'several hosts are named web',
     )
     expect([at(one, 'carts\0bob'), at(twin, key)]).toEqual([['bread'], ['milk']])
   })

@@ -70,7 +70,7 @@ it('while the host begins anew, and keeps what it had', async () => {
   await scene.time.pass(hour)
   await scene.wait(two.begin())
   await scene.time.pass(200)
-  expect(two.logged.join()).toContain('takes everything from the home anew')
+  expect(two.logged.join()).toContain('downloading everything from the home again')
   two.carrier?.bucketJoined()
   await scene.time.pass(20_000)
   expect([at(one, 'stock\0lamp'), at(two, 'stock\0lamp')]).toEqual([['5'], ['5']])

@@ -90,7 +90,7 @@ describe.skipIf(!hasNats)('one server', { timeout: 200_000 }, () => {
       { host: 'two', servers },
     )) as [Host, Host, Host]
     await under([one, two], async () => {})
-    await vi.waitFor(() => expect(hosts.logged.join('\n')).toContain('several hosts are called one'), soon)
+    await vi.waitFor(() => expect(hosts.logged.join('\n')).toContain('several hosts are named one'), soon)
     await twin.ask('close')
     await hosts.settle(one, two)
   })

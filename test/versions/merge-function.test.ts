@@ -75,12 +75,12 @@ describe('bad merge functions are detected', () => {
   })
 
   it.each<[string, Merge<number[]>, string]>([
-    ['returns nothing', (() => {}) as never, 'has returned undefined'],
-    ['returns a promise', (async (a: number[]) => a) as never, 'has returned a promise'],
+    ['returns nothing', (() => {}) as never, 'returned undefined'],
+    ['returns a promise', (async (a: number[]) => a) as never, 'returned a promise'],
     [
-      'changes what it is given',
+      'modifies its arguments',
       (a, b) => [...new Set(a.splice(0).concat(b))].sort(),
-      'changes what it is given',
+      'modifies its arguments',
     ],
   ])('one that %s', (_name, merge, reason) => {
     expect(broken(merge, [[1], [2]]).message).toContain(reason)
@@ -97,8 +97,8 @@ describe('siblings are merged', () => {
   })
 
   it.each<[string, Merge<number>, string]>([
-    ['throws', () => JSON.parse('mine') as number, 'of bucket a has thrown: SyntaxError'],
-    ['returns nothing', (() => {}) as never, 'of bucket a has returned undefined'],
+    ['throws', () => JSON.parse('mine') as number, 'of bucket a threw: SyntaxError'],
+    ['returns nothing', (() => {}) as never, 'of bucket a returned undefined'],
   ])('and not by a function that %s', (_name, merge, reason) => {
     const act = () => mergeAll(merge, [1, 2], 'a')
     expect(act).toThrow(

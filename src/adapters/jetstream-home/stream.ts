@@ -69,7 +69,7 @@ async function make(
     // Another host may have made it meanwhile.
     const made = await find(manager, name)
     if (made !== undefined) return made
-    const reason = `JetStream did not make the stream ${name} with ${num_replicas} replicas: ${(error as Error).message}`
+    const reason = `JetStream could not create the stream ${name} with ${num_replicas} replicas: ${(error as Error).message}`
     throw new Error(reason, { cause: error })
   }
 }

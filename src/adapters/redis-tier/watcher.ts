@@ -200,7 +200,7 @@ class Listener {
     clearTimeout(this.timer)
     if (this.isClosed) return
     this.heard.lost()
-    this.retry(new RingspunError('tier-failed', 'the connection that hears changes has ended'))
+    this.retry(new RingspunError('tier-failed', 'the connection that receives invalidations was closed'))
   }
 
   private retry(error: unknown): void {

@@ -194,7 +194,7 @@ export class Attachment {
     this.client.stop()
     this.isEnded = true
     const lost = (details: ErrorDetails) =>
-      new RingspunError('coordinator-lost', 'the cluster was closed before the answer came', details)
+      new RingspunError('coordinator-lost', 'the cluster was closed before the response arrived', details)
     for (const { details, reject } of this.calls.values()) reject(lost(details))
     this.unstored.close((bucket) => lost({ bucket }))
     this.calls.clear()
@@ -242,7 +242,7 @@ export class Attachment {
         call.reject(
           new RingspunError(
             'coordinator-lost',
-            'the nodes ended before the clear was answered: it may have happened',
+            'the nodes stopped before they confirmed the clear: it may have taken effect',
             call.details,
           ),
         )

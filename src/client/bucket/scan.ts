@@ -283,10 +283,7 @@ export function readCursor(
     after === undefined ||
     Number(partition) >= partitions
   ) {
-    throw new RingspunError(
-      'cursor-invalid',
-      'the cursor is not one that a scan of this cluster has returned',
-    )
+    throw new RingspunError('cursor-invalid', 'the cursor did not come from a scan of this cluster')
   }
   const key = Buffer.from(after, 'base64url').toString('latin1')
   // The clock begins again when the machine restarts. A node cannot wait until a later instant is flushed.

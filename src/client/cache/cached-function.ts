@@ -31,7 +31,7 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
 /** Anything else, such as undefined or a promise, would be one text for all arguments. */
 function checkedKey(key: string | number | bigint): string | number | bigint {
   if (typeof key === 'string' || typeof key === 'bigint' || Number.isFinite(key)) return key
-  const reason = `the key function of a cached function must return a text or a number, got ${describe(key)}`
+  const reason = `the key function of a cached function must return a string or a number, got ${describe(key)}`
   throw new RingspunError('option-invalid', reason, { option: 'key' })
 }
 

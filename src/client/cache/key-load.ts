@@ -116,7 +116,7 @@ export class KeyLoad<T> implements OpenLoad {
   /** `isAwaited`: by another thread. */
   private abandonUnless(isAwaited: boolean): void {
     if (this.isBackground || isAwaited || this.calls > 0) return
-    this.cancel(new RingspunError('aborted', 'no call waits for this load any more'))
+    this.cancel(new RingspunError('aborted', 'all calls that waited for this loader were aborted'))
   }
 
   private async run(): Promise<Outcome<T>> {

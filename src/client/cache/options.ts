@@ -62,8 +62,8 @@ export const getShape: Shape<CacheGetOptions> = {
 const cachedShape: Shape<CachedOptions<never>> = {
   ...getShape,
   explain: unsupported,
-  name: someText('a text that tells the functions of a cache apart'),
-  key: callable('a function that makes a text of the arguments'),
+  name: someText('a string that identifies the function within the cache'),
+  key: callable('a function that computes a key from the arguments'),
 }
 
 /** As `checkOptions`, but reads each option by its name: a loop over the shape would add two fifths to the time of a hit. */

@@ -22,7 +22,7 @@ function toldCopies(copies: LocalCopies, log: CarrierOptions['log']): LocalCopie
       if (object === undefined || object.siblings.every(({ type }) => type === undefined)) return object
       const bucket = key.slice(0, key.indexOf('\0'))
       if (!logged.has(bucket))
-        log('warn', `home: the counters, maps and sets of bucket ${bucket} stay on this host alone`)
+        log('warn', `home: the counters, maps and sets of bucket ${bucket} are not replicated to other hosts`)
       logged.add(bucket)
       return undefined
     },

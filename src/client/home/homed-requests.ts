@@ -118,7 +118,7 @@ export class HomeWaits {
           const reason = `the home did not report its state: ${why}. Without home: true, a read returns the state of this host`
           return new RingspunError('unavailable', reason, {}, cause)
         },
-        aborted: () => new RingspunError('aborted', 'the signal was aborted before the home had answered'),
+        aborted: () => new RingspunError('aborted', 'the signal was aborted before the home responded'),
       })
       return read(timeLeft(this.until))
     }

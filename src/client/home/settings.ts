@@ -68,7 +68,7 @@ function checkHomeSettings(given: unknown): CheckedHomeSettings {
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
   shortName('host', host)
-  if (typeof name !== 'string') throw invalidOption('name', 'a text that names the home', name)
+  if (typeof name !== 'string') throw invalidOption('name', 'a string that names the home', name)
   return {
     home,
     host: host as string,

@@ -93,7 +93,10 @@ async function* bucketFrames(
   for (let beginnings = 1; beginnings <= beginningsMax; beginnings++) {
     const { core, ring } = cluster
     if (String(ring.seed) !== seed)
-      throw new RingspunError('closed', 'the data directory has another cluster than at the beginning')
+      throw new RingspunError(
+        'closed',
+        'the data directory now holds a different cluster than when the backup started',
+      )
     const { generations } = core
     const generation = generations.of(name)
     // The process with the nodes may have been replaced.

@@ -14,7 +14,10 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
     silent: (node, silentMs) =>
       log('warn', `node ${node} is slow: its event loop has been blocked for ${Math.round(silentMs)} ms`),
     returned: (node, silentMs) =>
-      log('info', `node ${node} answers again: its event loop was blocked for ${Math.round(silentMs)} ms`),
+      log(
+        'info',
+        `node ${node} is responsive again: its event loop was blocked for ${Math.round(silentMs)} ms`,
+      ),
     setAside: (node, path) => {
       const what = `the store of node ${node} is damaged and was moved to ${path}`
       log('error', `${what}; the node copies its data from the other nodes`)
@@ -51,7 +54,7 @@ export function logDecisions(decisions: Decisions, log: ClusterSettings['log']):
 }
 
 export function fullText(node: NodeId): string {
-  return `the disk of node ${node} is full: the node answers reads, and takes writes again when there is space`
+  return `the disk of node ${node} is full: the node still serves reads, and will accept writes again when there is space`
 }
 
 /** Buckets that one line names. */

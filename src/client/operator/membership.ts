@@ -226,7 +226,7 @@ export class Membership {
     if (this.isChanging || this.committing) {
       throw new RingspunError(
         'membership-invalid',
-        'an earlier change of members is not done: wait until its transfers have ended',
+        'an earlier membership change is still in progress: wait until its transfers finish',
       )
     }
     const changes = this.changesOf(options)
@@ -293,7 +293,7 @@ export class Membership {
     const isSettled = () => this.settled.entries.some((entry) => JSON.stringify(entry.changes) === text)
     return new Promise((resolve, reject) => {
       const late = setTimeout(() => {
-        const reason = `the change is stored, but has not begun within ${begunMsMax / 1000} seconds: it will begin by itself`
+        const reason = `the change is stored, but did not start within ${begunMsMax / 1000} seconds: it will start automatically`
         reject(new RingspunError('deadline', reason, { seconds: begunMsMax / 1000 }))
       }, begunMsMax)
       this.waiting.push(() => {

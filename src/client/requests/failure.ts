@@ -78,7 +78,7 @@ const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refus
 
 /** Why an operation on a counter, map or set was refused. `number` is the value of the key or field. */
 const refusals: Readonly<Record<string, (number: unknown) => string>> = {
-  'wrong-type': () => 'it holds another type',
+  'wrong-type': () => 'the key holds a different type',
   'not-a-number': () => 'it holds no whole number',
   'not-a-decimal': () => 'it holds no number',
   overflow: (number) => `the number is ${String(number)}, and would not fit 64 bits`,
@@ -91,7 +91,7 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
   if (refusal !== undefined) return refusal(number)
   if (code === 'condition-failed') {
     if (cleared === true) return 'the bucket was cleared meanwhile'
-    if (changed === true) return 'the key has changed since the context was made'
+    if (changed === true) return 'the key has changed since the context was read'
     if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
   }
   return code.replaceAll('-', ' ')

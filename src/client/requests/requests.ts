@@ -294,7 +294,7 @@ export class Requests {
       else {
         this.remove(request)
         const code = open.isWrite ? 'coordinator-lost' : 'unavailable'
-        this.fail(open, code, {}, 'the process that held the nodes has ended')
+        this.fail(open, code, {}, 'the holder process exited')
       }
     }
   }
@@ -358,7 +358,7 @@ export class Requests {
       const open = this.remove(request)
       if (open?.isWrite && !this.isHeld(request)) {
         if (closed.code === 'closed')
-          this.fail(open, 'coordinator-lost', {}, 'the cluster was closed before the answer came')
+          this.fail(open, 'coordinator-lost', {}, 'the cluster was closed before the response arrived')
         else this.fail(open, 'storage-failed', closed.details, closed.message)
       } else open?.reject(closed)
     }

@@ -39,7 +39,7 @@ function partOf(name: KeyInput): Uint8Array {
     if (name.isWellFormed()) return Buffer.from(name)
     throw new RingspunError(
       'value-invalid',
-      'a name is text with half of a surrogate pair, which has no UTF-8',
+      'a name contains a lone surrogate and cannot be encoded as UTF-8',
     )
   }
   if (isBytes(name)) return Buffer.from(name)

@@ -39,7 +39,7 @@ export function encodeValue(value: unknown, codec: 'auto' | 'bytes', bytesMax: n
   if (isText && !value.isWellFormed()) {
     throw new RingspunError(
       'value-invalid',
-      'the value is text with half of a surrogate pair, which has no UTF-8',
+      'the value contains a lone surrogate and cannot be encoded as UTF-8',
     )
   }
   const bytes = isText ? Buffer.from(value, 'utf8') : pack(value, bytesMax)

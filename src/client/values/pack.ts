@@ -168,7 +168,7 @@ class Packer {
 
   private longText(text: string): void {
     // UTF-8 has no half of a surrogate pair: it would come back as U+FFFD.
-    if (!text.isWellFormed()) this.refuse('the value must not contain text with half of a surrogate pair')
+    if (!text.isWellFormed()) this.refuse('the value must not contain a string with a lone surrogate')
     const length = Buffer.byteLength(text)
     if (length > this.bytesMax) this.tooLarge(length)
     this.reserve(5 + length)

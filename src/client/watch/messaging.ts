@@ -54,7 +54,7 @@ export async function subscribe(
   core.requests.check(options.signal)
   const names = (Array.isArray(channels) ? channels : [channels]).map(channelName)
   const queue = new EventQueue<ChannelMessage>((full) => {
-    const reason = `the loop has not taken ${limits.eventsWaitingMax} messages, and its subscription has ended`
+    const reason = `the subscriber fell ${limits.eventsWaitingMax} messages behind, so its subscription was closed`
     full.end(new RingspunError('overloaded', reason, { limit: limits.eventsWaitingMax }))
   })
   const listener: ChannelListener = (channel, message) =>

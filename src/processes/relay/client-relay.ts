@@ -177,7 +177,7 @@ export class ClientRelay {
   /** Resolves when the holder has done what this thread has told it, and this thread knows all changes from before the call. */
   async sync(): Promise<void> {
     await this.ask({ type: 'sync' })
-    if (this.isClosed) throw new RingspunError('closed', 'the cluster was closed before it has answered')
+    if (this.isClosed) throw new RingspunError('closed', 'the cluster was closed before it responded')
   }
 
   private tellCounters(): void {

@@ -46,7 +46,7 @@ export async function* takePieces<R>(
   isLost.catch(() => {})
   const isClosed = new Promise<never>((_, reject) =>
     port.once('close', () =>
-      reject(new RingspunError('closed', 'the cluster was closed before all was made')),
+      reject(new RingspunError('closed', 'the cluster was closed before the background task finished')),
     ),
   )
   isClosed.catch(() => {})

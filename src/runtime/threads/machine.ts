@@ -161,7 +161,7 @@ export class Machine {
       (control) => control.start(sequenceSeen, latestStamp, memory),
       openMsMax,
     )
-    if (life.isEnding) throw new RingspunError('node-failed', `node ${node} ended while it started`, { node })
+    if (life.isEnding) throw new RingspunError('node-failed', `node ${node} exited during startup`, { node })
     life.hasStarted = true
     life.onlyReads = report.onlyReads
     this.status.setState(node, 'up')

@@ -151,7 +151,7 @@ const remedies: readonly (readonly [pattern: RegExp, remedy: (name: string) => s
   [
     /version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]+)' not found/,
     (name) =>
-      `the system is too old, it lacks ${name}. Take Debian 12, Ubuntu 22.04 or later, such as the image node:26-slim`,
+      `the system is too old: ${name} is missing. Use Debian 12, Ubuntu 22.04 or later, such as the image node:26-slim`,
   ],
   [
     /Cannot find (?:module|package) '(rocksdb|require-addon)'/,

@@ -62,7 +62,7 @@ test('a node that stands still is logged once, and its return once', () => {
     heart.stoodAt = Number.POSITIVE_INFINITY
     vi.advanceTimersByTime(10_000)
     expect(lines.splice(0)).toEqual([
-      expect.stringMatching(`^info: node 2 answers again: .* blocked for ${seconds}0\\d\\d ms$`),
+      expect.stringMatching(`^info: node 2 is responsive again: .* blocked for ${seconds}0\\d\\d ms$`),
     ])
   }
   expect(told).toEqual(['slow', 'responsive', 'slow', 'responsive'])

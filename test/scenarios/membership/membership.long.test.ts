@@ -142,7 +142,7 @@ describe('members of a cluster of threads', () => {
     const plan = cluster.admin.plan({ replace: [{ node: 3 }] })
     expect(plan).toMatchObject({ changes: [{ kind: 'replace', node: 3, successor: 4 }] })
     await cluster.admin.commit()
-    expect(() => cluster.admin.plan({ join: 1 })).toThrow(/earlier change of members is not done/)
+    expect(() => cluster.admin.plan({ join: 1 })).toThrow(/earlier membership change is still in progress/)
     await untilSettled(cluster)
     expect(cluster.admin.ring().nodes.map(({ node }) => node)).toEqual([1, 2, 4])
     for (const [i, key] of keys.entries()) expect((await bucket.get(key, { r: 3 })).values).toEqual([i])
