@@ -14,6 +14,7 @@ import type { ClusterOptions } from './api.js'
 import { LocalCluster } from './cluster.js'
 import { HostHome } from './home/host-home.js'
 import { readHomeSettings } from './home/settings.js'
+import { recordOptions } from './last-options.js'
 import { foundingHistory, type Kept, readRing } from './operator/membership.js'
 import { type ClusterSettings, checkClusterOptions } from './options.js'
 
@@ -79,6 +80,7 @@ export async function openCluster(
     const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
     const cluster = new LocalCluster(settings, directory, kept, id, home, experiment)
     await cluster.start(found === undefined)
+    if (directory !== undefined) recordOptions(directory, options)
     if (directory !== undefined)
       watchDirectory(directory, (error) => {
         asked.log('error', `${error.message}: no request is served any more`)

@@ -308,6 +308,7 @@ describe('made', () => {
       'node-1',
       'node-2',
       'node-3',
+      'options.json',
       'processes',
       'ring.json',
       'ring.json.new',
