@@ -1,36 +1,39 @@
-// What the frames of a backup hold (frames.ts): its head, buckets, and objects as the nodes store them.
+// The contents of backup frames (frames.ts): the head, the buckets, and objects in their stored encoding.
 //
-// Invariant: the checksum of an object is begun with the hash of its key. So objects are valid only in a cluster with the hash and the seed
-// of the head, and contexts stay valid there.
+// Invariant: an object's checksum is seeded with the hash of its key. Objects and contexts are therefore valid
+// only in a cluster that uses the hash function and the seed from the head.
 
-import { onlyMalformed, Reader, Writer } from '../base/bytes.js'
+import { Malformed, onlyMalformed, Reader, Writer } from '../base/bytes.js'
+import { limits } from '../base/limits.js'
 import type { HashSeed } from '../ring/hash.js'
 import type { RingHash } from '../ring/ring.js'
 import { type Frame, invalidBackup, jsonOf } from './frames.js'
 
 export interface BackupHead {
-  /** The version of ringspun that made the backup. */
+  /** The version of ringspun that wrote the backup. */
   readonly by: string
-  /** Every write that was acknowledged before this moment is in the backup. ISO 8601. */
+  /** The backup contains every write that was acknowledged before this time (ISO 8601). */
   readonly begun: string
-  /** About as many keys will follow. */
+  /** An estimate of the number of keys that follow. */
   readonly keys: number
   readonly hash: RingHash
   readonly seed: HashSeed
-  /** Of the cluster: nodes, partitions, memory and the defaults of its buckets. */
+  /** The cluster's nodes, partitions, memory and bucket defaults. */
   readonly options: Readonly<Record<string, unknown>>
 }
 
 export interface BackupBucket {
   readonly name: string
-  /** Those that were set. For the others the defaults of the cluster hold. */
+  /** The properties that were set explicitly. The cluster's defaults apply to the others. */
   readonly properties: Readonly<Record<string, unknown>>
 }
+
+const isUint32 = (part: unknown): boolean => typeof part === 'number' && part >>> 0 === part
 
 export function headOf(frame: Frame): BackupHead {
   const head = jsonOf(frame) as unknown as BackupHead
   const { hash, seed, options, begun } = head
-  const isSeed = Array.isArray(seed) && seed.length === 2 && seed.every((part) => part >>> 0 === part)
+  const isSeed = Array.isArray(seed) && seed.length === 2 && seed.every(isUint32)
   const isHash = hash === 'halfsip' || hash === 'md5'
   if (isSeed && isHash && typeof options === 'object' && options !== null && typeof begun === 'string')
     return head
@@ -44,15 +47,15 @@ export function bucketOf(frame: Frame): BackupBucket {
   throw invalidBackup('has a bucket that this version of ringspun cannot read')
 }
 
-/** About as many bytes make a frame, before they are compressed. */
+/** The target size of a frame before compression. */
 const frameBytes = 512 * 1024
 
-/** Gathers the objects of a frame. */
+/** Collects the objects of a frame. */
 export class Rows {
   private readonly writer = new Writer(frameBytes)
   count = 0
 
-  /** `key`: the user's key as a binary string. */
+  /** `key` is the user's key as a binary string. */
   add(key: string, object: Uint8Array): void {
     const { writer } = this
     writer.varint(key.length)
@@ -66,7 +69,7 @@ export class Rows {
     return this.writer.length >= frameBytes
   }
 
-  /** The rows since the last call. */
+  /** Returns the rows that were added since the last call. */
   take(): Buffer {
     const bytes = this.writer.copy()
     this.writer.shrink(frameBytes)
@@ -80,17 +83,18 @@ export interface BackupRow {
   readonly object: Buffer
 }
 
-/** Of a frame that was decompressed. */
-export function rowsIn(bytes: Uint8Array): BackupRow[] {
-  const rows: BackupRow[] = []
+/** Yields the rows of a decompressed frame one at a time, because a small file can hold millions of them. */
+export function* rowsIn(bytes: Uint8Array): Generator<BackupRow> {
+  for (const reader = new Reader(bytes); reader.rest > 0; ) yield readRow(reader)
+}
+
+function readRow(reader: Reader): BackupRow {
   try {
-    for (const reader = new Reader(bytes); reader.rest > 0; ) {
-      const key = reader.latin1(reader.varint())
-      rows.push({ key, object: reader.raw(reader.varint()) })
-    }
+    const keyBytes = reader.varint()
+    if (keyBytes > limits.keyBytesMax) throw new Malformed('a key is too long')
+    return { key: reader.latin1(keyBytes), object: reader.raw(reader.varint()) }
   } catch (error) {
     onlyMalformed(error)
-    throw invalidBackup('has objects that cannot be read')
+    throw invalidBackup('has unreadable objects')
   }
-  return rows
 }

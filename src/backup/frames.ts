@@ -1,13 +1,13 @@
-// The frames of a backup: the stream that backup and restore have in common. docs/operations/backup.md describes it for other programs.
+// The frames of a backup. docs/operations/backup.md specifies the format for other programs.
 //
-//     ringspun backup 1 LF          the number is the version of this format
-//     for each frame:               u32 length of its contents, u8 kind, u32 objects in it, u32 crc32 of the contents,
-//                                   u32 crc32 of the 13 bytes so far, contents
+//     ringspun backup 1 LF     the number is the format version
+//     each frame:              u32 content length, u8 kind, u32 object count, u32 CRC-32 of the contents,
+//                              u32 CRC-32 of the preceding 13 bytes, contents
 //
-//     head, then for each bucket: bucket, objects ..., and at last: end
+// A head frame comes first, then a bucket frame and object frames for each bucket, and finally an end frame.
 //
-// Invariants: every later version reads what this one has written. A stream that was cut off or changed anywhere is never read to its
-// end without an error.
+// Invariants: every later version reads what this version writes. Reading a truncated or modified stream
+// always fails. A frame's length is checked before its contents are buffered.
 
 import { createHash } from 'node:crypto'
 import { Writer } from '../base/bytes.js'
@@ -19,7 +19,7 @@ export type FrameKind = (typeof kinds)[number]
 
 export interface Frame {
   readonly kind: FrameKind
-  /** In a frame of objects their number, otherwise 0. */
+  /** The number of objects in an object frame, and 0 in any other frame. */
   readonly objects: number
   readonly contents: Buffer
 }
@@ -29,24 +29,28 @@ const name = 'ringspun backup '
 const firstLine = Buffer.from(`${name}${version}\n`, 'latin1')
 const sealedBytes = 13
 const headerBytes = sealedBytes + 4
+/** No object is larger than this, even with all its siblings. */
+export const objectFrameBytesMax = 2 ** 30
+/** The limit for the other frames, which hold JSON. */
+const jsonFrameBytesMax = 2 ** 20
 
 export function invalidBackup(reason: string): RingspunError {
   return new RingspunError('backup-invalid', `the backup ${reason}`)
 }
 
-/** What the last frame says of all others. */
+/** The totals in the end frame. */
 export interface Summary {
-  /** Without those of which a later frame says that their bucket begins anew. */
+  /** Excludes the keys of a bucket that was restarted later in the backup. */
   readonly keys: number
   readonly buckets: number
 }
 
-/** Counts keys and buckets. Writer and reader must come to the same. */
+/** Counts keys and buckets. The writer and the reader must arrive at the same totals. */
 class Census {
   private readonly keysOf = new Map<string, number>()
   private bucket = ''
 
-  /** A bucket that begins a second time was cleared: what came of it before does not count. */
+  /** A bucket that starts a second time was cleared, so its earlier objects do not count. */
   begin(bucket: string): void {
     this.bucket = bucket
     this.keysOf.set(bucket, 0)
@@ -63,11 +67,11 @@ class Census {
   }
 }
 
-/** Makes the bytes of a backup, in the order of its calls. */
+/** Encodes the frames of a backup. The caller writes them in the order of the calls. */
 export class FrameWriter {
   private readonly digest = createHash('sha256')
   private readonly census = new Census()
-  /** All bytes so far. */
+  /** The number of bytes encoded so far. */
   size = 0
 
   head(head: object): Buffer {
@@ -79,7 +83,7 @@ export class FrameWriter {
     return this.frame('bucket', jsonBytes(bucket))
   }
 
-  /** `packed`: the compressed rows (contents.ts). */
+  /** `packed` holds the compressed rows (contents.ts). */
   objects(packed: Uint8Array, count: number): Buffer {
     this.census.add(count)
     return this.frame('objects', packed, count)
@@ -117,12 +121,18 @@ export function jsonOf({ kind, contents }: Frame): Record<string, unknown> {
     const value: unknown = JSON.parse(contents.toString('utf8'))
     if (typeof value === 'object' && value !== null) return value as Record<string, unknown>
   } catch {
-    // Said below.
+    // Reported below.
   }
-  throw invalidBackup(`has a frame '${kind}' that cannot be read`)
+  throw invalidBackup(`has an unreadable ${kind} frame`)
 }
 
-/** Takes a backup in pieces of any size, and gives its frames back. Throws `backup-invalid` at the first fault. */
+export function bucketNameOf(frame: Frame): string {
+  const { name } = jsonOf(frame)
+  if (typeof name === 'string') return name
+  throw invalidBackup('has a bucket without a name')
+}
+
+/** Parses a backup from chunks of any size. Throws `backup-invalid` at the first problem. */
 export class FrameReader {
   private readonly digest = createHash('sha256')
   private readonly census = new Census()
@@ -144,16 +154,16 @@ export class FrameReader {
       const frame = this.next(all)
       if (frame !== undefined) frames.push(frame)
     }
-    if (this.stage === 'ended' && this.bytes > 0) throw invalidBackup('goes on behind its end')
+    if (this.stage === 'ended' && this.bytes > 0) throw invalidBackup('has extra bytes after its end')
     return frames
   }
 
-  /** Call it behind the last piece. */
+  /** Call this after the last chunk. */
   end(): Summary {
     if (this.found !== undefined) return this.found
     const [piece = firstLine] = this.pieces
     if (this.stage === 'line' && piece[0] !== firstLine[0]) throw notOurs()
-    throw invalidBackup(this.stage === 'line' && this.bytes === 0 ? 'is empty' : 'was cut off before its end')
+    throw invalidBackup(this.stage === 'line' && this.bytes === 0 ? 'is empty' : 'is truncated')
   }
 
   private next(all: Buffer): Frame | undefined {
@@ -164,14 +174,17 @@ export class FrameReader {
       return undefined
     }
     if (this.stage === 'header') {
-      if (crc32(all, 0, 0, sealedBytes) !== all.readUInt32LE(sealedBytes)) throw this.damaged()
-      this.needed = headerBytes + all.readUInt32LE(0)
+      if (crc32(all, 0, 0, sealedBytes) !== all.readUInt32LE(sealedBytes)) throw this.corrupt()
+      const length = all.readUInt32LE(0)
+      const limit = kinds[(all[4] as number) - 1] === 'objects' ? objectFrameBytesMax : jsonFrameBytesMax
+      if (length > limit) throw invalidBackup(`has a frame of ${length} bytes, and the limit is ${limit}`)
+      this.needed = headerBytes + length
       this.stage = 'contents'
       return undefined
     }
     const contents = all.subarray(headerBytes, this.needed)
     const kind = kinds[(all[4] as number) - 1]
-    if (kind === undefined || crc32(contents) !== all.readUInt32LE(9)) throw this.damaged()
+    if (kind === undefined || crc32(contents) !== all.readUInt32LE(9)) throw this.corrupt()
     const frame: Frame = { kind, objects: all.readUInt32LE(5), contents }
     this.note(frame)
     this.take(all, this.needed)
@@ -183,8 +196,10 @@ export class FrameReader {
 
   private note(frame: Frame): void {
     const { kind, objects } = frame
-    if ((kind === 'head') !== (this.frames === 0)) throw invalidBackup('has its frames in a wrong order')
-    if (kind === 'bucket') this.census.begin(String(jsonOf(frame)['name']))
+    const precedesBucket = kind === 'objects' && this.frames === 1
+    if ((kind === 'head') !== (this.frames === 0) || precedesBucket)
+      throw invalidBackup('has its frames in the wrong order')
+    if (kind === 'bucket') this.census.begin(bucketNameOf(frame))
     else if (kind === 'objects') this.census.add(objects)
     else if (kind === 'end') this.found = this.checkEnd(jsonOf(frame))
   }
@@ -193,7 +208,7 @@ export class FrameReader {
     const { summary } = this.census
     if (keys === summary.keys && buckets === summary.buckets && sha256 === this.digest.digest('hex'))
       return summary
-    throw invalidBackup('lacks some of its frames, or has others')
+    throw invalidBackup('has missing or extra frames')
   }
 
   private expectHeader(): void {
@@ -202,18 +217,18 @@ export class FrameReader {
   }
 
   private take(all: Buffer, count: number): void {
-    // The last frame has the digest of all others.
+    // The end frame holds the digest of everything before it.
     if (this.found === undefined) this.digest.update(all.subarray(0, count))
     this.pieces = count === all.length ? [] : [all.subarray(count)]
     this.bytes = all.length - count
   }
 
-  private damaged(): RingspunError {
-    return invalidBackup(`is damaged in frame ${this.frames + 1}`)
+  private corrupt(): RingspunError {
+    return invalidBackup(`is corrupt in frame ${this.frames + 1}`)
   }
 }
 
-const notOurs = () => invalidBackup('is none of ringspun: it begins with other bytes')
+const notOurs = () => invalidBackup('was not written by ringspun: its first line is wrong')
 
 function checkFirstLine(all: Buffer): void {
   const line = all.toString('latin1', 0, firstLine.length)

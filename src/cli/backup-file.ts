@@ -1,28 +1,41 @@
-// Files with backups: written beside their place first, and read to their end before any of it is used.
+// Writes and reads backup files. A file is written under a temporary name, and it is read to its end before
+// any of it is used.
 //
-// Invariant: what has the name of a backup is whole. A process that is killed leaves FILE.part, which the next one replaces.
+// Invariant: a file with the requested name is complete. A killed process leaves FILE.part behind, which the
+// next backup replaces.
 
 import { closeSync, createReadStream, fsync, openSync, renameSync, rmSync, statSync, write } from 'node:fs'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { inflateSync } from 'node:zlib'
-import { type BackupHead, headOf, rowsIn } from '../backup/contents.js'
-import { type Frame, FrameReader, invalidBackup, jsonOf, type Summary } from '../backup/frames.js'
+import { type BackupHead, type BackupRow, bucketOf, headOf, rowsIn } from '../backup/contents.js'
+import {
+  type Frame,
+  FrameReader,
+  invalidBackup,
+  objectFrameBytesMax,
+  type Summary,
+} from '../backup/frames.js'
+import { onlyMalformed } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
+import { isStoredName } from '../client/keys.js'
+import type { BucketSurvey } from '../client/operator/restore.js'
 import { hashOf } from '../ring/ring.js'
 import { hasName, syncDirectory } from '../storage/directories.js'
-import { hasValidChecksum } from '../versions/object-codec.js'
+import type { StoredObject } from '../versions/object.js'
+import { decodeObject } from '../versions/object-codec.js'
 import { UsageError } from './arguments.js'
+import { plural } from './table.js'
 
 const writeTo = promisify(write)
 const sync = promisify(fsync)
 
-/** Replaces the file when the last piece is on disk. Only its owner can read it. */
+/** Replaces the file once the last chunk is on disk. Only the owner can read the new file. */
 export async function writeWhole(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
   const part = `${path}.part`
   // As root, a rename would replace /dev/null.
   if (statSync(path, { throwIfNoEntry: false })?.isFile() === false)
-    throw notWritten(path, new Error('it is there, and is no file. For a pipe use - in its place'))
+    throw notWritten(path, new Error('it is not a regular file. To write to a pipe, use - as the file name'))
   let file: number
   try {
     rmSync(part, { force: true })
@@ -33,8 +46,8 @@ export async function writeWhole(path: string, pieces: AsyncIterable<Uint8Array>
   try {
     for await (const piece of pieces) await writeAll(file, piece, path)
     await sync(file)
-    // Another backup to the same place has begun since, and the part is that of the other.
-    if (!hasName(file, part)) throw notWritten(path, new Error(`${part} was replaced meanwhile`))
+    // A later backup to the same path may have replaced the temporary file with its own.
+    if (!hasName(file, part)) throw notWritten(path, new Error(`${part} was replaced by another process`))
     renameSync(part, path)
     syncDirectory(dirname(path))
   } catch (error) {
@@ -71,16 +84,18 @@ export async function writeToOutput(pieces: AsyncIterable<Uint8Array>): Promise<
   }
 }
 
-/** Before any of a backup is used, all of it is read. */
+/** A backup is checked completely before it is used, so it has to be read twice. */
 export function refusePipe(path: string): void {
   if (path !== '-' && statSync(path, { throwIfNoEntry: false })?.isFile() !== false) return
-  throw new UsageError('the backup is read twice, which a pipe cannot give: write it to a file first')
+  throw new UsageError(
+    'the backup has to be read twice, so it cannot come from a pipe: save it to a file first',
+  )
 }
 
-/** Fails at the first fault, or behind the last frame when the backup is not whole. `-` is standard input. */
+/** Fails at the first corrupt frame, or at the end of a truncated backup. `-` is standard input. */
 export async function* framesIn(path: string): AsyncGenerator<Frame, Summary> {
   const reader = new FrameReader()
-  const pieces = path === '-' ? process.stdin : createReadStream(path, { highWaterMark: 1024 * 1024 })
+  const pieces = path === '-' ? process.stdin : createReadStream(path, { highWaterMark: 256 * 1024 })
   try {
     for await (const piece of pieces) yield* reader.push(piece as Buffer)
     return reader.end()
@@ -91,51 +106,87 @@ export async function* framesIn(path: string): AsyncGenerator<Frame, Summary> {
   }
 }
 
-/** No object is larger, with all of its siblings. */
-const frameBytesMax = 2 ** 30
+/** Room for the small objects that precede a large one in its frame. */
+const frameMarginBytes = 16 * 1024 * 1024
 
-/** The objects of a frame, decompressed. */
-export function unpacked({ contents }: Frame): Buffer {
+/** Decompresses an object frame. No cluster can read an object of more than twice the memory of a node. */
+export function unpacked({ contents }: Frame, { options: { memory } }: BackupHead): Buffer {
+  const objectBytes = Number.isSafeInteger(memory) ? Math.max(0, 2 * Number(memory)) : objectFrameBytesMax
+  const limit = Math.min(objectFrameBytesMax, objectBytes + frameMarginBytes)
   try {
-    return inflateSync(contents, { maxOutputLength: frameBytesMax })
-  } catch {
-    throw invalidBackup('has objects that cannot be decompressed')
+    return inflateSync(contents, { maxOutputLength: limit })
+  } catch (error) {
+    const isTooLarge = (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE'
+    throw invalidBackup(
+      isTooLarge
+        ? `has a frame that expands to more than ${limit} bytes`
+        : 'has a frame that cannot be decompressed',
+    )
   }
+}
+
+export interface CheckedBucket extends BucketSurvey {
+  /** The index of the frame in which the bucket starts for the last time. Earlier frames predate a clear. */
+  readonly firstFrame: number
 }
 
 export interface CheckedBackup extends Summary {
   readonly head: BackupHead
-  /** The number of the frame with which each bucket begins for the last time. What comes before of the same bucket was cleared. */
-  readonly begins: ReadonlyMap<string, number>
+  readonly byName: ReadonlyMap<string, CheckedBucket>
 }
 
-/** Reads all of it, down to the checksum that each object has had since it was written. */
+/** Reads the whole backup, and verifies the checksum that each object has carried since it was written. */
 export async function checkBackup(path: string): Promise<CheckedBackup> {
-  const begins = new Map<string, number>()
+  const byName = new Map<string, CheckedBucket>()
   const frames = framesIn(path)
-  const first = await frames.next()
-  if (first.done === true) throw invalidBackup('is empty')
-  const head = headOf(first.value)
-  let bucket = ''
-  for (let number = 1; ; number++) {
-    const { done, value } = await frames.next()
-    if (done === true) return { head, begins, ...value }
-    if (value.kind === 'bucket') {
-      bucket = String(jsonOf(value)['name'])
-      begins.set(bucket, number)
-    } else if (value.kind === 'objects') checkObjects(value, bucket, head)
+  try {
+    const first = await frames.next()
+    if (first.done === true) throw invalidBackup('is empty')
+    const head = headOf(first.value)
+    let name = ''
+    for (let index = 1; ; index++) {
+      const { done, value } = await frames.next()
+      if (done === true) return { head, byName, ...value }
+      if (value.kind === 'bucket') {
+        const bucket = bucketOf(value)
+        name = bucket.name
+        if (!isStoredName(name)) throw invalidBackup('has a bucket name that this version cannot use')
+        byName.set(name, { ...bucket, firstFrame: index, largest: { key: '', bytes: 0 } })
+      } else if (value.kind === 'objects')
+        byName.set(name, checkObjects(value, byName.get(name) as CheckedBucket, head))
+    }
+  } finally {
+    // This closes the file if a check has failed.
+    await frames.return({ keys: 0, buckets: 0 })
   }
 }
 
-function checkObjects(frame: Frame, bucket: string, head: BackupHead): void {
-  const rows = rowsIn(unpacked(frame))
-  const isWhole = ({ key, object }: (typeof rows)[number]) =>
-    hasValidChecksum(object, hashOf(head, `${bucket}\0${key}`))
-  if (rows.length !== frame.objects || !rows.every(isWhole))
-    throw invalidBackup(`has damaged objects in bucket ${bucket}`)
+/** Returns the bucket with its largest object updated. */
+function checkObjects(frame: Frame, bucket: CheckedBucket, head: BackupHead): CheckedBucket {
+  let { largest } = bucket
+  let count = 0
+  for (const row of rowsIn(unpacked(frame, head))) {
+    objectOf(row, bucket.name, head)
+    if (row.object.length > largest.bytes) largest = { key: row.key, bytes: row.object.length }
+    count++
+  }
+  if (count !== frame.objects) throw corruptObjects(bucket.name)
+  return { ...bucket, largest }
+}
+
+export function objectOf({ key, object }: BackupRow, bucket: string, head: BackupHead): StoredObject {
+  try {
+    return decodeObject(object, hashOf(head, `${bucket}\0${key}`))
+  } catch (error) {
+    onlyMalformed(error)
+    throw corruptObjects(bucket)
+  }
+}
+
+export function corruptObjects(bucket: string): RingspunError {
+  return invalidBackup(`has corrupt objects in bucket ${bucket}`)
 }
 
 export function describeKeys({ keys, buckets }: Summary): string {
-  const all = `${keys.toLocaleString('en')} ${keys === 1 ? 'key' : 'keys'}`
-  return `${all} in ${buckets} ${buckets === 1 ? 'bucket' : 'buckets'}`
+  return `${plural(keys, 'key')} in ${plural(buckets, 'bucket')}`
 }

@@ -1,26 +1,28 @@
-// `ringspun backup`: writes a backup of a running server or of a data directory, and checks one.
+// `ringspun backup`: writes a backup of a running server or of a data directory, or verifies a backup.
 
 import { type BackupHead, headOf } from '../backup/contents.js'
 import { FrameReader, type Summary } from '../backup/frames.js'
 import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
 import { checkBackup, describeKeys, writeToOutput, writeWhole } from './backup-file.js'
 import { clearProgress, print, printError, printJson, showProgress } from './output.js'
-import { bytes, duration } from './table.js'
+import { bytes, duration, plural } from './table.js'
 import { openWayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
-  { name: 'check', help: 'read FILE instead, and say whether it is whole; exit code 1 when it is not' },
+  { name: 'check', help: 'verify FILE instead of writing it; the exit code is 1 if it is invalid' },
   ...wayOptions,
 ]
 
 const help = `Usage: ringspun backup FILE [OPTIONS]
        ringspun backup --check FILE
 
-Writes a backup of a running server to FILE, or to standard output when FILE is -. Requests go on. Every write that was
-acknowledged before the beginning is in it, and each key is as it was at some moment until the end.
-With --dir it is that of a data directory, whether an application has it open or not.
+Writes a backup of a running server to FILE, or to standard output if FILE is -. With --dir, it
+backs up a data directory, whether or not an application has it open. The cluster keeps serving
+requests. The backup contains every write that was acknowledged before it started, and each key
+has a value that it held at some point during the backup.
 
-FILE is as secret as the data, and only its owner can read it. ringspun restore makes a directory of it.
+FILE is as sensitive as the data, so only its owner can read it. Use ringspun restore to create
+a data directory from it.
 
 Options:
 ${optionLines(options)}
@@ -34,16 +36,16 @@ Examples:
 
 async function backUp(args: readonly string[]): Promise<number> {
   const { given, word: file } = readWithWord(args, options)
-  if (file === undefined) throw new UsageError('name the file of the backup, such as: backup shop.rsb')
+  if (file === undefined) throw new UsageError('missing backup file, as in: backup shop.rsb')
   const isJson = given['json'] === true
   if (given['check'] === true) {
     const { head, keys, buckets } = await checkBackup(file)
     if (isJson) printJson({ keys, buckets, begun: head.begun })
-    else print([`${file} is whole: ${describeKeys({ keys, buckets })}, of ${head.begun}`])
+    else print([`${file} is valid: ${describeKeys({ keys, buckets })}, as of ${head.begun}`])
     return 0
   }
   if (file === '-' && process.stdout.isTTY)
-    throw new UsageError('a backup is no text: write it to a file or to another program')
+    throw new UsageError('a backup is binary: write it to a file or pipe it to another program')
   const way = await openWayIn(given)
   const progress = new BackupProgress()
   try {
@@ -53,7 +55,7 @@ async function backUp(args: readonly string[]): Promise<number> {
     await way.close()
   }
   const { report } = progress
-  // Standard output may be the backup.
+  // Standard output may be carrying the backup.
   const text = isJson ? JSON.stringify(report, null, 2) : describeReport(report)
   ;(file === '-' ? printError : print)(text.split('\n'))
   return 0
@@ -66,12 +68,12 @@ interface Report extends Summary {
 }
 
 function describeReport({ bytes: size, ms, begun, ...summary }: Report): string {
-  return `${describeKeys(summary)}, ${bytes(size)}, ${duration(ms)}. Has every write acknowledged before ${begun}`
+  return `${describeKeys(summary)}, ${bytes(size)}, ${duration(ms)}. Contains every write acknowledged before ${begun}`
 }
 
 const showEveryMs = 500
 
-/** Reads along what is written, so a backup that did not arrive whole is none. */
+/** Parses the backup as it passes through, so that an incomplete transfer fails the command. */
 class BackupProgress {
   private readonly begunAt = performance.now()
   private readonly reader = new FrameReader()
@@ -109,7 +111,7 @@ class BackupProgress {
     this.shownAt = ms
     const left = Math.max(0, (head?.keys ?? 0) - keys)
     const rate = `${bytes((size * 1000) / ms)}/s`
-    const text = `${keys.toLocaleString('en')} keys, ${rate}, about ${duration((ms * left) / keys)} left`
+    const text = `${plural(keys, 'key')}, ${rate}, about ${duration((ms * left) / keys)} left`
     showProgress(text)
   }
 }

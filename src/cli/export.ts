@@ -1,33 +1,39 @@
-// `ringspun export`: writes a bucket as lines of JSON, for people and other programs.
+// `ringspun export`: writes a bucket as JSON Lines, for people and other programs.
 
-import { type BackupHead, headOf, rowsIn } from '../backup/contents.js'
+import { type BackupHead, type BackupRow, headOf, rowsIn } from '../backup/contents.js'
 import { type Frame, FrameReader } from '../backup/frames.js'
+import { onlyMalformed } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
-import { lineOf } from '../exchange/entries.js'
+import { printable } from '../base/printable.js'
+import { lineOf } from '../exchange/format-entry.js'
 import { checkStoredBucket } from '../exchange/import-lines.js'
-import { hashOf } from '../ring/ring.js'
-import { decodeObject } from '../versions/object-codec.js'
 import { liveSiblings } from '../versions/read.js'
 import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
-import { checkBackup, framesIn, refusePipe, unpacked, writeToOutput, writeWhole } from './backup-file.js'
+import {
+  checkBackup,
+  corruptObjects,
+  framesIn,
+  objectOf,
+  refusePipe,
+  unpacked,
+  writeToOutput,
+  writeWhole,
+} from './backup-file.js'
 import { print, printError } from './output.js'
-import { duration } from './table.js'
-import { openWayIn, wayOptions } from './ways-in.js'
+import { duration, plural } from './table.js'
+import { bucketOption, openWayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
-  {
-    name: 'bucket',
-    value: 'NAME',
-    help: 'the bucket; @1 to @15 are the databases of SELECT, and default is 0',
-  },
-  { name: 'backup', value: 'FILE', help: 'read this backup, and not a server' },
+  bucketOption,
+  { name: 'backup', value: 'FILE', help: 'read the bucket from this backup instead of a cluster' },
   ...wayOptions,
 ]
 
 const help = `Usage: ringspun export --bucket NAME [FILE] [OPTIONS]
 
-Writes each key of a bucket as a line of JSON, to FILE or to standard output. ringspun import reads them. Requests go on.
-FILE gets its name when it is whole, and only its owner can read it.
+Writes each key of a bucket as one line of JSON, to FILE or to standard output. ringspun import
+reads this format. The cluster keeps serving requests. FILE appears only when it is complete, and
+only its owner can read it.
 
 Options:
 ${optionLines(options)}
@@ -39,12 +45,18 @@ Examples:
 
 async function exportBucket(args: readonly string[]): Promise<number> {
   const { given, word: file = '-' } = readWithWord(args, options)
-  if (given['bucket'] === undefined) throw new UsageError('name the bucket, such as: export --bucket users')
+  if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: export --bucket users')
   const bucket = checkStoredBucket(String(given['bucket']))
-  const begunAt = performance.now()
+  const startedAt = performance.now()
   const counted = { keys: 0 }
   const write = async (frames: AsyncIterable<Frame>) => {
-    const lines = linesOf(frames, bucket, counted)
+    // JSON leaves some control characters unescaped, and a terminal would interpret them.
+    const lines = linesOf(
+      frames,
+      bucket,
+      counted,
+      file === '-' && process.stdout.isTTY ? printable : undefined,
+    )
     await (file === '-' ? writeToOutput(lines) : writeWhole(file, lines))
   }
   try {
@@ -54,18 +66,17 @@ async function exportBucket(args: readonly string[]): Promise<number> {
       await write(framesOf(way.frames(bucket))).finally(() => way.close())
     }
   } catch (error) {
-    // The reader has seen enough, as in `| head`.
+    // The reader closed the pipe early, as `head` does.
     if (((error as Error).cause as NodeJS.ErrnoException | undefined)?.code === 'EPIPE') return 0
     throw error
   }
-  const ms = Math.round(performance.now() - begunAt)
-  const keys = `${counted.keys.toLocaleString('en')} ${counted.keys === 1 ? 'key' : 'keys'}`
+  const ms = Math.round(performance.now() - startedAt)
   const text =
     given['json'] === true
       ? JSON.stringify({ ...counted, ms })
-      : `${keys} of bucket ${bucket}, ${duration(ms)}`
-  // Standard output may be the export.
-  ;(file === '-' ? printError : print)(text.split('\n'))
+      : `${plural(counted.keys, 'key')} exported from bucket ${bucket}, ${duration(ms)}`
+  // Standard output may be carrying the export.
+  ;(file === '-' ? printError : print)([text])
   return 0
 }
 
@@ -75,48 +86,64 @@ export async function* framesOf(pieces: AsyncIterable<Buffer>): AsyncGenerator<F
   reader.end()
 }
 
-/** The head, and what belongs to the bucket since it was cleared last. */
+/** Yields the head, and the frames of the bucket since it was last cleared. */
 export async function* framesOfBackup(file: string, bucket: string): AsyncGenerator<Frame> {
   refusePipe(file)
-  const { begins } = await checkBackup(file)
-  const beginning = begins.get(bucket)
-  if (beginning === undefined) {
-    const reason = `${file} has no bucket ${bucket}; it has: ${[...begins.keys()].join(', ') || 'none'}`
+  const { byName } = await checkBackup(file)
+  const first = byName.get(bucket)?.firstFrame
+  if (first === undefined) {
+    const reason = `${file} has no bucket ${bucket}; its buckets are: ${[...byName.keys()].join(', ') || 'none'}`
     throw new RingspunError('option-invalid', reason, { bucket })
   }
-  let number = 0
+  let index = 0
   for await (const frame of framesIn(file)) {
-    if (number > beginning && frame.kind !== 'objects') return
-    if (number === 0 || number >= beginning) yield frame
-    number++
+    if (index > first && frame.kind !== 'objects') return
+    if (index === 0 || index >= first) yield frame
+    index++
   }
 }
+
+/** Lines are written in chunks of about this many characters. */
+const chunkLength = 256 * 1024
 
 export async function* linesOf(
   frames: AsyncIterable<Frame>,
   bucket: string,
   counted: { keys: number },
+  escapeLine: (line: string) => string = (line) => line,
 ): AsyncGenerator<Buffer> {
   let head: BackupHead | undefined
-  let beginnings = 0
+  let starts = 0
+  let chunk = ''
   for await (const frame of frames) {
     if (frame.kind === 'head') head = headOf(frame)
-    else if (frame.kind === 'bucket' && ++beginnings > 1) {
-      const reason = `bucket ${bucket} was cleared, or its nodes were replaced, while it was read: export it again`
+    else if (frame.kind === 'bucket' && ++starts > 1) {
+      const reason = `bucket ${bucket} was cleared, or its holder process was replaced, during the export: export it again`
       throw new RingspunError('unavailable', reason, { bucket })
-    } else if (frame.kind === 'objects') {
-      const lines = linesIn(frame, bucket, head as BackupHead)
-      counted.keys += lines.length
-      if (lines.length > 0) yield Buffer.from(`${lines.join('\n')}\n`)
+    }
+    if (frame.kind !== 'objects' || head === undefined) continue
+    for (const row of rowsIn(unpacked(frame, head))) {
+      const line = liveLine(row, bucket, head)
+      if (line === undefined) continue
+      counted.keys++
+      chunk += `${escapeLine(line)}\n`
+      if (chunk.length < chunkLength) continue
+      yield Buffer.from(chunk)
+      chunk = ''
     }
   }
+  if (chunk !== '') yield Buffer.from(chunk)
 }
 
-function linesIn(frame: Frame, bucket: string, head: BackupHead): string[] {
-  return rowsIn(unpacked(frame)).flatMap(({ key, object }) => {
-    const live = liveSiblings(decodeObject(object, hashOf(head, `${bucket}\0${key}`)), Date.now())
-    return live.length === 0 ? [] : lineOf(key, live)
-  })
+/** Returns undefined if the key has expired. */
+function liveLine(row: BackupRow, bucket: string, head: BackupHead): string | undefined {
+  const live = liveSiblings(objectOf(row, bucket, head), Date.now())
+  try {
+    return live.length === 0 ? undefined : lineOf(row.key, live)
+  } catch (error) {
+    onlyMalformed(error)
+    throw corruptObjects(bucket)
+  }
 }
 
 export const exportCommand = { run: exportBucket, help }

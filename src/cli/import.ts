@@ -1,193 +1,232 @@
-// `ringspun import`: fills a bucket from lines of JSON, a CSV file or a running Redis.
+// `ringspun import`: fills a bucket from JSON, from CSV or from a running Redis.
 //
-// Invariant: a file with a line that cannot be read changes nothing. What cannot be read twice is imported as far as it goes. In both cases
-// every line that was not imported is named, or counted behind the first ones.
+// Invariant: a file with an invalid record changes nothing, because it is validated completely before the
+// first write. A source that cannot be read twice has all its valid records imported. In both cases, every
+// record that was not imported is reported.
 
-import { statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
-import { entryOf } from '../exchange/entries.js'
-import { checkStoredBucket, type ImportReport } from '../exchange/import-lines.js'
-import { type FileOptions, readLines, type SourceLine } from '../exchange/read-lines.js'
-import { type Arguments, type Option, optionLines, readWithWord, UsageError } from './arguments.js'
+import { limits } from '../base/limits.js'
+import { type BucketRules, entryOf, liveVersions } from '../exchange/entries.js'
+import { type FileOptions, FileSource } from '../exchange/file-source.js'
+import { checkStoredBucket, concernsLine } from '../exchange/import-lines.js'
+import { SeenKeys } from '../exchange/seen-keys.js'
+import type { ImportSource } from '../exchange/source.js'
+import { separators } from '../exchange/table.js'
+import { isRedisUrl, withoutCredentials } from '../load/targets/redis/address.js'
+import {
+  type Arguments,
+  choiceOption,
+  integerOption,
+  type Option,
+  optionLines,
+  readWithWord,
+  UsageError,
+} from './arguments.js'
 import { RedisSource } from './import-redis.js'
-import { print, printError, printJson } from './output.js'
-import { duration } from './table.js'
-import { openWayIn, type WayIn, wayOptions } from './ways-in.js'
+import { type CheckedLine, ImportSummary } from './import-summary.js'
+import { bucketOption, closedOptions, openWayIn, type WayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
-  {
-    name: 'bucket',
-    value: 'NAME',
-    help: 'the bucket; @1 to @15 are the databases of SELECT, and default is 0',
-  },
-  {
-    name: 'key',
-    value: 'NAME',
-    help: 'the column with the keys, or the property of JSON objects',
-    default: 'key',
-  },
-  { name: 'columns', value: 'A,B,C', help: 'names of the columns, for a table without a header' },
+  bucketOption,
+  { name: 'dry-run', help: 'validate the input and report what would be imported, without writing' },
+  { name: 'key', value: 'NAME', help: 'CSV column or JSON property that holds the key', default: 'key' },
+  { name: 'columns', value: 'A,B,C', help: 'column names, for a CSV file without a header' },
+  { name: 'separator', value: 'CHAR', help: 'CSV separator: , ; | or tab', default: 'detected' },
+  { name: 'header', value: 'LINE', help: 'line of the CSV header, or 0 for none', default: 'detected' },
   {
     name: 'encoding',
     value: 'NAME',
-    help: 'such as windows-1252',
-    default: 'UTF-8 or UTF-16, as the file says',
+    help: 'text encoding, such as windows-1252',
+    default: 'UTF-8 or UTF-16',
   },
+  ...closedOptions,
   ...wayOptions,
 ]
 
 const help = `Usage: ringspun import --bucket NAME [FILE] [OPTIONS]
-       ringspun import --bucket NAME redis://HOST:PORT[/DATABASE] [OPTIONS]
+       ringspun import --bucket NAME redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] [OPTIONS]
 
-Writes keys into a bucket, while requests go on: from lines of JSON as ringspun export writes them, from a CSV file, or from a
-running Redis. Without FILE it reads standard input. A key that is there already gets the new value.
-A file with a line that cannot be read is refused as a whole.
+Writes keys into a bucket while the cluster keeps serving requests. Existing keys are replaced.
+The input is JSON Lines (as written by ringspun export), a JSON array, CSV, or a running Redis,
+Valkey or Redis Cluster. Without FILE, the command reads standard input.
+
+A file is validated first. If any record is invalid, nothing is written. From standard input and
+from Redis, the valid records are imported and the others are listed. The exit code is 0 only if
+everything was imported.
 
 Options:
 ${optionLines(options)}
 
 Examples:
   ringspun import --bucket users users.jsonl
-  ringspun import --bucket users customers.csv --key id
+  ringspun import --bucket users customers.csv --key id --dry-run
   ringspun import --bucket default redis://127.0.0.1:6379`
 
-/** Lines of one request to the server. */
+/** The size of one request to the server. */
 const batchLines = 1000
-const batchCharacters = 1024 * 1024
-/** So many are named. */
-const namedMax = 20
+const batchBytes = 1024 * 1024
 
-async function importFile(args: readonly string[]): Promise<number> {
-  const { given, word: source = '-' } = readWithWord(args, options)
-  if (given['bucket'] === undefined) throw new UsageError('name the bucket, such as: import --bucket users')
+async function runImport(args: readonly string[]): Promise<number> {
+  const { given, word = '-' } = readImportArguments(args)
+  if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: import --bucket users')
   const bucket = checkStoredBucket(String(given['bucket']))
-  const begunAt = performance.now()
-  if (source === '-' && process.stdin.isTTY)
-    throw new UsageError('name the file, such as: import --bucket users users.jsonl')
-  const redis = /^rediss?:\/\//.test(source) ? new RedisSource(source) : undefined
-  const file = fileOptions(given)
-  if (redis !== undefined && Object.values(file).some((option) => option !== undefined))
-    throw new UsageError('--key, --columns and --encoding are for files: a Redis tells its keys')
-  const open = () => redis?.lines() ?? readLines(source === '-' ? process.stdin : source, file)
-  const result = new Result()
-  // Standard input, a pipe and a Redis cannot be read twice.
-  if (
-    redis === undefined &&
-    source !== '-' &&
-    statSync(source, { throwIfNoEntry: false })?.isFile() !== false
-  )
-    await check(open(), result)
-  if (result.faults === 0) {
-    const way = await openWayIn(given)
-    try {
-      await write(open(), way, bucket, result)
-    } finally {
-      await way.close()
+  const source = sourceOf(word, fileOptionsOf(given))
+  const isDryRun = given['dry-run'] === true
+  const summary = new ImportSummary(bucket, source, { isDryRun, isJson: given['json'] === true })
+  let way: WayIn | undefined
+  try {
+    way = await openWayIn(given).catch((error) => validateWithoutTarget(error, source, summary))
+    if (way !== undefined) {
+      const { rules, notes } = await way.prepareImport(bucket)
+      summary.notes.push(...notes)
+      if (isDryRun) await rehearse(source, rules, summary)
+      else if (!source.isRereadable || (await validate(source, rules, summary)))
+        await write(source, rules, summary, (lines) => (way as WayIn).importLines(bucket, lines))
     }
+  } finally {
+    summary.flushFaults()
+    await way?.close()
   }
-  const leftOut = redis?.leftOut ?? []
-  const ms = Math.round(performance.now() - begunAt)
-  if (given['json'] === true) printJson({ ...result, leftOut, ms })
-  else result.print(bucket, leftOut, ms)
-  return result.faults > 0 || leftOut.length > 0 ? 1 : 0
+  summary.print()
+  return summary.isComplete ? 0 : 1
 }
 
-function fileOptions({ key, columns, encoding }: Arguments): FileOptions {
-  const text = (value: Arguments[string]) => (value === undefined ? undefined : String(value))
-  return {
-    key: text(key),
-    columns: text(columns)
-      ?.split(',')
-      .map((name) => name.trim()),
-    encoding: text(encoding),
+/** A usage error may quote an argument, and an argument may be a URL with a password. */
+function readImportArguments(args: readonly string[]): ReturnType<typeof readWithWord> {
+  try {
+    return readWithWord(args, options)
+  } catch (error) {
+    readWithWord(args.map(withoutCredentials), options)
+    throw error
   }
 }
 
-async function check(lines: AsyncIterable<SourceLine>, result: Result): Promise<void> {
-  for await (const line of lines) {
+function sourceOf(word: string, file: FileOptions): ImportSource {
+  if (isRedisUrl(word)) {
+    const [name] = Object.entries(file).find(([, value]) => value !== undefined) ?? []
+    if (name !== undefined) throw new UsageError(`--${name} applies only to files, not to Redis`)
+    return new RedisSource(word)
+  }
+  const shown = withoutCredentials(word)
+  if ((shown !== word || word.includes('://')) && !existsSync(word))
+    throw new UsageError(`${shown} is neither a file nor a redis://, rediss://, valkey:// or valkeys:// URL`)
+  if (word === '-' && process.stdin.isTTY)
+    throw new UsageError('missing input file, as in: import --bucket users users.jsonl')
+  return new FileSource(word === '-' ? process.stdin : word, file)
+}
+
+function fileOptionsOf(given: Arguments): FileOptions {
+  const text = (name: string) => (given[name] === undefined ? undefined : String(given[name]))
+  const isTab = ['tab', '\\t', '\t'].includes(text('separator') ?? '')
+  const choices = separators.map((each) => (each === '\t' ? 'tab' : each))
+  const separator = isTab ? 'tab' : choiceOption(given, 'separator', choices)
+  const columns = text('columns')
+    ?.split(',')
+    .map((name) => name.trim())
+  const header = integerOption(given, 'header', 0, 1000)
+  if (header === 0 && columns === undefined) throw new UsageError('--header 0 requires --columns')
+  const encoding = text('encoding')
+  return { key: text('key'), columns, separator: separator === 'tab' ? '\t' : separator, header, encoding }
+}
+
+const defaultRules: BucketRules = {
+  valueBytesMax: limits.valueBytesMaxDefault,
+  objectBytesMax: Number.POSITIVE_INFINITY,
+  conflicts: 'siblings',
+  allowsDataTypes: true,
+}
+
+/** Reports the invalid records of a file even if the target is unavailable. Rethrows if there are none. */
+async function validateWithoutTarget(
+  error: unknown,
+  source: ImportSource,
+  summary: ImportSummary,
+): Promise<undefined> {
+  if (!(error instanceof RingspunError) || !source.isRereadable) throw error
+  if (await validate(source, defaultRules, summary)) throw error
+  summary.notes.push(`The default limits were used, because the target is unavailable: ${error.message}`)
+  return undefined
+}
+
+/** Yields the records that can be written, and reports the others to the summary. */
+async function* checkedLines(
+  source: ImportSource,
+  rules: BucketRules,
+  summary: ImportSummary,
+  seen?: SeenKeys,
+): AsyncGenerator<CheckedLine> {
+  for await (const line of source.lines(rules)) {
+    const { place } = line
+    if ('fault' in line) {
+      summary.addFault(place, line.fault)
+      continue
+    }
     try {
-      if ('fault' in line) result.note(line.place, line.fault)
-      else entryOf(line.entry)
+      const entry = entryOf(line.entry, rules)
+      const isExpired = liveVersions(entry, Date.now()).length === 0
+      const isDuplicate = !isExpired && seen?.add(entry.key) === false
+      summary.flushFaults()
+      yield { place, text: line.entry, key: entry.key, isExpired, isDuplicate }
     } catch (error) {
-      result.note(line.place, (error as Error).message)
+      if (!concernsLine(error)) throw error
+      summary.addFault(place, error.message)
     }
   }
+}
+
+/** Resolves with whether every record is valid. */
+async function validate(source: ImportSource, rules: BucketRules, summary: ImportSummary): Promise<boolean> {
+  for await (const _line of checkedLines(source, rules, summary));
+  return summary.refuseIfFaulty()
+}
+
+async function rehearse(source: ImportSource, rules: BucketRules, summary: ImportSummary): Promise<void> {
+  for await (const line of checkedLines(source, rules, summary, new SeenKeys())) summary.count(line)
+  if (source.isRereadable) summary.refuseIfFaulty()
 }
 
 async function write(
-  lines: AsyncIterable<SourceLine>,
-  way: WayIn,
-  bucket: string,
-  result: Result,
+  source: ImportSource,
+  rules: BucketRules,
+  summary: ImportSummary,
+  send: (lines: readonly Buffer[]) => ReturnType<WayIn['importLines']>,
 ): Promise<void> {
-  let places: string[] = []
-  let entries: string[] = []
-  let characters = 0
-  let isBegun = false
-  const send = async () => {
-    isBegun = true
-    result.add(await way.importLines(bucket, entries), places)
-    places = []
-    entries = []
-    characters = 0
+  let hasSent = false
+  try {
+    for await (const batch of batchesOf(checkedLines(source, rules, summary, new SeenKeys()), summary)) {
+      hasSent = true
+      summary.addBatch(batch, await send(batch.map(({ text }) => text)))
+    }
+  } catch (error) {
+    if (!(error instanceof RingspunError) || !hasSent) throw error
+    const progress = `The import stopped after at least ${summary.describeWritten()}; it is safe to repeat`
+    throw new RingspunError(error.code, `${error.message}. ${progress}`, error.details, error)
   }
+}
+
+/** If the source fails, the records before the failure are still delivered. */
+async function* batchesOf(
+  lines: AsyncIterable<CheckedLine>,
+  summary: ImportSummary,
+): AsyncGenerator<CheckedLine[]> {
+  const batch: CheckedLine[] = []
+  let bytes = 0
   try {
     for await (const line of lines) {
-      if ('fault' in line) {
-        result.note(line.place, line.fault)
+      if (line.isExpired) {
+        summary.count(line)
         continue
       }
-      places.push(line.place)
-      entries.push(line.entry)
-      characters += line.entry.length
-      if (entries.length === batchLines || characters > batchCharacters) await send()
+      batch.push(line)
+      bytes += line.text.length
+      if (batch.length < batchLines && bytes < batchBytes) continue
+      bytes = 0
+      yield batch.splice(0)
     }
-    if (entries.length > 0) await send()
-  } catch (error) {
-    if (!(error instanceof RingspunError) || !isBegun) throw error
-    const before = `${result.written.toLocaleString('en')} keys were imported before, and some more may be`
-    throw new RingspunError(error.code, `${error.message}. ${before}: import all again`, error.details, error)
+  } finally {
+    if (batch.length > 0) yield batch
   }
 }
 
-class Result {
-  written = 0
-  replaced = 0
-  expired = 0
-  reduced = 0
-  /** Lines that were not imported. */
-  faults = 0
-  /** The first of them. */
-  readonly named: string[] = []
-
-  add({ written, replaced, expired, reduced, faults }: ImportReport, places: readonly string[]): void {
-    this.written += written
-    this.replaced += replaced
-    this.expired += expired
-    this.reduced += reduced
-    for (const { at, reason } of faults) this.note(places[at] as string, reason)
-  }
-
-  note(place: string, reason: string): void {
-    if (this.faults++ < namedMax) this.named.push(`${place}: ${reason}`)
-  }
-
-  print(bucket: string, leftOut: readonly string[], ms: number): void {
-    const { written, replaced, expired, reduced, faults, named } = this
-    const also = [
-      ...(replaced > 0 ? [`${count(replaced)} had a value before`] : []),
-      ...(expired > 0 ? [`${count(expired)} more had expired`] : []),
-      ...(reduced > 0 ? [`${count(reduced)} had siblings, of which the bucket keeps the last`] : []),
-    ]
-    const more = also.length === 0 ? '' : `. ${also.join(', ')}`
-    print([`${count(written)} imported into bucket ${bucket}, ${duration(ms)}${more}`])
-    const others = faults > named.length ? [`${(faults - named.length).toLocaleString('en')} more lines`] : []
-    for (const each of [...named, ...others, ...leftOut]) printError([`not imported: ${each}`])
-  }
-}
-
-function count(keys: number): string {
-  return `${keys.toLocaleString('en')} ${keys === 1 ? 'key' : 'keys'}`
-}
-
-export const importCommand = { run: importFile, help }
+export const importCommand = { run: runImport, help }

@@ -75,6 +75,8 @@ const shapes: Readonly<Record<string, Check>> = {
   'RS.VERIFY': comparison,
   'RS.REPAIR': comparison,
   'RS.EXPLAIN': record('', { text: string }),
+  'RS.IMPORT': record('written replaced expired reduced', { faults: list(record('at', { reason: string })) }),
+  'RS.IMPORT rules': record('valueBytesMax objectBytesMax', { conflicts: string, allowsDataTypes: boolean }),
   'RS.FIGURES': record('', {
     title: string,
     notices: list(string),

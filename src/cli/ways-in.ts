@@ -1,111 +1,200 @@
-// The ways by which commands reach data: a running server by its port; or a data directory, whether a process has it open or none.
+// How backup, export and import reach the data: through a running server, or through a data directory,
+// whether or not another process has it open.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
+import type { ClusterOptions } from '../client/api.js'
+import { lastOptionsOf } from '../client/last-options.js'
 import { backupOf } from '../client/operator/backup.js'
 import { logToStandardError } from '../client/options.js'
-import { type ImportReport, importLines } from '../exchange/import-lines.js'
+import type { BucketRules } from '../exchange/entries.js'
+import {
+  type ImportReport,
+  type ImportTarget,
+  importLines,
+  propertiesIn,
+  rulesOf,
+} from '../exchange/import-lines.js'
 import { Pipe } from '../load/targets/redis/pipe.js'
 import { aloneFolderOf } from '../processes/holder-folder.js'
 import { openShared } from '../processes/open.js'
-import { ReplyError } from '../server/resp/reply-reader.js'
-import { ringFile } from '../storage/data-directory.js'
+import { type Reply, ReplyError } from '../server/resp/reply-reader.js'
+import { isDataDirectoryFree, ringFile } from '../storage/data-directory.js'
 import { readJson } from '../storage/json-files.js'
-import { type Arguments, type Option, UsageError } from './arguments.js'
+import { type Arguments, choiceOption, integerOption, type Option, UsageError } from './arguments.js'
+import { parseReport, unexpectedReply } from './reply-shapes.js'
 import { errorOf, type Server, sendCommand, serverOf, serverOptions } from './send-command.js'
+
+export const bucketOption: Option = {
+  name: 'bucket',
+  value: 'NAME',
+  help: 'the bucket; Redis database 0 is "default", and databases 1 to 15 are @1 to @15',
+}
+
+/** These override the options that the application used when it last opened the directory. */
+export const closedOptions: readonly Option[] = [
+  {
+    name: 'conflicts',
+    value: 'MODE',
+    help: 'for a closed --dir: siblings or last-write-wins, the mode of a new bucket',
+  },
+  { name: 'value-max', value: 'BYTES', help: "for a closed --dir: the application's valueBytesMax" },
+]
 
 export const wayOptions: readonly Option[] = [
   {
     name: 'home',
     value: 'FILE',
-    help: 'with --dir, when no process has it open: the module with its home, if it has one',
+    help: 'for a closed --dir that has a home: the module that exports the home',
   },
   ...serverOptions,
 ]
 
 export interface WayIn {
-  /** The bytes of a backup, a frame at a time. `bucket`: of this one alone. */
+  /** The bytes of a backup, one frame at a time. If `bucket` is given, the backup holds only that bucket. */
   frames(bucket?: string): AsyncGenerator<Buffer>
-  /** `lines`: as `ringspun export` writes them. */
-  importLines(bucket: string, lines: readonly string[]): Promise<ImportReport>
+  /** Looks up what the bucket accepts. `notes` are sentences about settings that had to be chosen. */
+  prepareImport(bucket: string): Promise<{ readonly rules: BucketRules; readonly notes: readonly string[] }>
+  /** `lines` are in the format of `ringspun export`. */
+  importLines(bucket: string, lines: readonly Buffer[]): Promise<ImportReport>
   close(): Promise<void>
 }
 
-export function openWayIn(given: Arguments): Promise<WayIn> {
-  const { home } = given
+export async function openWayIn(given: Arguments): Promise<WayIn> {
   const server = serverOf(given)
-  if (server.dir !== undefined)
-    return openDirectory(server, server.dir, home === undefined ? undefined : String(home))
-  if (home !== undefined) throw new UsageError('--home needs --dir: a server knows its home')
+  if (server.dir !== undefined) return openDirectory(server, server.dir, given)
+  if (given['home'] !== undefined) throw new UsageError('--home requires --dir: a server knows its own home')
+  refuseClosedOptions(given)
   return openServer(server)
 }
 
-/** A server writes for so long at a time, if a node restarts meanwhile. */
+function refuseClosedOptions(given: Arguments): void {
+  const name = closedOptions.find((option) => given[option.name] !== undefined)?.name
+  if (name !== undefined)
+    throw new UsageError(
+      `--${name} applies only to a closed directory: a running cluster has its own settings`,
+    )
+}
+
+/** A server may need this long for one batch if a node restarts in the meantime. */
 const silentMsMax: Millis = 120_000
-/** Servers refuse longer arguments, if they are started with a small --value-max. */
+/** A server with a small --value-max refuses longer arguments. */
 const partBytesMax = 2 * 1024 * 1024
+const lineFeed = Buffer.from('\n')
+
+/** Earlier servers do not report their rules. They check each line when they write it. */
+const loosestRules: BucketRules = {
+  valueBytesMax: limits.valueBytesMaxCeiling,
+  objectBytesMax: Number.POSITIVE_INFINITY,
+  conflicts: 'last-write-wins',
+  allowsDataTypes: true,
+}
+
+function checked<T>(reply: T | undefined): T {
+  if (reply === undefined) throw new RingspunError('server-unreachable', unexpectedReply)
+  return reply
+}
+
+function asRingspunError(error: unknown): never {
+  if (error instanceof ReplyError) throw errorOf(error.message)
+  if (error instanceof RingspunError) throw error
+  throw new RingspunError('server-unreachable', 'the connection to the server was lost', {}, error)
+}
 
 async function openServer(server: Server): Promise<WayIn> {
-  // Says what is wrong with the address or the password as all commands do.
+  // This reports a wrong address or password in the same words as every other command.
   await sendCommand(server, ['RS.NODES'])
   const pipe = await Pipe.open({ ...server, username: '', database: 0, connections: 1 }, silentMsMax)
-  const send = async (words: readonly (string | Uint8Array)[]) => {
-    try {
-      return await pipe.send(words)
-    } catch (error) {
-      if (error instanceof ReplyError) throw errorOf(error.message)
-      const reason = `the server has ended the connection: ${(error as Error).message}`
-      throw error instanceof RingspunError
-        ? error
-        : new RingspunError('server-unreachable', reason, {}, error)
-    }
-  }
+  const send = (words: readonly (string | Uint8Array)[]): Promise<Reply> =>
+    pipe.send(words).catch(asRingspunError)
   return {
     async *frames(bucket) {
-      const begin = ['RS.BACKUP', ...(bucket === undefined ? [] : ['BUCKET', bucket])]
-      for (let words = begin; ; words = ['RS.BACKUP', 'NEXT']) {
+      const start = ['RS.BACKUP', ...(bucket === undefined ? [] : ['BUCKET', bucket])]
+      for (let words = start; ; words = ['RS.BACKUP', 'NEXT']) {
         const reply = await send(words)
         if (reply === null) return
-        yield reply as Buffer
+        yield checked(Buffer.isBuffer(reply) ? reply : undefined)
+      }
+    },
+    async prepareImport(bucket) {
+      try {
+        const rules = parseReport('RS.IMPORT rules', await pipe.send(['RS.IMPORT', bucket]))
+        return { rules: checked(rules) as BucketRules, notes: [] }
+      } catch (error) {
+        if (!/wrong number of arguments/.test((error as Error).message)) asRingspunError(error)
+        const note =
+          'The server runs an earlier version, so sizes were not checked against its limits in advance'
+        return { rules: loosestRules, notes: [note] }
       }
     },
     async importLines(bucket, lines) {
-      const bytes = Buffer.from(lines.join('\n'))
+      const bytes = Buffer.concat(lines.flatMap((line, at) => (at === 0 ? line : [lineFeed, line])))
       const parts = Array.from({ length: Math.ceil(bytes.length / partBytesMax) }, (_, at) =>
         bytes.subarray(at * partBytesMax, (at + 1) * partBytesMax),
       )
-      return JSON.parse(String(await send(['RS.IMPORT', bucket, ...parts]))) as ImportReport
+      return checked(parseReport('RS.IMPORT', await send(['RS.IMPORT', bucket, ...parts]))) as ImportReport
     },
     close: async () => pipe.close(),
   }
 }
 
-/** `holder`: the process that has the directory open. */
-async function openDirectory(holder: Server, dir: string, home: string | undefined): Promise<WayIn> {
+/** `holder` is the address of the process that has the directory open, if there is one. */
+async function openDirectory(holder: Server, dir: string, given: Arguments): Promise<WayIn> {
   const stored = readJson(join(dir, ringFile)) as { readonly ring?: { readonly copies?: number } } | undefined
   if (stored === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
-  // An application has the directory for itself, or had until it crashed.
-  if (existsSync(aloneFolderOf(dir))) {
+  const isClosed = isDataDirectoryFree(dir)
+  if (!isClosed) refuseClosedOptions(given)
+  // An application has the directory open for itself alone.
+  if (!isClosed && existsSync(aloneFolderOf(dir))) {
     try {
       return await openServer(holder)
     } catch (error) {
       if ((error as Partial<RingspunError>).code !== 'server-unreachable') throw error
     }
   }
-  // When this process has the nodes begun, they must look for as many copies as the application has made.
+  // If this process starts the nodes, they must expect as many copies as the application wrote.
   const { copies } = stored.ring ?? {}
   const cluster = await openShared({
+    ...(isClosed && optionsOfClosed(dir, copies, given)),
     dir,
     shared: { lingerMs: 0 },
     log: logToStandardError,
-    ...(home !== undefined && { home }),
+    ...(given['home'] !== undefined && { home: String(given['home']) }),
     ...(copies !== undefined && { n: copies }),
   })
   return {
     frames: (bucket) => backupOf(cluster, bucket),
+    prepareImport: async (bucket) => {
+      const rules = rulesOf(cluster, bucket)
+      return { rules, notes: isClosed ? [checkClosedBucket(cluster, bucket, rules)] : [] }
+    },
     importLines: (bucket, lines) => importLines(cluster, bucket, lines),
     close: () => cluster.close(),
   }
+}
+
+function optionsOfClosed(dir: string, copies: number | undefined, given: Arguments): ClusterOptions {
+  const { memory, ...last } = lastOptionsOf(dir, copies)
+  const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
+  const valueBytesMax = integerOption(given, 'value-max', 1, limits.valueBytesMaxCeiling)
+  return {
+    ...last,
+    // The default memory is always large enough for the value limit.
+    ...(memory !== undefined && memory >= 16 * (valueBytesMax ?? 0) && { memory }),
+    ...(conflicts !== undefined && { conflicts }),
+    ...(valueBytesMax !== undefined && { valueBytesMax }),
+  }
+}
+
+/** Refuses a bucket that would lose the import, and describes the settings in use. */
+function checkClosedBucket(cluster: ImportTarget, bucket: string, rules: BucketRules): string {
+  if (propertiesIn(cluster, bucket).durability === 'memory') {
+    const reason = `bucket ${bucket} is kept in memory only, so a closed directory would lose the import: start the application first`
+    throw new RingspunError('option-invalid', reason, { bucket })
+  }
+  const settings = `conflicts '${rules.conflicts}' and values of up to ${rules.valueBytesMax} bytes`
+  return `The directory is closed. Used ${settings}; see --conflicts and --value-max`
 }

@@ -1,122 +1,159 @@
-// Writes entries into a bucket that may be in use, as puts and operations of a client do. A key that is there already gets the values of its
-// line in place of its own.
+// Writes the lines of an export into a bucket that may be in use. Each line replaces whatever its key holds.
 //
-// Invariant: each line was written, or the report names it. Of lines with the same key the last one counts.
+// Invariants: every line is written, counted as expired, or listed in the report. A line is validated before
+// its key is touched, and the key never appears absent in between. If lines share a key, the last one wins.
 
-import type { RingspunError } from '../base/errors.js'
-import type { Bucket, BucketOptions } from '../client/api.js'
+import { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
+import { objectBytesMaxOf } from '../buffer/layout.js'
+import type { BucketProperties, Cluster } from '../client/api.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
+import { firstPropertiesOf, type WithDatabases } from '../client/databases.js'
+import { valueBytesMaxOf } from '../client/home/homed-requests.js'
 import { checkBucketName, isDatabaseBucket } from '../client/keys.js'
 import { writePatiently } from '../client/operator/restore.js'
+import { decodeValue } from '../client/values/codec.js'
 import { wall } from '../runtime/threads/clock.js'
-import { type Entry, entryOf, type Version } from './entries.js'
+import { type BucketRules, entryOf, liveVersions, type Version } from './entries.js'
 
-/** What an import uses of a cluster. */
-export interface ImportTarget {
-  storedBucket<T>(name: string, options: BucketOptions<T>): Bucket<T>
+/** The parts of a cluster that an import uses. */
+export interface ImportTarget extends Pick<WithDatabases, 'storedBucket'> {
+  readonly options: Cluster['options']
+  hasBucket(name: string): boolean
 }
 
-/** Plain data. */
+/** This is plain data, which a server sends to the command line. */
 export interface ImportReport {
   readonly written: number
-  /** Of these, keys that had a value before. */
+  /** How many of the written lines replaced a value. */
   readonly replaced: number
-  /** Lines whose values have expired. */
+  /** Lines that were skipped because all their values have expired. */
   readonly expired: number
-  /** Keys of which the bucket has kept the last sibling only. */
+  /** Lines with siblings, of which a last-write-wins bucket kept only the newest. */
   readonly reduced: number
-  /** Lines that were not written, by their place among those given. */
+  /** Lines that were refused, by their index. */
   readonly faults: readonly { readonly at: number; readonly reason: string }[]
 }
 
-const writtenAtOnce = 512
+const concurrentLines = 512
 
-/** A bucket of the application, or a database of the Redis protocol. */
+/** Accepts the buckets of an application and the databases of the Redis protocol. */
 export function checkStoredBucket(name: string): string {
   if (!isDatabaseBucket(name)) checkBucketName(name)
   return name
 }
 
+/** Looks up the properties that a bucket has or would get, without creating it. */
+export function propertiesIn(cluster: ImportTarget, name: string): BucketProperties {
+  if (cluster.hasBucket(checkStoredBucket(name))) return cluster.storedBucket(name, {}).properties
+  return firstPropertiesOf(cluster.options, name)
+}
+
+export function rulesOf(cluster: ImportTarget, name: string): BucketRules {
+  const { conflicts, home } = propertiesIn(cluster, name)
+  const { memory, valueBytesMax } = cluster.options
+  const hasHome = home === 'all'
+  return {
+    valueBytesMax: hasHome ? valueBytesMaxOf(open(cluster, name, 'auto').types.core, name) : valueBytesMax,
+    objectBytesMax: objectBytesMaxOf(memory),
+    conflicts,
+    allowsDataTypes: !hasHome,
+  }
+}
+
+function open(cluster: ImportTarget, name: string, codec: 'auto' | 'bytes'): ClusterBucket<unknown> {
+  const mode = isDatabaseBucket(name) ? ({ conflicts: 'last-write-wins' } as const) : {}
+  return cluster.storedBucket(name, { ...mode, codec }) as ClusterBucket<unknown>
+}
+
+/** Splits the body of a request into lines, without copying it to the heap. */
+export function splitLines(body: Buffer): Buffer[] {
+  const lines: Buffer[] = []
+  for (let start = 0; start < body.length; ) {
+    if (lines.length === limits.batchKeysMax)
+      throw new RingspunError('import-invalid', `a request may have at most ${limits.batchKeysMax} lines`)
+    const lineFeed = body.indexOf(10, start)
+    const end = lineFeed < 0 ? body.length : lineFeed
+    lines.push(body.subarray(start, end))
+    start = end + 1
+  }
+  return lines
+}
+
 export async function importLines(
   cluster: ImportTarget,
   name: string,
-  lines: readonly string[],
+  lines: readonly Buffer[],
 ): Promise<ImportReport> {
-  const options = isDatabaseBucket(checkStoredBucket(name)) ? ({ conflicts: 'last-write-wins' } as const) : {}
-  const bucket = cluster.storedBucket(name, options) as ClusterBucket<unknown>
-  const report = {
-    written: 0,
-    replaced: 0,
-    expired: 0,
-    reduced: 0,
-    faults: [] as { at: number; reason: string }[],
-  }
-  /** By key: the write of its last line so far. */
+  const rules = rulesOf(cluster, name)
+  const buckets = { decoded: open(cluster, name, 'auto'), raw: open(cluster, name, 'bytes') }
+  const counts = { written: 0, replaced: 0, expired: 0, reduced: 0 }
+  const faults: { at: number; reason: string }[] = []
+  /** The most recent write of each key, which the next line with that key has to wait for. */
   const writes = new Map<string, Promise<unknown>>()
-  const write = async (at: number, line: string) => {
+  const write = async (at: number, line: Buffer) => {
     try {
-      const { key, versions } = entryOf(line)
-      const live = versions.filter(({ expiresAt }) => expiresAt === 0 || expiresAt > wall())
-      const isReduced = live.length > 1 && bucket.properties.conflicts === 'last-write-wins'
-      const kept = isReduced ? live.slice(-1) : live
+      const entry = entryOf(line, rules)
+      const live = liveVersions(entry, wall())
+      const kept = rules.conflicts === 'last-write-wins' ? live.slice(-1) : live
       if (kept.length === 0) {
-        report.expired++
+        counts.expired++
         return
       }
-      const name = Buffer.from(key).toString('latin1')
-      const done = (writes.get(name) ?? Promise.resolve()).then(() => replace(bucket, key, kept))
+      const id = entry.key.toString('latin1')
+      const done = (writes.get(id) ?? Promise.resolve()).then(() => replace(buckets, entry.key, kept))
       writes.set(
-        name,
+        id,
         done.catch(() => {}),
       )
-      const existed = await done
-      report.written++
-      if (existed) report.replaced++
-      if (isReduced) report.reduced++
+      if (await done) counts.replaced++
+      counts.written++
+      if (kept.length < live.length) counts.reduced++
     } catch (error) {
-      if (!isOfData(error)) throw error
-      report.faults.push({ at, reason: error.message })
+      if (!concernsLine(error)) throw error
+      faults.push({ at, reason: error.message })
     }
   }
-  for (let at = 0; at < lines.length; at += writtenAtOnce) {
-    const some = lines.slice(at, at + writtenAtOnce)
-    await Promise.all(some.map((line, index) => write(at + index, line)))
+  for (let at = 0; at < lines.length; at += concurrentLines) {
+    await Promise.all(lines.slice(at, at + concurrentLines).map((line, index) => write(at + index, line)))
     writes.clear()
   }
-  return { ...report, faults: report.faults.sort((a, b) => a.at - b.at) }
+  return { ...counts, faults: faults.sort((a, b) => a.at - b.at) }
 }
 
-/** True for what is wrong with one line. Other errors would meet all that follow, too. */
-function isOfData(error: unknown): error is RingspunError {
+/** True for an error that concerns a single line. Any other error would also hit the following lines. */
+export function concernsLine(error: unknown): error is RingspunError {
   const { code = '' } = error as Partial<RingspunError>
   return /^(import|key|value|expiry|number|option)-/.test(code) || code === 'too-many-siblings'
 }
 
-/** Resolves with whether the key had a value. */
+/** Resolves with whether the key had a value. The old value is read through `raw`, which does not decode it. */
 async function replace(
-  bucket: ClusterBucket<unknown>,
-  key: Entry['key'],
+  { decoded, raw }: Readonly<Record<'decoded' | 'raw', ClusterBucket<unknown>>>,
+  key: Buffer,
   versions: readonly Version[],
 ): Promise<boolean> {
-  const [{ operations }] = versions as readonly [Version]
   let existed: boolean | undefined
   await writePatiently(async () => {
-    const { context, values } = await bucket.get(key)
-    // What an earlier try has left there does not count.
-    existed ??= values.length > 0
-    if (operations === undefined) {
-      // All have seen the same, so they stay beside each other. One after the other, so the last of them is the latest.
-      for (const version of versions)
-        if ('value' in version) await bucket.put(key, version.value, { context, ...expiryOf(version) })
-    } else {
-      if (values.length > 0) await bucket.delete(key, { context })
-      for (const each of operations) await bucket.types.operate(key, each, expiryOf(versions[0] as Version))
+    const { context, count } = await raw
+      .get(key)
+      .then((old) => ({ context: old.context, count: old.values.length }))
+    // A retry may find the value of its own first attempt.
+    existed ??= count > 0
+    // Puts with the same context become siblings. They run in order, so that the last one is the newest.
+    for (const version of versions) {
+      const expiry = expiryOf(version)
+      if ('operation' in version) await decoded.types.operate(key, version.operation, expiry)
+      else {
+        const { bytes: value, encoding } = version.encoded
+        await decoded.put(key, decodeValue({ value, encoding }, 'auto'), { context, ...expiry })
+      }
     }
   })
   return existed === true
 }
 
-/** What has no expiry stays, whatever the bucket gives to other values. */
+/** A value without an expiry never expires, even in a bucket with a default `ttl`. */
 function expiryOf({ expiresAt }: Version): { readonly expiresAt: number } | { readonly ttl: number } {
   return expiresAt === 0 ? { ttl: Number.POSITIVE_INFINITY } : { expiresAt }
 }

@@ -58,11 +58,12 @@ async function expectSameBehindExport(cluster: LocalCluster, buckets: readonly s
       .sort()
   for (const bucket of buckets) {
     const lines = await linesIn(framesOfBackup(golden, bucket), bucket)
+    const bytes = lines.map((line) => Buffer.from(line))
     const name = `again-${buckets.indexOf(bucket)}`
     const imported = { written: lines.length, replaced: 0, expired: 0, reduced: 0, faults: [] }
-    expect(await importLines(cluster, name, lines)).toEqual(imported)
+    expect(await importLines(cluster, name, bytes)).toEqual(imported)
     // To import them again changes nothing.
-    expect(await importLines(cluster, name, lines)).toEqual({ ...imported, replaced: lines.length })
+    expect(await importLines(cluster, name, bytes)).toEqual({ ...imported, replaced: lines.length })
     expect(await linesIn(framesOf(backupOf(cluster, name)), name), bucket).toEqual(lines)
   }
 }

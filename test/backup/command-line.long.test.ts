@@ -28,7 +28,7 @@ test('a directory of format 3 whose program was killed is backed up and restored
   const at = (name: string) => join(folder, name)
   unpackFormat3(at('data'))
   expect(ringspun('backup', at('old.rsb'), '--dir', at('data')).status).toBe(0)
-  expect(ringspun('backup', '--check', at('old.rsb')).stdout).toMatch(/old\.rsb is whole: 2\d keys in /)
+  expect(ringspun('backup', '--check', at('old.rsb')).stdout).toMatch(/old\.rsb is valid: 2\d keys in /)
   expect(ringspun('restore', at('old.rsb'), '--dir', at('new')).status).toBe(0)
   expectRefused(ringspun('restore', at('old.rsb'), '--dir', at('new')), 78, /restore into a new directory/)
   const cluster = await openCluster({ dir: at('new'), nodes: undefined, partitions: undefined })
@@ -83,7 +83,7 @@ test('a command that is killed leaves nothing that looks whole', async () => {
       }
     }
     if (isRestore && existsSync(`${target}.part`))
-      expectRefused(ringspun(...words), 78, /new\.part exists: .* was cut short: delete it/)
+      expectRefused(ringspun(...words), 78, /new\.part exists: .* was interrupted. Delete it/)
     for (const path of [target, isRestore ? `${target}.part` : ''])
       rmSync(path || target, { recursive: true, force: true })
   }
@@ -102,7 +102,9 @@ test('the command line backs up a server by its port and by its directory, and r
 
   const made = ringspun('backup', at('shop.rsb'), '--port', String(serving.port))
   expect(made).toMatchObject({ status: 0, stderr: '' })
-  expect(made.stdout).toMatch(/^2 keys in \d buckets, .* Has every write acknowledged before 20\d\d-.*Z$/m)
+  expect(made.stdout).toMatch(
+    /^2 keys in \d buckets, .* Contains every write acknowledged before 20\d\d-.*Z$/m,
+  )
   expect(statSync(at('shop.rsb')).mode & 0o777).toBe(0o600)
   const piped = ringspun('backup', '--dir', at('data'), '-')
   expect(piped.status).toBe(0)
@@ -114,7 +116,7 @@ test('the command line backs up a server by its port and by its directory, and r
   appendFileSync(at('ann.jsonl'), '{"key":"bob"}\n')
   const importing = ['import', '--bucket', 'default', '--port', String(serving.port), at('ann.jsonl')]
   const unread = ringspun(...importing)
-  expect(unread).toMatchObject({ status: 1, stderr: 'not imported: line 2: it has no "value"\n' })
+  expect(unread).toMatchObject({ status: 1, stderr: 'not imported: line 2: the object has no "value"\n' })
   await redis.say('SELECT', '0')
   expect(await redis.say('HGET', 'ann', 'age')).toBe(null)
   truncateSync(at('ann.jsonl'), statSync(at('ann.jsonl')).size - 14)
@@ -124,6 +126,6 @@ test('the command line backs up a server by its port and by its directory, and r
 
   truncateSync(at('shop.rsb'), statSync(at('shop.rsb')).size - 1)
   const refused = ringspun('restore', at('shop.rsb'), '--dir', at('new'))
-  expectRefused(refused, 1, /shop\.rsb: the backup was cut off before its end/)
+  expectRefused(refused, 1, /shop\.rsb: the backup is truncated/)
   expect(readdirSync(folder).sort()).toEqual(['data', 'shop.rsb'])
 }, 180_000)

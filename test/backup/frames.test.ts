@@ -50,7 +50,7 @@ describe('a backup', () => {
       const kinds = frames.map(({ kind }) => kind)
       expect(kinds).toEqual(['head', 'bucket', 'objects', 'bucket', 'objects', 'bucket', 'objects', 'end'])
       expect(jsonOf(frames[5] as Frame)).toEqual({ name: 'users', properties: { n: 2 } })
-      const rows = rowsIn(inflateSync((frames[6] as Frame).contents))
+      const rows = [...rowsIn(inflateSync((frames[6] as Frame).contents))]
       expect(rows.map(({ key, object }) => [key, object.toString()])).toEqual([['\xff\0', 'eve']])
     }
   })
@@ -58,7 +58,7 @@ describe('a backup', () => {
   it('is refused wherever it is cut off', () => {
     const bytes = example()
     for (let length = 0; length < bytes.length; length++)
-      expect(() => read(bytes.subarray(0, length)), `${length} bytes`).toThrow(/is empty|was cut off/)
+      expect(() => read(bytes.subarray(0, length)), `${length} bytes`).toThrow(/is empty|is truncated/)
   })
 
   it('is refused whichever bit is flipped', () => {
@@ -80,12 +80,12 @@ describe('a backup', () => {
       expect(() => read(without)).toThrow(expect.objectContaining({ code: 'backup-invalid' }))
       from = next
     }
-    expect(() => read(Buffer.concat([bytes, bytes]))).toThrow('goes on behind its end')
+    expect(() => read(Buffer.concat([bytes, bytes]))).toThrow('has extra bytes after its end')
   })
 
   it('names what it is when it is something else', () => {
-    expect(() => read(Buffer.from('PK\x03\x04 a folder of letters'))).toThrow('is none of ringspun')
-    expect(() => read(Buffer.from('no'))).toThrow('is none of ringspun')
+    expect(() => read(Buffer.from('PK\x03\x04 a folder of letters'))).toThrow('was not written by ringspun')
+    expect(() => read(Buffer.from('no'))).toThrow('was not written by ringspun')
     expect(() => read(Buffer.from('ringspun backup 2\n'))).toThrow(/has format 2, .* reads format 1$/)
     fc.assert(fc.property(fc.uint8Array(), (bytes) => void expect(() => read(Buffer.from(bytes))).toThrow()))
   })

@@ -1,12 +1,25 @@
-// A running Redis is imported with all that ringspun has words for. The rest is named.
+// Imports from real Redis servers: everything that ringspun can represent arrives, and the rest is reported.
 
-import { expect, test } from 'vitest'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, test, vi } from 'vitest'
 import { Connection, ringspunWithin, serve, temporary } from '../cli/helpers.js'
-import { startRedis } from '../server/real-redis.js'
+import { freePort, startRedis } from '../server/real-redis.js'
 
 const redis = await startRedis()
+const restricted = await startRedis()
+const clusterNodes: { readonly port: number; readonly bus: number }[] = []
+const folder = mkdtempSync(join(tmpdir(), 'ringspun-redis-'))
+afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
+for (let at = 0; at < 3 && redis !== undefined; at++) {
+  const bus = await freePort()
+  const config = ['--cluster-config-file', join(folder, `nodes-${at}.conf`)]
+  const node = await startRedis('--cluster-enabled', 'yes', '--cluster-port', String(bus), ...config)
+  if (node !== undefined) clusterNodes.push({ port: node.port, bus })
+}
 const keys = 100_000
-/** On a machine with much other work. */
+/** Enough for a heavily loaded machine. */
 const msMax = 300_000
 
 test.skipIf(redis === undefined)(
@@ -35,7 +48,7 @@ test.skipIf(redis === undefined)(
     expect(status).toBe(1)
     expect(stderr.trimEnd().split('\n').sort()).toEqual([
       'not imported: 1 key of type list, for instance "queue"',
-      'not imported: 1 keys of database 3: add /3 to the address',
+      'not imported: 1 key in database 3: add /3 to the URL',
       expect.stringMatching(/^not imported: 2 keys of type zset, for instance "(scores|ranks)"$/),
     ])
 
@@ -57,4 +70,91 @@ test.skipIf(redis === undefined)(
     expect(seconds).toBeLessThanOrEqual(5000)
   },
   2 * msMax,
+)
+
+async function startTarget() {
+  const { port } = await serve('--dir', temporary(), '--nodes', '1', '--partitions', '4', '--memory', '32')
+  const importFrom = (url: string, ...more: readonly string[]) =>
+    ringspunWithin(msMax, 'import', url, '--bucket', 'default', '--port', String(port), ...more)
+  return { to: await Connection.open(port), importFrom }
+}
+
+test.skipIf(restricted === undefined)(
+  'a restricted user imports what it may read, and each key that cannot be imported is skipped',
+  async () => {
+    const { port } = restricted as { readonly port: number }
+    const from = await Connection.open(port)
+    await from.say('SET', 'app:plain', '1')
+    await from.say('SET', 'secret', '1')
+    await from.say('SET', 'app:forever', '1', 'PX', String(Number.MAX_SAFE_INTEGER))
+    await from.say('SETRANGE', 'app:long', String(2 ** 20), 'x')
+    await from.say('EVAL', "for at = 1, 140000 do redis.call('HSET', 'app:wide', at, 1) end", '0')
+    await from.say('ACL', 'SETUSER', 'reader', 'on', '>50%off/#', '~app:*', '+@read', '+ping', '-@dangerous')
+    await from.say('CONFIG', 'RESETSTAT')
+    const { to, importFrom } = await startTarget()
+    const { status, stdout, stderr } = importFrom(`valkey://reader:50%off/#@127.0.0.1:${port}`)
+    expect(stderr.trimEnd().split('\n').sort()).toEqual([
+      'not imported: key "app:forever": the key expires after the year 9999',
+      expect.stringMatching(/^not imported: key "app:long": the value is too large/),
+      expect.stringMatching(/^not imported: key "app:wide": the value is too large/),
+      'not imported: key "secret": this user is not allowed to read the key',
+    ])
+    expect([status, await to.say('KEYS', '*')]).toEqual([1, ['app:plain']])
+    expect(stdout).toContain('INFO is not available')
+    // The oversized values were never fetched.
+    const fetches = String(await from.say('INFO', 'commandstats')).match(/cmdstat_(get|hgetall):calls=\d+/g)
+    expect(fetches).toEqual(['cmdstat_get:calls=1'])
+    const url = `redis://reader:hunter2@127.0.0.1:${port}`
+    for (const ended of [
+      importFrom(url),
+      importFrom(url.replace('redis', 'reids')),
+      importFrom(url, 'extra'),
+    ]) {
+      expect(ended.status).toBeGreaterThan(1)
+      expect(ended.stdout + ended.stderr).not.toContain('hunter2')
+    }
+  },
+  msMax,
+)
+
+test.skipIf(clusterNodes.length < 3)(
+  'a Redis Cluster is imported from all its primaries, or the import says why it is incomplete',
+  async () => {
+    const nodes = await Promise.all(clusterNodes.map(({ port }) => Connection.open(port)))
+    const [first, second] = nodes as [Connection, Connection]
+    for (const [at, { port, bus }] of clusterNodes.entries()) {
+      await nodes[at]?.say(
+        'CLUSTER',
+        'ADDSLOTSRANGE',
+        String(at * 6000),
+        String(Math.min(at * 6000 + 5999, 16_383)),
+      )
+      await first.say('CLUSTER', 'MEET', '127.0.0.1', String(port), String(bus))
+    }
+    for (const node of nodes)
+      await vi.waitFor(
+        async () => expect(await node.say('CLUSTER', 'INFO')).toContain('cluster_state:ok'),
+        60_000,
+      )
+    const names = Array.from({ length: 1000 }, (_, at) => `user:${at}`)
+    await Promise.all(names.map((name) => Promise.any(nodes.map((node) => node.say('SET', name, name)))))
+    const { to, importFrom } = await startTarget()
+    const seed = `127.0.0.1:${clusterNodes[1]?.port}`
+    const whole = importFrom(`redis://${seed}`)
+    expect(whole).toMatchObject({
+      status: 0,
+      stderr: '',
+      stdout: expect.stringMatching(/^1,000 keys imported/),
+    })
+    expect(await to.say('MGET', ...names)).toEqual(names)
+
+    await second.say('ACL', 'SETUSER', 'reader', 'on', '>pw', '~*', '+@read', '+ping')
+    const blind = importFrom(`redis://reader:pw@${seed}`)
+    expect(blind).toMatchObject({ status: 69, stderr: expect.stringContaining('CLUSTER SLOTS') })
+
+    await first.say('CLUSTER', 'SETSLOT', '0', 'MIGRATING', String(await second.say('CLUSTER', 'MYID')))
+    const moving = importFrom(`redis://${seed}`, '--dry-run')
+    expect(moving).toMatchObject({ status: 1, stderr: expect.stringContaining('resharding') })
+  },
+  msMax,
 )

@@ -131,7 +131,10 @@ describe('what cannot be read is refused by its line', () => {
       'FILE, line 5: the row has 5 cells, and the table has 4 columns: quote a key that contains a separator',
     ],
     [table('3,"c"d,30,get'), 'FILE, line 5: text follows the closing quote of a cell'],
-    [table('3,"c,30,get'), 'FILE, line 5: a quoted cell begins here and has no end'],
+    [
+      table('3,"c,30,get'),
+      'FILE, line 5: a quoted cell starts here and is never closed (the row extends to line 6)',
+    ],
     // Without a header, a title is left out, and a broken row is not.
     [
       'May\n1,2,c,d,30,get\n1,a,10,get\n2,b,5,get\n3,c,7,get',
@@ -141,10 +144,7 @@ describe('what cannot be read is refused by its line', () => {
     ['a\0b\n\0\0\n', 'FILE: is not a text file'],
     ['PK\x03\x04', 'FILE: is a spreadsheet or a zip archive: save it as CSV, or unpack it'],
     [`a\n${'x'.repeat(70_000)}\n`, 'FILE, line 2: the key has 70000 bytes, and 65536 are the most'],
-    [
-      `a\n${'x'.repeat(200_000)}`,
-      'FILE, line 2: the line has more than 131072 characters: put each row on a line of its own',
-    ],
+    [`a\n${'x'.repeat(200_000)}`, 'FILE, line 2: the row is longer than the limit of 131072 bytes'],
   ])('%#', async (content, reason) => {
     expect(await refusalOf(content)).toBe(`trace-invalid: ${reason}`)
   })

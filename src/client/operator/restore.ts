@@ -1,11 +1,15 @@
-// Makes a new data directory of a backup. Its objects come in as those of another host do: merged with nothing, so that versions, clocks
-// and contexts stay what they were.
+// Fills a new data directory from a backup. Objects are merged in like those from another host, so their
+// versions, clocks and contexts are preserved.
+//
+// Invariant: if a bucket or a value does not fit the requested cluster, the restore fails before it writes
+// any object, and the error names that bucket or value.
 
 import { type BackupBucket, type BackupHead, type BackupRow, rowsIn } from '../../backup/contents.js'
-import type { RingspunError } from '../../base/errors.js'
+import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
+import { objectBytesMaxOf } from '../../buffer/layout.js'
 import { now, setTimeout } from '../../runtime/threads/clock.js'
 import { openDataDirectory } from '../../storage/data-directory.js'
 import { version } from '../../version.js'
@@ -15,27 +19,44 @@ import type { BucketOptions, ClusterOptions } from '../api.js'
 import { mergeObject } from '../bucket/make-put.js'
 import { isPassing } from '../bucket/tally.js'
 import type { LocalCluster } from '../cluster.js'
+import { describe } from '../keys.js'
 import { openCluster } from '../open-cluster.js'
+import { checkClusterOptions } from '../options.js'
 import { keptOptions } from './backup.js'
 
-/** Objects that are written at the same time. */
-const writtenAtOnce = 512
+const concurrentWrites = 512
+const MiB = 1024 * 1024
 
 export type RestoreOptions = Pick<ClusterOptions, 'nodes' | 'partitions' | 'memory' | 'log'>
 
-/** `dir` does not exist. Options that are left out are those of the backup. */
+/** A bucket of a backup, with its largest object. The key is a binary string. */
+export interface BucketSurvey extends BackupBucket {
+  readonly largest: { readonly key: string; readonly bytes: number }
+}
+
+/** `dir` is missing or empty. Options that are left out are taken from the backup. */
 export async function beginRestore(
   dir: string,
   { hash, seed, options: kept }: BackupHead,
+  buckets: readonly BucketSurvey[],
   given: RestoreOptions,
 ): Promise<Restore> {
-  const options = { ...keptOptions(kept), ...given }
-  const { nodes, partitions } = options
-  openDataDirectory(dir, { nodes, partitions, hash, seed }, version).close()
-  return new Restore(await openCluster({ ...fitting(options), dir }))
+  const options = { ...fitting({ ...keptOptions(kept), ...given }), dir }
+  const { nodes, memory } = checkClusterOptions(options)
+  const misfits = buckets.flatMap((bucket) => misfitsOf(bucket, nodes, memory))
+  if (misfits.length > 0) throw cannotRestore(misfits)
+  openDataDirectory(dir, { nodes, partitions: options.partitions, hash, seed }, version).close()
+  const cluster = await openCluster(options)
+  try {
+    for (const bucket of buckets) createBucket(cluster, bucket)
+  } catch (error) {
+    await cluster.close().catch(() => {})
+    throw error
+  }
+  return new Restore(cluster)
 }
 
-/** The defaults of the backup's buckets, for fewer nodes than their n. Those that were set for a bucket must fit as they are. */
+/** Lowers the cluster's defaults to fit fewer nodes or less memory. A bucket's own settings never change. */
 function fitting(options: ClusterOptions): ClusterOptions {
   const { nodes = limits.nodesMax, n = nodes, r = n, w = n, dw = w } = options
   const { memory = Number.POSITIVE_INFINITY, valueBytesMax = 1 } = options
@@ -44,29 +65,75 @@ function fitting(options: ClusterOptions): ClusterOptions {
   return { ...options, ...fitted, valueBytesMax: Math.min(valueBytesMax, Math.floor(memory / 16)) }
 }
 
+/** A node accepts merged objects of up to twice the usual size, less the room for a key (runtime/turn.ts). */
+const keyMarginBytes = 70_000
+
+function misfitsOf({ name, properties, largest }: BucketSurvey, nodes: number, memory: number): string[] {
+  const misfits: string[] = []
+  const quorum = ['n', 'r', 'w', 'dw'].find(
+    (each) => Number.isInteger(properties[each]) && Number(properties[each]) > nodes,
+  )
+  if (quorum !== undefined) {
+    const needed = Number(properties[quorum])
+    misfits.push(`bucket ${name} has ${quorum} = ${needed} and needs --nodes ${needed} or more`)
+  }
+  const room = 2 * objectBytesMaxOf(memory)
+  if (largest.bytes + keyMarginBytes > room) {
+    const needed = Math.ceil(((largest.bytes + keyMarginBytes) / room) * (memory / MiB))
+    const value = `${describeKey(largest.key, name)} has ${largest.bytes} bytes`
+    misfits.push(`${value} and needs --memory ${needed} or more`)
+  }
+  return misfits
+}
+
+function describeKey(key: string, bucket: string): string {
+  return `key ${describe(Buffer.from(key, 'latin1').toString())} in bucket ${bucket}`
+}
+
+const misfitsShownMax = 10
+
+function cannotRestore(misfits: readonly string[]): RingspunError {
+  const more = misfits.length > misfitsShownMax ? `; and ${misfits.length - misfitsShownMax} more` : ''
+  const reason = `the backup does not fit this cluster: ${misfits.slice(0, misfitsShownMax).join('; ')}${more}`
+  return new RingspunError('option-invalid', reason)
+}
+
+function createBucket(cluster: LocalCluster, { name, properties }: BackupBucket): void {
+  // The bucket gets its home back when an application opens the directory with that home.
+  const { home: _home, ...own } = properties as BucketOptions<unknown>
+  try {
+    cluster.storedBucket(name, own)
+  } catch (error) {
+    const isMemory = error instanceof RingspunError && error.details['option'] === 'memory'
+    throw naming(`bucket ${name}${isMemory ? ' with this --memory and --nodes' : ''}`, error)
+  }
+}
+
+function naming(subject: string, error: unknown): unknown {
+  if (!(error instanceof RingspunError)) return error
+  return new RingspunError(error.code, `cannot restore ${subject}: ${error.message}`, error.details, error)
+}
+
 export class Restore {
   private readonly cluster: LocalCluster
-  private bucket = ''
 
   constructor(cluster: LocalCluster) {
     this.cluster = cluster
   }
 
-  beginBucket({ name, properties }: BackupBucket): void {
-    // A bucket gets its home again from the application that opens the directory with one.
-    const { home: _home, ...own } = properties as BucketOptions<unknown>
-    this.cluster.storedBucket(name, own)
-    this.bucket = name
+  /** Writes the objects of a decompressed frame. */
+  async add(bucket: string, bytes: Uint8Array): Promise<void> {
+    const rows: BackupRow[] = []
+    const write = (row: BackupRow) =>
+      this.write(bucket, row).catch((error: unknown) => {
+        throw naming(describeKey(row.key, bucket), error)
+      })
+    for (const row of rowsIn(bytes))
+      if (rows.push(row) === concurrentWrites) await Promise.all(rows.splice(0).map(write))
+    await Promise.all(rows.map(write))
   }
 
-  /** Of the bucket that was begun last. `bytes`: of a frame, decompressed. */
-  async add(bytes: Uint8Array): Promise<void> {
-    const rows = rowsIn(bytes)
-    for (let at = 0; at < rows.length; at += writtenAtOnce)
-      await Promise.all(rows.slice(at, at + writtenAtOnce).map((row) => this.write(row)))
-  }
-
-  /** All is on disk when it resolves. */
+  /** Everything is on disk when this resolves. */
   async end(): Promise<void> {
     await this.cluster.admin.flush()
     await this.cluster.close()
@@ -76,15 +143,15 @@ export class Restore {
     await this.cluster.close().catch(() => {})
   }
 
-  private async write({ key: text, object: stored }: BackupRow): Promise<void> {
+  private async write(bucket: string, { key: text, object: stored }: BackupRow): Promise<void> {
     const { core, options } = this.cluster
-    const key = (bucketPrefix(this.bucket) + text) as Key
+    const key = (bucketPrefix(bucket) + text) as Key
     const hash = core.hash(key)
     const object = decodeObject(stored, hash)
     const n = Math.min(copiesOf(object), options.nodes)
     const placed = n === copiesOf(object) ? object : withPlace(object, false, n)
     if (object.siblings.some(({ type }) => type !== undefined)) await core.declareTypes()
-    const { conflicts } = core.propertiesOf(this.bucket)
+    const { conflicts } = core.propertiesOf(bucket)
     const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'disk', clockEntriesMax } as const
     const encoded = encodeObject(placed, hash)
     await writePatiently(() => mergeObject(core, { key, hash }, encoded, needs))
@@ -95,7 +162,7 @@ const clockEntriesMax = limits.clockEntriesCeiling
 const pauseMsMax: Millis = 500
 const triesMsMax: Millis = 60_000
 
-/** For a write that does no harm when it happens twice. Mostly it fails because the disk is slower than its file is read. */
+/** Retries an idempotent write. The usual cause of a failure is input that arrives faster than the disk. */
 export async function writePatiently<T>(write: () => Promise<T>): Promise<T> {
   const until = now() + triesMsMax
   for (let pauseMs = 1; ; pauseMs = Math.min(pauseMsMax, 2 * pauseMs)) {

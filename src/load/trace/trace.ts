@@ -6,17 +6,17 @@ import { closest } from '../../base/closest.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import {
-  type Fault,
   type Layout,
+  peekSample,
   type Row,
   readRows,
-  readText,
   type Sample,
   sampleOf,
   sampleRows,
   shown,
   utf8Of,
 } from '../../exchange/rows.js'
+import { type Fault, readText } from '../../exchange/text.js'
 
 export interface TraceOptions {
   /** Names of the columns, such as `time.key.size`. Undefined: by the header, or by their look. */
@@ -90,10 +90,12 @@ export async function loadTrace(file: string, options: TraceOptions): Promise<Tr
   }
   const trace = new Trace()
   let requests = 0
-  const find = (beginning: string) => findLayout(beginning, columns, fault)
-  for await (const { layout, rows } of readRows(readText(file, encoding, fault), find, fault)) {
-    if (requests === 0 && layout.note !== undefined) trace.notes.push(`${file}: ${layout.note}`)
+  const text = await peekSample(readText(file, encoding, fault))
+  const layout = findLayout(sampleOf(text, fault), columns, fault)
+  if (layout.note !== undefined) trace.notes.push(`${file}: ${layout.note}`)
+  for await (const rows of readRows(text.all, layout)) {
     for (const row of rows) {
+      if (row.error !== undefined) throw fault(row.line, row.error)
       if (row.line < layout.firstLine) continue
       if (requests === requestsMax) {
         trace.notes.push(`${file} has more than ${requestsMax} requests: the run uses the first of them`)
@@ -243,21 +245,26 @@ const headerLineMax = 10
 const alikePercentMin = 50
 const alikePairsPercentMin = 80
 
-/** Of a line, or of the lines of a quoted cell. */
-const charactersMax = 2 * limits.keyBytesMax
+const rowBytesMax = 2 * limits.keyBytesMax
 
-/** `beginning` is that of the file, or all of it. `named` is what the user says of the columns. */
-function findLayout(beginning: string, named: string | undefined, fault: Fault): TraceLayout {
-  const sample = sampleOf(beginning, fault)
-  const { lineEnd, told } = sample
+/** The rows above the first malformed one, which is refused when it is read. */
+function wellFormedRows(sample: Sample, separator: Layout['separator']): readonly Row[] {
+  const rows = sampleRows(sample, { separator, rowBytesMax })
+  const end = rows.findIndex(({ error }) => error !== undefined)
+  return end < 0 ? rows : rows.slice(0, end)
+}
+
+/** `named` is the value of the option `columns`. */
+function findLayout(sample: Sample, named: string | undefined, fault: Fault): TraceLayout {
+  const { declared } = sample
   const columns = named === undefined ? undefined : columnsOfNames(named)
-  const candidates = columns?.count === 1 ? [] : told === undefined ? separators : [told]
+  const candidates = columns?.count === 1 ? [] : declared === undefined ? separators : [declared]
   const tables = candidates.flatMap((separator) => {
-    const table = tableOf(sampleRows(sample, { lineEnd, separator, charactersMax }, fault))
+    const table = tableOf(wellFormedRows(sample, separator))
     return table === undefined ? [] : [{ separator, ...table }]
   })
   const table = tables.find(({ header }) => header !== undefined) ?? tables[0]
-  if (table === undefined) return oneKeyPerLine(sample, fault)
+  if (table === undefined) return oneKeyPerLine(sample)
   const { separator, header, rows, firstLine } = table
   const found = columns ?? header ?? columnsOfLook(rows)
   if (found === undefined) {
@@ -267,7 +274,7 @@ function findLayout(beginning: string, named: string | undefined, fault: Fault):
     throw fault(firstLine, reason)
   }
   const note = columns === undefined && header === undefined ? noteOn(found) : undefined
-  return { lineEnd, separator, charactersMax, columns: found, firstLine, note }
+  return { separator, rowBytesMax, columns: found, firstLine, note }
 }
 
 function noteOn({ key, size, operation }: Columns): string {
@@ -279,9 +286,9 @@ function noteOn({ key, size, operation }: Columns): string {
   return `without a header, its look tells: ${parts.join(', ')}`
 }
 
-function oneKeyPerLine(sample: Sample, fault: Fault): TraceLayout {
-  const layout = { lineEnd: sample.lineEnd, separator: undefined, charactersMax }
-  const hasHeader = columnsOfHeader(sampleRows(sample, layout, fault)[0]?.cells ?? []) !== undefined
+function oneKeyPerLine(sample: Sample): TraceLayout {
+  const layout = { separator: undefined, rowBytesMax }
+  const hasHeader = columnsOfHeader(wellFormedRows(sample, undefined)[0]?.cells ?? []) !== undefined
   const columns = { count: 1, key: 0, size: undefined, operation: undefined }
   return { ...layout, columns, firstLine: hasHeader ? 2 : 1, note: undefined }
 }

@@ -6,9 +6,8 @@ import type { Cluster } from '../../client/api.js'
 import type { RangeOptions } from '../../client/api-listings.js'
 import type { JoinOptions } from '../../client/api-operator.js'
 import type { Comparison, Explanation } from '../../client/api-reports.js'
-import type { WithDatabases } from '../../client/databases.js'
 import { backupAside } from '../../client/operator/write-backup.js'
-import { importLines } from '../../exchange/import-lines.js'
+import { type ImportTarget, importLines, rulesOf, splitLines } from '../../exchange/import-lines.js'
 import { fromJson, parseJson } from '../../exchange/json-values.js'
 import { within } from '../../runtime/threads/within.js'
 import { ok, type Reply } from '../resp/reply.js'
@@ -193,10 +192,15 @@ async function backup(session: Session, args: Arguments): Promise<Reply> {
   return null
 }
 
-/** RS.IMPORT bucket part ...: the parts are joined to lines as `ringspun export` writes them. */
+/**
+ * RS.IMPORT bucket [part ...] joins the parts and writes the lines, which are in the format of `ringspun
+ * export`. Without parts, it replies with the rules that the lines have to follow.
+ */
 async function importEntries({ server }: Session, args: Arguments): Promise<Reply> {
-  const lines = Buffer.concat(args.slice(2)).toString().split('\n')
-  return JSON.stringify(await importLines(server.cluster as Cluster & WithDatabases, String(args[1]), lines))
+  const cluster = server.cluster as Cluster & ImportTarget
+  const bucket = String(args[1])
+  if (args.length === 2) return JSON.stringify(rulesOf(cluster, bucket))
+  return JSON.stringify(await importLines(cluster, bucket, splitLines(Buffer.concat(args.slice(2)))))
 }
 
 export const adminCommands: readonly Command[] = [
@@ -211,6 +215,6 @@ export const adminCommands: readonly Command[] = [
   { name: 'rs.hints', arity: -1, order: 'alone', flags: ['admin'], run: hints },
   { name: 'rs.verify', arity: -1, order: 'alone', flags: ['admin'], run: verify },
   { name: 'rs.backup', arity: -1, order: 'alone', flags: ['admin'], run: backup },
-  { name: 'rs.import', arity: -3, order: 'alone', flags: ['admin'], run: importEntries },
+  { name: 'rs.import', arity: -2, order: 'alone', flags: ['admin'], run: importEntries },
   { name: 'rs.repair', arity: -1, order: 'alone', flags: ['admin'], run: repair },
 ]
