@@ -36,6 +36,8 @@ const actions = [
   'replace-with-counter',
   'replace-with-map',
   'replace-with-set',
+  // Several operations, applied in order (sequence.ts).
+  'sequence',
 ] as const
 
 export type Action = (typeof actions)[number]

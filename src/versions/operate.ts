@@ -5,6 +5,7 @@
 import type { Millis, NodeId } from '../base/units.js'
 import { apply, type Made, type Present, type Refused, withExpiry } from '../types/apply.js'
 import { encodeResult, type Operation } from '../types/operation.js'
+import { encodeOutcomes, type StepOutcome, stepsOf } from '../types/sequence.js'
 import { isEmptied } from '../types/typed-value.js'
 import { latestOf } from './merge.js'
 import { codecOf, withMode } from './mode.js'
@@ -42,6 +43,7 @@ export function operate(
   operation: Operation | 'expire',
   options: OperateOptions,
 ): Operated | Refused {
+  if (operation !== 'expire' && operation.action === 'sequence') return operateAll(local, operation, options)
   const { dot, stamp, wall, conflicts } = options
   const present = local && presentOf(local, wall)
   const made =
@@ -65,6 +67,30 @@ export function operate(
   const context = local && contextOf(local)
   const object = write(local, context, sibling, conflicts, stampSeconds(stamp), options.clockEntriesMax)
   return { object, result: made.result }
+}
+
+/**
+ * Each step that changes the value takes the next timestamp, and only the last version is stored. If the key is
+ * absent and stays so, there is no object to answer with. The sequence is then refused as a whole, as
+ * 'unchanged' only if that is true of every step.
+ */
+function operateAll(
+  local: StoredObject | undefined,
+  sequence: Operation,
+  options: OperateOptions,
+): Operated | Refused {
+  let object = local
+  let { stamp } = options
+  const outcomes = stepsOf(sequence).map(({ operation, expires }): StepOutcome => {
+    const operated = operate(object, operation, { ...options, stamp, expires })
+    if ('refused' in operated) return operated
+    if (operated.object !== object) stamp++
+    object = operated.object
+    return { result: operated.result as Uint8Array }
+  })
+  if (object !== undefined) return { object, result: encodeOutcomes(outcomes) }
+  const refusals = outcomes as Refused[]
+  return refusals.find(({ refused }) => refused !== 'unchanged') ?? { refused: 'unchanged', count: 0n }
 }
 
 function expired(present: Present, options: OperateOptions): Made {

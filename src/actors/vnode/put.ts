@@ -341,6 +341,8 @@ function operatedVersion(
     random: () => turn.random(),
   })
   if ('refused' in operated) return refusalOf(operated)
+  // A sequence of operations uses one timestamp per step.
+  state.lastStamp = Math.max(stamp, latestOf(operated.object).stamp)
   return { ...operated, context: contextOf(operated.object) }
 }
 

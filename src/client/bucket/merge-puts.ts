@@ -4,8 +4,11 @@
 // Invariant: the stored value and every response are the same as if the puts had run one after the other with
 // no other writer in between.
 
-import type { Put, PutAnswered, PutFailed } from '../../protocol/write.js'
+import { refusalCodes } from '../../actors/vnode/put.js'
+import { crc32 } from '../../base/crc.js'
+import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
+import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../types/sequence.js'
 
 type Outcome = PutAnswered | PutFailed
 
@@ -19,7 +22,8 @@ export interface Merger {
 
 /** Undefined if nothing can be merged with this put. */
 export function mergerFor(first: Put): Merger | undefined {
-  return isOverwrite(first) ? new Overwrites(first) : undefined
+  if (isOverwrite(first)) return new Overwrites(first)
+  return isStep(first) ? new Operations(first) : undefined
 }
 
 /** True if two puts go to the same generation of the key and ask for the same guarantees. */
@@ -32,6 +36,10 @@ function haveSameNeeds(a: Put, b: Put): boolean {
 function isOverwrite({ change, conflicts, condition, keepExpiry, returnPrevious, context }: Put): boolean {
   const isBlind = condition === 'none' && !keepExpiry && !returnPrevious && context === undefined
   return isBlind && conflicts === 'last-write-wins' && (change === 'value' || change === 'delete')
+}
+
+function isStep({ change, value }: Put): boolean {
+  return change === 'operation' && mayBeStep(value)
 }
 
 function answerLike(
@@ -77,6 +85,55 @@ class Overwrites implements Merger {
       )
       existed = change === 'value' && (expires === 0 || expires > at)
       return answer
+    })
+  }
+}
+
+/** Larger operations gain little from sharing a request. */
+const sequenceBytesMax = 64 * 1024
+
+/** Operations on a counter, map or set travel as one sequence, which the decider applies in order. */
+class Operations implements Merger {
+  private readonly first: Put
+  private readonly puts: Put[]
+  private bytes: number
+
+  constructor(first: Put) {
+    this.first = first
+    this.puts = [first]
+    this.bytes = first.value.length
+  }
+
+  add(put: Put): boolean {
+    const hasRoom = this.puts.length < sequenceLengthMax && this.bytes + put.value.length <= sequenceBytesMax
+    if (!hasRoom || !isStep(put) || !haveSameNeeds(this.first, put)) return false
+    this.puts.push(put)
+    this.bytes += put.value.length
+    return true
+  }
+
+  merged(): Put {
+    const { first } = this
+    const value = encodeSequence(this.puts)
+    return new ClientPut(
+      first,
+      first,
+      { value, encoding: 0, checksum: crc32(value, first.hash) },
+      first,
+      first,
+    )
+  }
+
+  split(outcome: Outcome): readonly Outcome[] | undefined {
+    if (outcome.type === 'put-failed') {
+      const { refused } = outcome.details
+      const mayDiffer = refused === undefined ? outcome.code === 'value-too-large' : refused !== 'unchanged'
+      return mayDiffer ? undefined : this.puts.map(() => outcome)
+    }
+    return decodeOutcomes(outcome.result as Uint8Array).map((each): Outcome => {
+      if (!('refused' in each)) return answerLike(outcome, each)
+      const { refused, count } = each
+      return { type: 'put-failed', code: refusalCodes[refused], details: { refused, number: String(count) } }
     })
   }
 }
