@@ -9,9 +9,6 @@ import type { Millis, RequestId } from '../base/units.js'
 import type { RowsRead } from '../protocol/pages.js'
 import type { RowsWanted, Turn } from './actor.js'
 
-/** Hinted handoff starts a new round if a page has not been delivered within this time. */
-export const pageMsMax: Millis = 10_000
-
 export interface PageWalk {
   readonly of: 'objects' | 'hints'
   /** The partitions, or the owners of hints, that are left. The first one is being read. */

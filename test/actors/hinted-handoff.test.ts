@@ -45,6 +45,7 @@ function start() {
       return clock.now
     },
     incarnation: 1,
+    travelMsMax: 60_000,
     objectBytesMax: 1e6,
     mergedBytesMax: 1e6,
     overloaded: false,
@@ -109,6 +110,21 @@ function startEmpty() {
   expect(world.state.owners.size).toBe(0)
   return world
 }
+
+it('a page that takes half a minute is delivered instead of being requested again', () => {
+  const { clock, store, receive, pagesFor, answer, sent } = startEmpty()
+  const hint = store(2, 'a')
+  clock.now += 200
+  receive({ type: 'hints-due' })
+  const page = pagesFor(2).at(-1) as RowsWanted
+  for (let i = 0; i < 150; i++) {
+    clock.now += 200
+    receive({ type: 'hints-due' })
+  }
+  expect(pagesFor(2).at(-1)).toBe(page)
+  answer(page, [hint])
+  expect(sent.at(-1)).toMatchObject({ to: { node: 2 }, message: { type: 'replicate' } })
+})
 
 describe('a delivery round for an owner that has left the cluster', () => {
   it('waits for a slow page, as for any other owner', () => {

@@ -17,7 +17,7 @@ import { preferenceList } from '../../ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../ring/ring.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
-import { askPage, awaitsPage, hasEnded, newWalk, pageMsMax, takePage } from '../page-walk.js'
+import { askPage, awaitsPage, hasEnded, newWalk, takePage } from '../page-walk.js'
 import {
   type Delivery,
   type DeliveryRound,
@@ -31,6 +31,8 @@ import {
 
 /** Time between two checks for owners that are healthy again. */
 const checkEveryMs: Millis = 200
+/** A new round starts if the hints of a page are not acknowledged within this time. */
+const deliveryMsMax: Millis = 10_000
 
 /** Sets the timer of `hints-due`, if there is an owner to deliver to. An earlier timer stays. */
 export function armDelivery(state: HintedHandoffState, turn: Turn, delay: Millis = checkEveryMs): void {
@@ -49,9 +51,9 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
   state.deliveryDue = 0
   for (const [owner, hints] of state.owners) {
     const { round } = hints
-    const isCutShort =
-      round !== undefined &&
-      (generationOf(state, owner) !== round.generation || turn.now > round.walk.askedAt + pageMsMax)
+    // The host answers every page, however slow its disk is. Only deliveries can be lost.
+    const isLate = round?.walk.request === 0 && turn.now > round.pageAt + deliveryMsMax
+    const isCutShort = round !== undefined && (generationOf(state, owner) !== round.generation || isLate)
     if (isCutShort) endRound(state, owner, hints)
     if (hints.round === undefined && isDeliverable(state, owner)) beginRound(state, owner, hints, turn)
   }
@@ -64,6 +66,7 @@ function beginRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints,
     generation: generationOf(state, owner),
     walk: newWalk('hints', [owner], turn.now),
     rewritten: new Set(),
+    pageAt: turn.now,
     unanswered: 0,
     found: 0,
     failed: 0,
@@ -102,6 +105,7 @@ export function rowsRead(state: HintedHandoffState, envelope: Envelope, message:
     if (round === undefined || !awaitsPage(round.walk, envelope.request) || ring === undefined) continue
     if (message.failed) return endRound(state, owner, hints)
     takePage(round.walk, message)
+    round.pageAt = turn.now
     round.found += message.rows.length
     for (const row of message.rows) {
       // No request reads a cleared key any more.
@@ -135,7 +139,7 @@ function deliver(
     { type: 'replicate', key, hash, object, level: 'disk' },
     request,
     // A copy must not arrive long after it was read (docs/internals/reaping.md). It was read at `askedAt` or later.
-    round.walk.askedAt + pageMsMax,
+    round.walk.askedAt + Math.max(deliveryMsMax, turn.travelMsMax),
   )
 }
 

@@ -32,6 +32,8 @@ export interface DeliveryRound {
   readonly walk: PageWalk
   /** Hints stored since the page was asked for: the page may show an earlier state of them. */
   readonly rewritten: Set<Key>
+  /** When the current page arrived from the store. */
+  pageAt: Millis
   unanswered: number
   found: number
   failed: number
