@@ -316,7 +316,11 @@ export class Journal {
       const current = memory.handOut(key, hash)
       if (current !== undefined) take(key, hash, current.value, current.token, current.stored)
     }
-    const room = Math.min(this.flush.portion(now), limits.batchOperationsMax - deletions.size - taken.length)
+    // A single row would send the whole batch to RocksDB, which is slower than the redo log. A batch that
+    // responses wait for therefore takes rows only when enough of them are due.
+    const defersRows = batch.gates.length > 0 && taken.length === 0 && !this.flush.wantsBatch(now)
+    const portion = defersRows ? 0 : this.flush.portion(now)
+    const room = Math.min(portion, limits.batchOperationsMax - deletions.size - taken.length)
     if (room > 0) memory.handOutNext(room, limits.batchBytesMax, take, this.flush.since)
     batch.endsFlush = this.flush.isLastBatch
   }

@@ -22,6 +22,12 @@ const headBytes = 28
 const bytesKept = 4 * 1024 * 1024
 /** Free files that are kept for reuse, at least. More while more files are in use. */
 const freeMin = 2
+/**
+ * An fsync of a file that grows is slow, because it must write the file's size too. The log therefore moves
+ * on to a prepared file after one fsync for this many bytes of a file's size: 1,024 fsyncs by default.
+ */
+const preparedBytesPerSync = 8 * 1024
+const growingSyncsMin = 4
 
 interface Head {
   readonly generation: number
@@ -174,6 +180,8 @@ export class EntryLog {
   /** The segment during which the next file was last prepared. */
   private preparedFor: Segment | undefined
   private isPreparing = false
+  /** The number of fsyncs of the current file, or undefined if that file has its full size already. */
+  private growingSyncs: number | undefined
   private closing: (() => void) | undefined
   private generation = 0
   /** The last generation of earlier lives. */
@@ -258,6 +266,7 @@ export class EntryLog {
     segment.end += length
     segment.last = number
     this.last = number
+    if (syncsAll && this.growingSyncs !== undefined) this.growingSyncs++
     const isAlone = syncsAll && this.isSynced
     if (!isAlone) this.unsynced.add(file)
     file.write(viewOf(bytes, 0, length), at, isAlone, (error) => {
@@ -269,10 +278,14 @@ export class EntryLog {
 
   private segmentFor(length: number): Segment {
     const { current, fileBytes } = this
-    if (current !== undefined && current.end + length <= fileBytes) {
-      if (current.end > fileBytes / 2) this.prepare(current)
+    const wantsPrepared =
+      (this.growingSyncs ?? 0) >= Math.max(growingSyncsMin, fileBytes / preparedBytesPerSync)
+    const movesEarly = wantsPrepared && this.free.length > 0
+    if (current !== undefined && current.end + length <= fileBytes && !movesEarly) {
+      if (current.end > fileBytes / 2 || wantsPrepared) this.prepare(current)
       return current
     }
+    this.growingSyncs = this.free.length > 0 ? undefined : 0
     const file = this.free.pop() ?? this.files.open(this.nextFile++)
     if (current !== undefined && !this.unsynced.has(current.file)) current.file.close()
     this.generation++

@@ -96,6 +96,20 @@ const trim = (left: number): Step => ({ do: 'trim', left })
 const oneEntry = 60
 const lucks = Array.from({ length: 64 }, (_, luck) => luck + 1)
 
+it('moves to a prepared file after some fsyncs, long before its first file is full', async () => {
+  const world = new LoggedWorld(64 * 1024, 0)
+  const synced = (count: number) => Array.from({ length: count }, () => [record('disk'), settle]).flat()
+  await world.live(synced(8))
+  expect(world.disk.count).toBe(1)
+  for (const step of synced(40)) await world.take(step)
+  const { files } = world.disk
+  const [first, second] = files.numbers().map((number) => files.length(number))
+  expect([world.disk.count, second]).toEqual([2, 64 * 1024])
+  expect(first).toBeLessThan(1024)
+  await world.crash({ kind: 'power', kept: 0 })
+  await world.live([])
+})
+
 describe('a power cut', () => {
   it('that loses an entry and keeps the next one is no damage', async () => {
     for (const luck of lucks) {
