@@ -1,92 +1,90 @@
-// How many jobs a second do BullMQ's queues add and process, on ringspun and on a Redis that syncs each write? By turns, `--rounds`
-// (default 5) of `--jobs` (default 2,000) each, with 64 at once and one by one.
+// How many jobs per second does BullMQ add and process, on ringspun and on a Redis that syncs every write?
+// The two alternate for `--rounds` rounds (default 5) of `--jobs` jobs (default 5,000), after `--warm-up`
+// rounds (default 4): each of ringspun's threads must compile its own code first.
 
 import * as bull from 'bullmq'
 import { bullmq } from '../dist/adapters/bullmq.js'
 import { Cluster } from '../dist/index.js'
-import { freePorts, startProgram, until } from './stores/program.mjs'
-import { diskDirectory, median, table } from './tools.mjs'
+import { openRedisDurable } from './stores/redis.mjs'
+import { alternate, diskDirectory, priced, ratio, ratioText, table } from './tools.mjs'
 
 export async function run({ options }) {
-  const jobs = Number(options.jobs ?? 2_000)
+  const jobs = Number(options.jobs ?? 5_000)
   const { dir, remove } = diskDirectory(options.dir)
   const cluster = await Cluster.open({ dir: `${dir}/data`, nodes: 3, log: () => {} })
-  const redis = await startRedis(dir)
-  const stores = {
-    ringspun: [bull.withBackend(await bullmq(cluster)), {}],
-    ...(redis && { redis: redis.classes }),
-  }
-  const results = {}
+  const redis = await openRedisDurable(dir)
+  let results
   try {
-    for (let round = 0; round < Number(options.rounds ?? 5); round++)
-      for (const [store, [classes, connection]] of Object.entries(stores)) {
-        const rates = await ratesOf(classes, connection, `bench-${round}`, jobs)
-        for (const [what, rate] of Object.entries(rates)) {
-          results[what] ??= {}
-          results[what][store] ??= []
-          results[what][store].push(Math.round(rate))
-        }
-      }
+    const stores = [{ classes: bull.withBackend(await bullmq(cluster)), connection: {}, pids: [] }]
+    if (redis !== undefined) {
+      const { host, port } = redis.client.options
+      stores.push({ classes: bull, connection: { host, port, maxRetriesPerRequest: null }, pids: redis.pids })
+    }
+    let round = 0
+    const contestants = stores.map((store) => ({ run: () => runRound(store, `bench-${round++}`, jobs) }))
+    results = await alternate(contestants, Number(options.rounds ?? 5), Number(options['warm-up'] ?? 4))
   } finally {
     await cluster.close()
-    await redis?.stop()
+    await redis?.close()
     remove()
   }
-  const rows = Object.entries(results).map(([what, by]) => ({
-    what,
-    ...Object.fromEntries(Object.entries(by).map(([store, rates]) => [store, median(rates)])),
-  }))
-  table(rows)
+  const [own, other] = results
+  table(
+    Object.keys(workloads).map((what) => ({
+      what,
+      'to Redis': other === undefined ? '' : ratioText(ratio(own, other, what)),
+      'ringspun/s': own[what],
+      'CPU µs': own[`${what}, CPU`],
+      'Redis/s': other?.[what] ?? '',
+      'Redis CPU µs': other?.[`${what}, CPU`] ?? '',
+    })),
+  )
   return results
 }
 
-/** Undefined without the program. */
-async function startRedis(dir) {
-  const [port] = await freePorts(1)
-  const sync = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', '']
-  const args = ['--port', String(port), '--bind', '127.0.0.1', ...sync]
-  const server = await startProgram('redis-server', args, `${dir}/redis`)
-  if (server === undefined) return undefined
-  const connection = { host: '127.0.0.1', port, maxRetriesPerRequest: null }
-  await until('redis-server', async () => {
-    const queue = new bull.Queue('ready', { connection })
-    queue.on('error', () => {})
-    await queue.getJobCounts()
-    await queue.close()
-  })
-  return { classes: [bull, connection], stop: server.stop }
+/** They run in this order on one queue. `share` is the part of `--jobs` that a workload handles. */
+const workloads = {
+  'add, 64 at once': { share: 1, act: ({ queue }, count) => addJobs(queue, count, 64) },
+  'process, 64 at once': { share: 1, act: ({ work }, count) => work(count, 64) },
+  'add, one by one': { share: 0.1, act: ({ queue }, count) => addJobs(queue, count, 1) },
+  'process, one by one': { share: 0.1, act: ({ work }, count) => work(count, 1) },
+  addBulk: {
+    share: 1,
+    act: ({ queue }, count) =>
+      queue.addBulk(Array.from({ length: count }, (_, n) => ({ name: 'job', data: { n } }))),
+  },
 }
 
-async function ratesOf({ Queue, Worker }, connection, name, jobs) {
+function addJobs(queue, count, lanes) {
+  return Promise.all(
+    Array.from({ length: lanes }, async (_, lane) => {
+      for (let n = lane; n < count; n += lanes) await queue.add('job', { n })
+    }),
+  )
+}
+
+async function runRound({ classes: { Queue, Worker }, connection, pids }, name, jobs) {
   const queue = new Queue(name, { connection })
   await queue.waitUntilReady()
-  const perSecond = async (count, act) => {
-    const begun = performance.now()
-    await act()
-    return (count / (performance.now() - begun)) * 1_000
-  }
-  const addMany = (count, lanes) =>
-    Promise.all(
-      Array.from({ length: lanes }, async (_, lane) => {
-        for (let n = lane; n < count; n += lanes) await queue.add('job', { n })
-      }),
-    )
-  const process = (count, concurrency) =>
+  const workers = []
+  const work = (count, concurrency) =>
     new Promise((resolve) => {
       let left = count
       const worker = new Worker(name, async () => {}, { connection, concurrency })
-      worker.on('completed', () => --left === 0 && resolve(worker.close()))
+      workers.push(worker)
+      worker.on('completed', () => --left === 0 && resolve())
     })
-  const bulk = Array.from({ length: jobs }, (_, n) => ({ name: 'job', data: { n } }))
-  const few = Math.ceil(jobs / 10)
-  const rates = {
-    'add, 64 at once': await perSecond(jobs, () => addMany(jobs, 64)),
-    'process, 64 at once': await perSecond(jobs, () => process(jobs, 64)),
-    addBulk: await perSecond(jobs, () => queue.addBulk(bulk)),
+  const figures = {}
+  for (const [what, { share, act }] of Object.entries(workloads)) {
+    const count = Math.ceil(jobs * share)
+    const { perSecond, cpu } = await priced(async () => {
+      const begun = performance.now()
+      await act({ queue, work }, count)
+      return { count, perSecond: (count / (performance.now() - begun)) * 1_000 }
+    }, pids)
+    Object.assign(figures, { [what]: perSecond, [`${what}, CPU`]: cpu })
+    await workers.pop()?.close()
   }
-  await queue.drain()
-  await addMany(few, 1)
-  rates['process, one by one'] = await perSecond(few, () => process(few, 1))
   await queue.close()
-  return rates
+  return { perSecond: figures['process, 64 at once'], ...figures }
 }

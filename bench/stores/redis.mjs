@@ -32,6 +32,7 @@ async function openSingle(name, dir, extra) {
   return {
     name,
     pids: [started.server.pid],
+    client,
     set: (key, value) => client.set(key, value),
     get: (key) => client.getBuffer(key),
     close: async () => {
