@@ -59,6 +59,8 @@ export type RareBranch =
   | 'transfer-again'
   /** A put that could go to all replicas directly gets a coordinator. */
   | 'put-coordinated'
+  /** A gateway asks the replicas of an exact bucket by messages, although it could read their memory. */
+  | 'read-by-messages'
 
 /** What actors count for the operator. */
 export type Counted = 'readRepairs' | 'hintsKept' | 'hintsDelivered' | 'transfers' | 'transferBytes'
@@ -68,6 +70,8 @@ export interface Turn {
   readonly now: Millis
   /** Wall clock time of the same instant. It may jump: for expiry and stamps, never for order. */
   readonly wall: Millis
+  /** Reads the monotonic clock again. It differs from `now` if the thread has hung during this turn. */
+  readClock(): Millis
   /** Adds to a counter that the operator sees. No actor reads it. */
   count(what: Counted, by?: number): void
   /**
@@ -138,6 +142,13 @@ export interface Turn {
   markIncomplete(): void
   /** Which node decides about each partition. Other threads change it at any moment, also during the turn. */
   readonly deciders: Deciders
+  /** The number of cores that the threads can use. */
+  readonly cores: number
+  /**
+   * Reads the encoded copy of each of the n primaries from shared memory, by slot. A primary without the key
+   * yields undefined, and equal neighbors yield the same array. Returns undefined if it takes messages.
+   */
+  primaryCopies(key: Key, hash: number, n: number): readonly (Uint8Array | undefined)[] | undefined
   /** True when a node that is not in `asked` may keep hints for `node`. */
   hasHintsBeside(node: NodeId, asked: readonly NodeId[]): boolean
   /** The node has too many unflushed objects, or its disk is full: the actor refuses new work. */

@@ -1,10 +1,12 @@
-// Which node decides about a partition: its conditional puts, and all requests for its keys in exact buckets. One word of shared
-// memory says it for each partition (runtime/shared/decider-table.ts): the greatest stamp that was issued there, and the node.
+// Names the decider of each partition: the node that orders its conditional puts and the requests of exact
+// buckets. Each partition has an ownership word in shared memory (runtime/shared/decider-table.ts), which
+// holds the decider and the greatest timestamp issued for the partition. Next to the word, the decider
+// publishes when its term is settled, which lets gateways answer exact gets without asking it.
 //
-// Invariants: every change of a word has a later stamp, or names no node any more. So no value of a word comes twice, and a node that finds
-// the word as it left it has decided alone since.
+// Invariant: every change of a word raises its timestamp or removes its node. No value of a word occurs
+// twice, so a node that finds the word as it left it has been the only decider since.
 
-import type { NodeId, Partition } from '../base/units.js'
+import type { Millis, NodeId, Partition } from '../base/units.js'
 import type { Stamp } from '../versions/object.js'
 
 /** stamp * 128 + node: 53 and 7 bits. Node 0: no node decides. */
@@ -13,10 +15,25 @@ export type DeciderWord = bigint
 /** In place of a node: none has decided since the cluster was opened. So no copy of an earlier decision is under way. */
 export const noneYet: NodeId = 127
 
+/** A term in which every exact write so far is durable on w primaries, or was replaced by one that is. */
+export interface SettledTerm {
+  /** The timestamps of the term's versions lie in this range. */
+  readonly since: Stamp
+  readonly until: Stamp
+  /** Until this time, copies from earlier terms may still be in flight. */
+  readonly strayUntil: Millis
+}
+
 export interface Deciders {
   read(partition: Partition): DeciderWord
   /** Sets the word to `next` if it is still `seen`, in one step. False: another node was faster. */
   replace(partition: Partition, seen: DeciderWord, next: DeciderWord): boolean
+  /** Publishes the start of a term. The values only grow, so a former decider cannot lower them. */
+  publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void
+  /** Publishes that the term is settled for as long as the partition has this word. */
+  publishSettled(partition: Partition, word: DeciderWord): void
+  /** Returns the term if it was published as settled at this word. */
+  settledAt(partition: Partition, word: DeciderWord): SettledTerm | undefined
 }
 
 const nodeBits = 7n
@@ -32,4 +49,12 @@ export function nodeIn(word: DeciderWord): NodeId {
 
 export function stampIn(word: DeciderWord): Stamp {
   return Number(word >> nodeBits)
+}
+
+/**
+ * Orders the primaries for an exact write, which the first w of them log. The order is the same in every
+ * partition, so concurrent writes share a few large group commits instead of using the logs of all nodes.
+ */
+export function inLogOrder(primaries: readonly NodeId[]): NodeId[] {
+  return primaries.toSorted((a, b) => a - b)
 }

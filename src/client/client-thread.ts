@@ -3,6 +3,7 @@
 // others.
 
 import { randomBytes } from 'node:crypto'
+import { availableParallelism } from 'node:os'
 import { GatewayRotation } from '../actors/gateway/rotation.js'
 import { seededRandom } from '../base/random.js'
 import type { NodeId } from '../base/units.js'
@@ -189,6 +190,8 @@ export class ClientThread {
       peers: () => [],
       keepers: new ServingTable(shared.serving, shared.partitions),
       deciders: new DeciderTable(shared.deciders),
+      primaryCopies: (key, hash, n) => this.core.shared?.primaryCopies(key, hash, n),
+      cores: availableParallelism(),
       ...more,
       news: (message) => {
         if (message.type === 'nodes-changed') this.events.nodesChanged(message)

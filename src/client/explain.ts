@@ -233,7 +233,8 @@ function rounded(ms: Millis): Millis {
 /** What an ordinary get does: most are answered by shared memory, without a message. */
 function inMemory(core: ClusterCore, bucket: string, words: KeyWords): string {
   const { n, r, exact } = core.propertiesOf(bucket)
-  if (exact === true) return 'an ordinary get asks the node that decides, because the bucket is exact'
+  if (exact === true)
+    return 'the bucket is exact, so an ordinary get uses shared memory only while no write of its partition is open'
   if (core.shared === undefined)
     return 'an ordinary get asks a node, because this thread does not read shared memory'
   const found = core.shared.read(words, n, r)

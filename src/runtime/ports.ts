@@ -1,7 +1,7 @@
 // What a host needs from its surroundings, which are a worker thread or the simulated world: time, randomness, other threads,
 // memory and store.
 
-import type { CatchUp, Counted, RareBranch } from '../actors/actor.js'
+import type { CatchUp, Counted, RareBranch, Turn } from '../actors/actor.js'
 import type { Deciders } from '../actors/deciders.js'
 import type { GossipOptions } from '../actors/gossip/gossip.js'
 import type { Random } from '../base/random.js'
@@ -105,6 +105,10 @@ export interface HostPorts {
   readonly serving?: ServingEntries
   /** Which node decides about each partition. */
   readonly deciders: Deciders
+  /** The number of cores that the threads can use. Default: 1. */
+  readonly cores?: number
+  /** Left out where the thread cannot read the memory of other nodes. */
+  readonly primaryCopies?: Turn['primaryCopies']
   /** The generations of buckets that were cleared. Left out where none ever is. */
   readonly generations?: Generations
   /** Which buckets have a home. Left out where none ever has. */

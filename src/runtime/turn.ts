@@ -130,6 +130,18 @@ export class HostTurn implements Turn {
     this.wall = this.ports.wall()
   }
 
+  readClock(): Millis {
+    return this.ports.now()
+  }
+
+  get cores(): number {
+    return this.ports.cores ?? 1
+  }
+
+  primaryCopies(key: Key, hash: number, n: number): readonly (Uint8Array | undefined)[] | undefined {
+    return this.ports.primaryCopies?.(key, hash, n)
+  }
+
   markIncomplete(): void {
     const memory = this.ports.storage?.memory
     if (memory !== undefined) memory.isNodeComplete = false

@@ -2,9 +2,10 @@
 // memory, and a simulated turn runs as a whole. So at a look another node may take the word here, or the thread may stand still while the
 // others go on, and may die there.
 
-import type { Deciders, DeciderWord } from '../actors/deciders.js'
+import type { Deciders, DeciderWord, SettledTerm } from '../actors/deciders.js'
 import { deciderWord, stampIn } from '../actors/deciders.js'
 import type { Millis, NodeId, Partition } from '../base/units.js'
+import type { Stamp } from '../versions/object.js'
 
 /** What happens at a look: another node takes the word, or the thread stands still for `ms`. */
 export type Interruption =
@@ -32,6 +33,18 @@ export class InterruptedDeciders implements Deciders {
     const isReplaced = this.table.replace(partition, seen, next)
     this.interrupt(partition)
     return isReplaced
+  }
+
+  publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void {
+    this.table.publishTerm(partition, since, strayUntil)
+  }
+
+  publishSettled(partition: Partition, word: DeciderWord): void {
+    this.table.publishSettled(partition, word)
+  }
+
+  settledAt(partition: Partition, word: DeciderWord): SettledTerm | undefined {
+    return this.table.settledAt(partition, word)
   }
 
   private interrupt(partition: Partition): void {

@@ -364,6 +364,7 @@ export class Nemesis {
     world.network.healAll()
     const { losesRings, gathers } = world.network.options
     world.network.options = { ...threadNetwork, losesRings, gathers, delayMsMax: this.plan.delayMsMax }
+    for (const node of world.nodes.keys()) world.jam(node, 0)
     for (const [node, owner] of this.held) this.pauseHints(node, owner, false)
     for (const faults of this.disks.values()) Object.assign(faults, noDiskFaults())
     for (const node of world.nodes.values()) if (!node.alive) world.spawn(node.node)

@@ -118,6 +118,8 @@ export interface ExactPlan {
   readonly level: Level
   /** Probability that a thread is interrupted when it looks at the table of deciders (deciders.ts). */
   readonly interruptions: number
+  /** If false, gateways read the replicas by messages, as in a process that cannot map their memory. */
+  readonly readsMemory: boolean
 }
 
 export interface SimPlan {
@@ -165,6 +167,8 @@ export interface PlanOptions {
   /** One style for all operations, and the options of its bucket. Default: a mix, with options drawn for each operation. */
   readonly style?: Style | undefined
   readonly bucket?: BucketSettings | undefined
+  /** See `ExactPlan.readsMemory`. Default: true in three runs of four. */
+  readonly readsMemory?: boolean | undefined
 }
 
 /** As in the options of a bucket (Dynamo 4.5, 6). */
@@ -370,7 +374,8 @@ const keysOf: Readonly<Record<Style, number>> = {
 }
 
 /** Every fourth seed has an exact bucket. It promises nothing when w copies are lost at once. */
-function drawExact({ seed, copies, budget }: Drawn, { style, kinds }: PlanOptions): ExactPlan | undefined {
+function drawExact({ seed, copies, budget }: Drawn, options: PlanOptions): ExactPlan | undefined {
+  const { style, kinds, readsMemory } = options
   const random = seededRandom(seed, 8)
   const isDrawn = seed % 4 === 1 && style === undefined && kinds === undefined
   if (!isDrawn && style !== 'exact') return undefined
@@ -381,6 +386,7 @@ function drawExact({ seed, copies, budget }: Drawn, { style, kinds }: PlanOption
     w: isMajority ? Math.floor(copies / 2) + 1 : drawn,
     level: random() < 0.5 && budget !== 'power' ? 'os' : 'disk',
     interruptions: random() < 0.3 ? 0 : (style === 'exact' ? 0.15 : 0.05) * random(),
+    readsMemory: readsMemory ?? random() < 0.75,
   }
 }
 

@@ -66,6 +66,8 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
     memoryBytes: plan.memoryBytes,
     network: { delayMsMax: plan.delayMsMax, gathers: plan.gathers },
     hash: plan.hash,
+    // Every fourth seed has an exact bucket, and every second one of those spreads its deciders.
+    cores: plan.seed % 8 < 4 ? 2 : 8,
     antiEntropyEveryMs: plan.antiEntropyEveryMs,
     reapAfterMs: plan.reapAfterMs,
     gossipEveryMs: plan.gossipEveryMs,
@@ -141,6 +143,7 @@ function rareBranches(
 ): (branch: RareBranch) => boolean {
   const random = seededRandom(plan.seed, 3)
   return (branch) => {
+    if (branch === 'read-by-messages') return plan.exact?.readsMemory === false
     let count = counts.get(branch)
     if (count === undefined) {
       count = { taken: 0, seen: 0 }

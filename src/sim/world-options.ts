@@ -29,6 +29,8 @@ export interface WorldOptions {
   readonly sameIncarnation?: boolean
   /** False: memory is not filled from disk after a restart. */
   readonly warms?: boolean
+  /** The number of cores that the client's thread assumes when it chooses deciders. Default: 1. */
+  readonly cores?: number
   /** Wraps the store of a node, for example with faults. */
   readonly wrapStore?: (node: NodeId, store: Store) => Store
   /** Readable lines, or only a digest, which costs far less. */

@@ -51,6 +51,7 @@ export class World implements SimNodeWorld {
   readonly transcript: Transcript
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
   readonly warms: boolean
+  private readonly cores: number
   readonly network: Network
   readonly nodes = new Map<NodeId, SimNode>()
   readonly client: SimClient
@@ -98,6 +99,7 @@ export class World implements SimNodeWorld {
     this.transcript = new Transcript(options.transcript ?? 'lines')
     this.threads = new Threads(this.timeline, (thread) => this.hostOf(thread))
     this.warms = options.warms ?? true
+    this.cores = options.cores ?? 1
     this.wrap = options.wrapStore ?? ((_node, store) => store)
     const nodes = Array.from({ length: options.nodes }, (_, index) => index + 1)
     this.ring = createRing({
@@ -174,6 +176,8 @@ export class World implements SimNodeWorld {
       peers: () => [],
       keepers: this.serving,
       deciders: this.decidersOf(undefined),
+      primaryCopies: (key, hash, n) => this.shared.primaryCopies(key, hash, n),
+      cores: this.cores,
       news: (message) => this.news?.(message),
     }
   }

@@ -1,17 +1,19 @@
-// Requests that one node decides: puts that depend on the stored value, and all requests for exact buckets. The partition's word
-// names that node (actors/deciders.ts). The gateway reads the word, then the replicas, then sends the decider the put with what it
-// has found. If the word names no healthy node, the gateway has a primary take the word, and begins again.
+// Handles the requests that a partition's decider orders: puts that depend on the stored value, and all
+// requests of exact buckets. The gateway reads the ownership word (actors/deciders.ts), then the replicas,
+// and sends the decider the put together with what it has read. If the word names no healthy node, the
+// gateway asks a primary to take the word, and starts over.
 //
-//   put --> read the word --> read n - w + 1 replicas --> decider --> put-answered | put-failed
-//               ^----------------------- decider-changed ----------------v
+//   put --> read the word --> read the replicas --> decider --> put-answered | put-failed
+//               ^------------------- decider-changed --------------v
 //
-// A decider that has begun after a crash refuses with `recovering` until it has copied what it may lack. The gateway asks again, as long as
-// the request has time.
+// The replicas of an exact bucket are read from shared memory where possible (memory-read.ts), and a get then
+// often needs no decider. A decider that has restarted after a crash refuses with `recovering` until it has
+// caught up. The gateway retries as long as the request has time left.
 //
 // Invariant: a put that a decider may have carried out is never sent again.
 
 import { onlyMalformed } from '../../base/bytes.js'
-import type { Millis, NodeId, RequestId } from '../../base/units.js'
+import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
 import type { Address } from '../../protocol/address.js'
 import type { Envelope } from '../../protocol/envelope.js'
 import type { Get } from '../../protocol/read.js'
@@ -22,9 +24,10 @@ import type { StoredObject } from '../../versions/object.js'
 import { decodeObject } from '../../versions/object-codec.js'
 import { hasLost, isAlive, isHealthy, type KnownNodes, takesWrites } from '../active-preference.js'
 import { fullAmong, nextRequest, type Turn } from '../actor.js'
-import { nodeIn, stampIn } from '../deciders.js'
+import { inLogOrder, nodeIn, stampIn } from '../deciders.js'
 import { ask } from './ask-decider.js'
 import { noteUnseen } from './coordinated-put.js'
+import { isFinal, readMemory } from './memory-read.js'
 import { fail, isOver, open, type RequestKind, sweepMs } from './open-requests.js'
 import { readReplicas } from './read.js'
 import type { GatewayState, PendingDecision } from './state.js'
@@ -33,6 +36,9 @@ import type { GatewayState, PendingDecision } from './state.js'
 const triesAtOnce = 3
 /** A decider that recovers is asked again after 25 ms, and then after twice as long each time, up to this. */
 const recoveryPauseMsMax: Millis = 400
+
+/** With this many cores, a second decider runs in parallel with the first, the client and the disk's threads. */
+const spreadCoresMin = 4
 
 /** Begins a request, or begins it again. */
 export function decide(
@@ -46,16 +52,41 @@ export function decide(
   const { n, w = n, hash } = message
   const partition = partitionOf(ring, hash)
   const primaries = preferenceList(ring, partition).slice(0, n)
+  if (message.type === 'put' && message.exact && tries === 0)
+    state.exactWrites.note(hash, envelope.request, turn.now)
   const word = turn.deciders.read(partition)
   const named = nodeIn(word)
-  const decider = deciderAmong(state, primaries, named, message.type === 'get' ? isAlive : takesWrites)
+  const candidates = isExact(message) ? exactDeciders(primaries, w, partition, turn) : primaries
+  const decider = deciderAmong(state, candidates, named, message.type === 'get' ? isAlive : takesWrites)
   if (decider === undefined && isExact(message)) {
     const details = { needed: w, reached: 0, of: n, ...fullAmong(state, primaries) }
     return fail({ envelope }, 'unavailable', details, turn)
   }
   const choice = decider === undefined ? undefined : { decider, term: stampIn(word), tries }
   if (choice !== undefined && decider !== named) return ask(state, ring, envelope, choice, undefined, turn)
+  if (choice !== undefined && isExact(message)) {
+    // A write of this thread that was aborted, or not awaited, may still be on its way to the decider.
+    const mayAnswer = message.type === 'get' && !state.exactWrites.has(hash, turn.now)
+    const term = mayAnswer ? turn.deciders.settledAt(partition, word) : undefined
+    const read = readMemory(message, turn)
+    if (read !== undefined) {
+      const isAnswered =
+        term !== undefined && isFinal(read, term, turn) && answerGet(envelope, read.object, named, turn)
+      return isAnswered ? undefined : ask(state, ring, envelope, choice, read, turn)
+    }
+  }
   readReplicas(state, ring, envelope, answersWanted(state, message, primaries), turn, choice)
+}
+
+/**
+ * Orders the primaries as candidates for deciding an exact request. With few cores, one node decides as many
+ * partitions as possible, so that concurrent requests share its turns. With more cores, the partitions are
+ * spread over the w nodes that log the writes anyway.
+ */
+function exactDeciders(primaries: readonly NodeId[], w: number, partition: Partition, turn: Turn): NodeId[] {
+  const candidates = inLogOrder(primaries)
+  if (turn.cores >= spreadCoresMin) candidates.unshift(...candidates.splice(partition % w, 1))
+  return candidates
 }
 
 /**
@@ -102,16 +133,28 @@ export function decisionAnswered(
     if (message.conflicts === 'last-write-wins')
       state.lastStamp = Math.max(state.lastStamp, answer.context.stamp)
     noteUnseen(state, message, choice.decider, turn)
+    if (message.exact) state.exactWrites.forget(message.hash, envelope.request)
     return turn.send(client, answer, envelope.request)
   }
+  if (!answerGet(envelope, answer.result, choice.decider, turn)) beginAgain(state, pending, turn)
+}
+
+/** Returns false, without answering, if the encoded object is corrupt. */
+function answerGet(
+  { from, request, message }: Envelope<Get | Put>,
+  encoded: Uint8Array | undefined,
+  fastest: NodeId,
+  turn: Turn,
+): boolean {
   let object: StoredObject | undefined
   try {
-    object = answer.result && decodeObject(answer.result, message.hash)
+    object = encoded && decodeObject(encoded, message.hash)
   } catch (error) {
     onlyMalformed(error)
-    return beginAgain(state, pending, turn)
+    return false
   }
-  turn.send(client, { type: 'get-answered', object, fastest: choice.decider }, envelope.request)
+  turn.send(from as Address<'client'>, { type: 'get-answered', object, fastest }, request)
+  return true
 }
 
 export function decisionFailed(
@@ -126,7 +169,8 @@ export function decisionFailed(
   const isDead = isUnseen && code === 'unavailable'
   if (code === 'decider-changed' || isDead) return beginAgain(state, pending, turn)
   const resumesAt = turn.now + Math.min(sweepMs * 2 ** pending.choice.tries, recoveryPauseMsMax)
-  const { deadline } = pending.envelope
+  const { deadline, message } = pending.envelope
+  if (code === 'condition-failed') state.exactWrites.forget(message.hash, pending.envelope.request)
   const hasTime = deadline === 0 || resumesAt + 2 * sweepMs < deadline
   if (code === 'recovering' && hasTime) pause(state, pending, resumesAt, turn)
   else fail(pending, code, details, turn)

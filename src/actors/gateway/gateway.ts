@@ -57,6 +57,7 @@ export const gatewayActor: Actor<GatewayState, GatewayMessage> = {
       logRotation: startLogRotation(),
       pending: new NumberMap(),
       unseenWrites: new UnseenWrites(turn.travelEnd - turn.now),
+      exactWrites: new UnseenWrites(turn.travelEnd - turn.now),
       sweeping: false,
     }
   },

@@ -302,5 +302,7 @@ export interface GatewayState {
   readonly logRotation: LogRotation
   readonly pending: NumberMap<Pending>
   readonly unseenWrites: UnseenWrites
+  /** Exact keys whose latest write through this gateway has not been decided yet. Their gets ask the decider. */
+  readonly exactWrites: UnseenWrites
   sweeping: boolean
 }

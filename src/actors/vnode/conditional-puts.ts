@@ -23,7 +23,7 @@ import { type Turn, unreadable } from '../actor.js'
 import { coordinate } from './coordinate.js'
 import { forwardToReceivers } from './handoff/giver.js'
 import type { VnodeState } from './state.js'
-import { raiseWord, refuseAsOther } from './term.js'
+import { publishIfSettled, raiseWord, refuseAsOther } from './term.js'
 
 /** The answer to a put that writes nothing; undefined when it writes. `local`: the own copy, merged with what the gateway has read. */
 export function answerWithoutWrite(
@@ -115,6 +115,7 @@ export function answerFromStored(
 ): void {
   if (restsOnDisk(state, message, local, turn)) {
     if (message.exact && local !== undefined) keepCopy(state, message, local, turn)
+    if (message.exact) publishIfSettled(state, turn)
     return turn.send(envelope.from as Address<'gateway'>, answer, envelope.request)
   }
   if (local === undefined) return answerAbsent(state, envelope, message, list, answer, turn)
@@ -125,7 +126,7 @@ export function answerFromStored(
     return
   }
   const object = isFromEarlier ? renewed(state, message, local, turn) : local
-  if (isFromEarlier && !raiseWord(state, turn)) return refuseAsOther(envelope, turn)
+  if (isFromEarlier && !raiseWord(state, envelope, turn)) return refuseAsOther(envelope, turn)
   coordinate(state, envelope, message, { local, object, context: contextOf(object), list, answer }, turn)
 }
 
@@ -161,7 +162,7 @@ function answerAbsent(
   const dot = { actor: state.actor, counter: ++state.counter }
   const nothing = { dot, stamp: 0, expires: 0, deleted: true, encoding: 0, value: Buffer.alloc(0) }
   const object = renewed(state, message, { clock: [], siblings: [nothing] }, turn)
-  if (!raiseWord(state, turn)) return refuseAsOther(envelope, turn)
+  if (!raiseWord(state, envelope, turn)) return refuseAsOther(envelope, turn)
   const told = isRead(message) ? answerWithoutWrite(state, message, object, turn) : undefined
   const context = contextOf(object)
   coordinate(

@@ -36,6 +36,7 @@ import { liveSiblings } from '../../versions/read.js'
 import { seen } from '../../versions/vector.js'
 import { isHealthy, nextFallback, takesWrites } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { inLogOrder } from '../deciders.js'
 import { forwardToReceivers } from './handoff/giver.js'
 import { type Asked, addPending, type PendingPut } from './pending.js'
 import { isAmong, type VnodeState } from './state.js'
@@ -43,6 +44,11 @@ import { isInTerm, notePutAnswered, notePutBegun, refuseAsOther } from './term.j
 
 /** Between two looks for puts whose deadline has passed. */
 const sweepMs: Millis = 100
+
+/** All vnodes of a node sweep at the same instants, so that their timers wake the thread only once. */
+function untilSweep({ now }: Turn): Millis {
+  return Math.round(now / sweepMs + 1) * sweepMs - now
+}
 
 export interface NewVersion {
   readonly object: StoredObject
@@ -108,7 +114,7 @@ export function coordinate(
   answerPut(state, request, pending, turn)
   if (!state.sweepsPuts && state.pending.has(request)) {
     state.sweepsPuts = true
-    turn.after(sweepMs, self, { type: 'put-sweep-due' })
+    turn.after(untilSweep(turn), self, { type: 'put-sweep-due' })
   }
 }
 
@@ -156,9 +162,10 @@ function sendToOthers(
   }
   // Healthy nodes are asked first: they are the ones to write through.
   const late: [number, NodeId][] = []
-  for (let slot = 0; slot < tally.n; slot++) {
-    const primary = list[slot] as NodeId
+  const primaries = list.slice(0, tally.n)
+  for (const primary of message.exact ? inLogOrder(primaries) : primaries) {
     if (primary === state.self.node) continue
+    const slot = list.indexOf(primary)
     const node = primary === message.fallbackFor ? state.self.node : nodeFor(state, pending, primary)
     if (node !== primary) notePrimaryLost(tally, slot)
     if (node === undefined) {
@@ -456,5 +463,5 @@ export function putSweepDue(state: VnodeState, turn: Turn): void {
     }
   }
   state.sweepsPuts = isAnyLeft
-  if (isAnyLeft) turn.after(sweepMs, state.self, { type: 'put-sweep-due' })
+  if (isAnyLeft) turn.after(untilSweep(turn), state.self, { type: 'put-sweep-due' })
 }

@@ -114,7 +114,7 @@ function writeVersion(state: VnodeState, envelope: Envelope, message: Put, store
   if (bytes > turn.objectBytesMax) {
     return refuse(envelope, 'value-too-large', { bytes, limit: turn.objectBytesMax }, turn)
   }
-  if (hasDecider(message) && !raiseWord(state, turn)) return refuseAsOther(envelope, turn)
+  if (hasDecider(message) && !raiseWord(state, envelope, turn)) return refuseAsOther(envelope, turn)
   coordinate(state, envelope, message, { local, list, ...made }, turn)
 }
 

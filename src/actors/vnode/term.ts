@@ -14,7 +14,7 @@ import { nextStamp } from '../../versions/stamp.js'
 import type { Turn } from '../actor.js'
 import { type DeciderWord, deciderWord, nodeIn, noneYet, stampIn } from '../deciders.js'
 import type { PendingPut } from './pending.js'
-import type { VnodeState } from './state.js'
+import type { Term, VnodeState } from './state.js'
 
 /** A node that is no primary any more keeps the word for so long while puts that it has decided are open. */
 const leaveMs: Millis = 300
@@ -75,18 +75,35 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
   term.leavesSince = 0
   term.open.clear()
   term.doubted.clear()
+  turn.deciders.publishTerm(self.partition, stamp, term.strayUntil)
 }
 
 /**
- * Raises the word to the last stamp that this vnode has issued, before a version with that stamp is stored or sent. False: another node has
- * taken the word, and the version must not be made.
+ * Raises the word to the last timestamp that this vnode has issued, before a version with that timestamp is
+ * stored or sent. Returns false if the version must not be created: another node has taken the word, or the
+ * request's deadline has passed.
  */
-export function raiseWord({ self, term, lastStamp }: VnodeState, turn: Turn): boolean {
+export function raiseWord(
+  { self, term, lastStamp }: VnodeState,
+  { deadline }: Envelope,
+  turn: Turn,
+): boolean {
   if (term.word === undefined) return false
   const raised = deciderWord(lastStamp, self.node)
   if (!turn.deciders.replace(self.partition, term.word, raised)) return false
   term.word = raised
-  return true
+  // The thread may have hung since the turn began. A client that timed out in the meantime may have read the
+  // key from shared memory, and concluded that its write will never take effect.
+  return deadline === 0 || turn.readClock() <= deadline
+}
+
+/** Lets gateways answer gets from shared memory, if no exact write of this term is open or in doubt. */
+export function publishIfSettled({ self, term }: VnodeState, turn: Turn): void {
+  if (term.word !== undefined && isSettled(term)) turn.deciders.publishSettled(self.partition, term.word)
+}
+
+function isSettled({ open, doubted }: Term): boolean {
+  return open.size === 0 && doubted.size === 0
 }
 
 /** True while the term that began with `since` lasts. An answer is true only then. 0: the put needed no decider. */
@@ -110,6 +127,7 @@ export function notePutAnswered(state: VnodeState, put: PendingPut, isKept: bool
   else term.doubted.add(key)
   // In the next term, all versions are doubted.
   if (term.doubted.size > doubtedMax) giveUpWord(state, turn)
+  publishIfSettled(state, turn)
 }
 
 /** This node is no primary any more. It ends its term as soon as no put is open that it has decided, or a little later. */

@@ -1,16 +1,28 @@
-// The words that say which node decides about each partition (actors/deciders.ts), in shared memory. The table is made anew
-// whenever the cluster is opened.
+// The ownership word of each partition, and what its decider has published (actors/deciders.ts), in shared
+// memory. The table is created whenever the cluster is opened. A relayed copy of the table has only the
+// ownership words, so no term is ever settled in it.
 //
-// Invariant: its first stamps are greater than every stamp that a node has stored.
+// Invariant: the initial timestamps are greater than every timestamp that a node has stored.
 
-import { type Deciders, type DeciderWord, deciderWord, noneYet } from '../../actors/deciders.js'
-import type { Partition } from '../../base/units.js'
+import {
+  type Deciders,
+  type DeciderWord,
+  deciderWord,
+  noneYet,
+  type SettledTerm,
+  stampIn,
+} from '../../actors/deciders.js'
+import type { Millis, Partition } from '../../base/units.js'
 import { createSharedMemory } from '../../system/shared-memory.js'
 import type { Stamp } from '../../versions/object.js'
 
 /** A cache line for each word: partitions have different deciders. */
 const wordBytes = 64
 const wordsApart = wordBytes / 8
+/** Offsets of the published values within the cache line, in 64-bit words. */
+const settledOffset = 1
+const sinceOffset = 2
+const strayUntilOffset = 3
 
 export function createDeciderTable(partitions: number): SharedArrayBuffer {
   return createSharedMemory('decider table', partitions * wordBytes)
@@ -31,7 +43,8 @@ export class DeciderTable implements Deciders {
   /** Before the first node begins. `stamp`: the greatest that any node has stored. */
   startAbove(stamp: Stamp): void {
     const first = deciderWord(Math.floor(stamp) + 1, noneYet)
-    for (let at = 0; at < this.words.length; at += wordsApart) Atomics.store(this.words, at, first)
+    for (let at = 0; at < this.words.length; at++)
+      Atomics.store(this.words, at, at % wordsApart === 0 ? first : 0n)
   }
 
   read(partition: Partition): DeciderWord {
@@ -40,6 +53,33 @@ export class DeciderTable implements Deciders {
 
   replace(partition: Partition, seen: DeciderWord, next: DeciderWord): boolean {
     return Atomics.compareExchange(this.words, partition * wordsApart, seen, next) === seen
+  }
+
+  publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void {
+    this.raise(partition * wordsApart + sinceOffset, BigInt(since))
+    this.raise(partition * wordsApart + strayUntilOffset, BigInt(Math.ceil(strayUntil)))
+  }
+
+  private raise(at: number, value: bigint): void {
+    let seen = Atomics.load(this.words, at)
+    while (seen < value) {
+      const found = Atomics.compareExchange(this.words, at, seen, value)
+      seen = found === seen ? value : found
+    }
+  }
+
+  publishSettled(partition: Partition, word: DeciderWord): void {
+    Atomics.store(this.words, partition * wordsApart + settledOffset, word)
+  }
+
+  settledAt(partition: Partition, word: DeciderWord): SettledTerm | undefined {
+    const { words } = this
+    const at = partition * wordsApart
+    if (Atomics.load(words, at + settledOffset) !== word) return undefined
+    // These may belong to a later term already, which only makes the reader more cautious.
+    const since = Number(Atomics.load(words, at + sinceOffset))
+    const strayUntil = Number(Atomics.load(words, at + strayUntilOffset))
+    return { since, until: stampIn(word), strayUntil }
   }
 
   /** The words that have changed since the last call with the same `known`, which begins empty and gets two numbers for each partition. */

@@ -141,6 +141,35 @@ export class SharedReads {
     return undefined
   }
 
+  /** Implements `Turn.primaryCopies`. Unlike `read`, it needs all n primaries, and accepts copies that differ. */
+  primaryCopies(key: Key, hash: number, n: number): (Uint8Array | undefined)[] | undefined {
+    const { asked, copy } = this
+    this.checkView()
+    const { ring } = this
+    if (ring === undefined || !this.isQuiet) return undefined
+    const partition = partitionOf(ring, hash)
+    const list = preferenceList(ring, partition)
+    if (list.length < n) return undefined
+    asked.pack(key)
+    asked.hash = hash
+    const copies: (Uint8Array | undefined)[] = []
+    let last: Uint8Array | undefined
+    for (let slot = 0; slot < n; slot++) {
+      const node = list[slot] as NodeId
+      const isKnown = this.readableIn[node]?.[partition] === this.era
+      if (!(isKnown || this.isReadableReplica(node, partition, ring)) || this.options.isCut(node))
+        return undefined
+      const reader = this.readers[node] as ObjectReader
+      if (last === undefined || reader.matches(asked, copy) !== true) {
+        const found = reader.copyInto(asked, copy)
+        if (found === undefined) return undefined
+        last = found === absent ? undefined : copy.value
+      }
+      copies.push(last)
+    }
+    return this.isUnchanged() ? copies : undefined
+  }
+
   /** Notes where the object of the last answer lies, which was read from one replica, at `at` of `places`. */
   notePlace(places: Int32Array, at: number): void {
     const { firstNode } = this

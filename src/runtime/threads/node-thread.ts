@@ -4,6 +4,7 @@
 // Invariant: crash-only. Any failure in here ends the thread, and the next life recovers.
 
 import { randomBytes } from 'node:crypto'
+import { availableParallelism } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { gossipDefaults } from '../../actors/gossip/gossip.js'
 import { seededRandom } from '../../base/random.js'
@@ -176,6 +177,7 @@ class NodeThread {
       ...(task.experiment?.yields !== false && { lateness: latenessOf(status, node) }),
       keepers: serving,
       deciders: new DeciderTable(shared.deciders),
+      cores: availableParallelism(),
       generations: new Generations(shared.generations),
       homes: new Homes(shared.homes),
       serving: new ServingEntries(serving, node, generation),

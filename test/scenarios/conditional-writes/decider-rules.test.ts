@@ -2,7 +2,7 @@
 // partition's word, which replicas are read, and when the put arrives. Each story goes wrong when its rule is left out.
 
 import { expect, it } from 'vitest'
-import { nodeIn, stampIn } from '../../../src/actors/deciders.js'
+import { inLogOrder, nodeIn, stampIn } from '../../../src/actors/deciders.js'
 import { crc32 } from '../../../src/base/crc.js'
 import { limits } from '../../../src/base/limits.js'
 import type { NodeId } from '../../../src/base/units.js'
@@ -45,7 +45,7 @@ interface Asked {
 
 class Story {
   readonly world: World
-  /** The primaries. */
+  /** The primaries, starting with the one that a gateway chooses as the decider. */
   readonly nodes: readonly [NodeId, NodeId, NodeId]
   private readonly partition: number
   private readonly asked = new Map<number, Asked>()
@@ -53,7 +53,7 @@ class Story {
   constructor(nodes = 3) {
     const world = startWorld({ seed: 7, nodes, n: 3, partitions: 8 })
     this.world = world
-    this.nodes = preference(world, key).slice(0, 3) as unknown as [NodeId, NodeId, NodeId]
+    this.nodes = inLogOrder(preference(world, key).slice(0, 3)) as [NodeId, NodeId, NodeId]
     this.partition = partitionOfKey(world, key)
     const { client } = world
     const forward = client.answer
@@ -321,7 +321,8 @@ it('nor does a copy appear that was under way while no replica had the key', () 
 })
 
 it('a read that finds nothing writes nothing, except while copies of an earlier decider may be under way', () => {
-  const { world } = new Story()
+  const story = new Story()
+  const { world } = story
   drainHints(world)
   const missing = Array.from({ length: 100 }, (_, at) => `missing ${at}`).filter(
     (name) => partitionOfKey(world, name) === partitionOfKey(world, key),
@@ -330,8 +331,10 @@ it('a read that finds nothing writes nothing, except while copies of an earlier 
   const read = { conflicts: 'last-write-wins', w: 2 } as const
   expect(values(world, first, read)).toEqual([])
   expectNoTrace(world, first)
-  world.kill(nodeIn(world.deciders.read(partitionOfKey(world, key))))
+  const [decider] = story.nodes
+  world.kill(decider)
   settle(world)
+  story.take(decider)
   expect(values(world, second, read)).toEqual([])
   expect(copyAt(world, 1, second)?.siblings).toMatchObject([{ deleted: true }])
   world.pass(limits.travelMsMax)

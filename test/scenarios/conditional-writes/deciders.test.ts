@@ -1,6 +1,7 @@
 // What an exact bucket has told holds, whichever node decides next: each scenario has one rule of conditional-puts.ts to keep.
 
 import { expect, it } from 'vitest'
+import { inLogOrder } from '../../../src/actors/deciders.js'
 import { FaultyDisk, noDiskFaults } from '../../../src/sim/disk.js'
 import { World } from '../../../src/sim/world.js'
 import type { MemoryStore } from '../../../src/storage/memory-store.js'
@@ -24,7 +25,7 @@ const read = { conflicts: 'last-write-wins', w: 2 } as const
 
 function begin(seed: number): { readonly world: World; readonly nodes: readonly [number, number, number] } {
   const world = startWorld({ seed, nodes: 3, n: 3, partitions: 8 })
-  return { world, nodes: preference(world, 'k') as [number, number, number] }
+  return { world, nodes: inLogOrder(preference(world, 'k')) as [number, number, number] }
 }
 
 it.each(seeds(1, 10))('a version that one node alone has refuses no put (%i)', (seed) => {

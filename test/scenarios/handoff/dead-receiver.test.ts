@@ -35,7 +35,9 @@ function untilTakenOver(seed: number): Moving {
   const giver = 4
   world.add(receiver)
   const keys = Array.from({ length: 200 }, (_, at) => `k${at}`)
-  const key = keys.find((each) => preference(world, each)[1] === giver) as string
+  // The primary with the lowest number decides.
+  const fits = ([first = 0, second, third = 0]: readonly NodeId[]) => second === giver && first < third
+  const key = keys.find((each) => fits(preference(world, each))) as string
   const [decider, , other] = preference(world, key) as [NodeId, NodeId, NodeId]
   world.network.cutLink(receiver, 0)
   const second = (partitionOfKey(world, key) + 1) % 8

@@ -6,6 +6,7 @@ const focus = {
   kinds: ['kill', 'pause', 'cut', 'isolate', 'loss', 'tail', 'clock', 'clog'],
   copies: 3,
   nodes: 4,
+  readsMemory: false,
 }
 const always = () => () => true
 const term = 'actors/vnode/term.js'
@@ -13,13 +14,24 @@ const term = 'actors/vnode/term.js'
 export const decidingBugs = [
   {
     name: 'before a decision the gateway reads one replica too few',
-    near: 36,
+    near: 96,
     file: 'actors/gateway/decided.js',
     of: 'answersWanted',
     plant:
       (answersWanted) =>
       (...all) =>
         Math.max(1, answersWanted(...all) - 1),
+  },
+  {
+    name: 'before a decision the gateway reads the memory of only one replica',
+    near: 36,
+    focus: { ...focus, readsMemory: true },
+    file: 'runtime/shared/shared-reads.js',
+    of: 'SharedReads.primaryCopies',
+    plant: (primaryCopies) =>
+      function (...all) {
+        return primaryCopies.apply(this, all)?.map((_copy, _slot, copies) => copies.at(-1))
+      },
   },
   { name: 'a decider answers after its term', near: 128, file: term, of: 'isInTerm', plant: always },
   {
@@ -48,7 +60,7 @@ export const decidingBugs = [
   },
   {
     name: 'plain puts pass the decider by',
-    near: 21,
+    near: 32,
     file: 'protocol/write.js',
     of: 'isDecided',
     plant: (isDecided) => (put) => isDecided(put.exact ? { ...put, exact: false } : put),

@@ -1,0 +1,165 @@
+// The gateway reads the replicas of an exact bucket from shared memory: before a decision, and to answer a get
+// while the decider's term is settled. Each scenario fails if one of the rules in memory-read.ts is left out.
+
+import { describe, expect, it } from 'vitest'
+import { deciderWord, nodeIn, stampIn } from '../../../src/actors/deciders.js'
+import type { NodeId } from '../../../src/base/units.js'
+import { textsOf } from '../../../src/sim/client.js'
+import type { World } from '../../../src/sim/world.js'
+import type { WorldOptions } from '../../../src/sim/world-options.js'
+import {
+  answerOf,
+  copyAt,
+  drainHints,
+  mustPut,
+  partitionOfKey,
+  put,
+  separate,
+  startWorld,
+  values,
+} from '../../sim/helpers.js'
+
+const exact = { exact: true, conflicts: 'last-write-wins', w: 2, dw: 2, pw: 2, level: 'disk' } as const
+const read = { conflicts: 'last-write-wins', w: 2 } as const
+const nodes = [1, 2, 3]
+
+function start(options: Partial<WorldOptions> = {}): World {
+  const world = startWorld({ seed: 1, nodes: 3, partitions: 8, ...options })
+  drainHints(world)
+  return world
+}
+
+/** Returns the types of the requests that reach replicas while `act` runs. */
+function requestsDuring(world: World, act: () => void): string[] {
+  const types: string[] = []
+  world.watch = ({ to, message }) => {
+    if (to.kind === 'vnode' && (message.type === 'fetch' || message.type === 'put')) types.push(message.type)
+  }
+  act()
+  world.watch = undefined
+  return types
+}
+
+/** Makes the ownership word name this node, which starts a term with its next request. */
+function appoint(world: World, node: NodeId): void {
+  const partition = partitionOfKey(world, 'k')
+  const word = world.deciders.read(partition)
+  world.deciders.replace(partition, word, deciderWord(stampIn(word) + 1, node))
+}
+
+/** Returns another key of the same partition as 'k'. */
+function neighbor(world: World): string {
+  const keys = Array.from({ length: 100 }, (_, at) => `other ${at}`)
+  return keys.find((key) => partitionOfKey(world, key) === partitionOfKey(world, 'k')) as string
+}
+
+describe('the read before a decision', () => {
+  it('sends no message to the replicas', () => {
+    const world = start()
+    const { context } = mustPut(world, 'k', 'first', exact)
+    const update = () => mustPut(world, 'k', 'second', { ...exact, context, condition: 'unchanged' })
+    expect(requestsDuring(world, update)).toEqual(['put'])
+  })
+
+  it.each(nodes)('finds a write that node %i has missed, when that node decides next', (behind) => {
+    const world = start()
+    const [decider, other] = nodes.filter((node) => node !== behind) as [NodeId, NodeId]
+    appoint(world, decider)
+    separate(world, decider, behind)
+    const writing = world.client.put('k', 'first', { ...exact, timeoutMs: 20_000 })
+    expect(answerOf(world, writing)).toMatchObject({ type: 'put-answered' })
+    expect([behind, other].map((node) => textsOf(copyAt(world, node, 'k')))).toEqual([[], ['first']])
+    appoint(world, behind)
+    const requests = requestsDuring(world, () =>
+      expect(put(world, 'k', 'second', { ...exact, condition: 'absent' })).toMatchObject({
+        code: 'condition-failed',
+      }),
+    )
+    expect(requests).not.toContain('fetch')
+  })
+})
+
+describe('an exact get', () => {
+  it('needs no message after a write was acknowledged, also for a missing key', () => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    const requests = requestsDuring(world, () => {
+      expect(values(world, 'k', read)).toEqual(['first'])
+      expect(values(world, neighbor(world), read)).toEqual([])
+    })
+    expect(requests).toEqual([])
+  })
+
+  it('waits for an open write of another gateway that all replicas hold in memory', () => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    const word = () => world.deciders.read(partitionOfKey(world, 'k'))
+    const before = word()
+    world.client.put('k', 'second', { ...exact, via: 3 })
+    world.runUntil(() => word() !== before)
+    for (const replica of [2, 3]) world.network.clog(replica, 1, 100)
+    world.pass(20)
+    expect(nodes.map((node) => textsOf(copyAt(world, node, 'k')))).toEqual(Array(3).fill(['second']))
+    const begun = world.now()
+    expect(values(world, 'k', read)).toEqual(['second'])
+    expect(world.now() - begun).toBeGreaterThan(50)
+  })
+
+  it('sees an earlier write of its own gateway that was not awaited', () => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    world.client.put('k', 'second', exact)
+    expect(values(world, 'k', read)).toEqual(['second'])
+  })
+
+  it('asks the decider while a write of the partition is in doubt, until that key has been read', () => {
+    const world = start()
+    const other = neighbor(world)
+    mustPut(world, other, 'first', exact)
+    for (const replica of [2, 3]) world.network.clog(replica, 1, 200)
+    expect(put(world, 'k', 'in doubt', { ...exact, timeoutMs: 50 })).toMatchObject({ code: 'deadline' })
+    world.pass(1_000)
+    drainHints(world)
+    mustPut(world, other, 'second', exact)
+    expect(requestsDuring(world, () => values(world, other, read))).toEqual(['put'])
+    expect(values(world, 'k', read)).toEqual(['in doubt'])
+    expect(requestsDuring(world, () => values(world, other, read))).toEqual([])
+  })
+
+  it('has a version of an earlier term written again first, so that an unfinished later one loses', () => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    appoint(world, 2)
+    mustPut(world, neighbor(world), 'starts the term', exact)
+    expect(requestsDuring(world, () => values(world, 'k', read))).toEqual(['put'])
+    expect(requestsDuring(world, () => values(world, 'k', read))).toEqual([])
+  })
+
+  it('fails while the decider holds an indeterminate write that it cannot replicate', () => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    for (const replica of [2, 3]) world.network.cutLink(1, replica)
+    expect(put(world, 'k', 'unfinished', { ...exact, timeoutMs: 50, via: 3 }).type).toBe('put-failed')
+    expect(textsOf(copyAt(world, 1, 'k'))).toEqual(['unfinished'])
+    const reading = world.client.get('k', { ...read, timeoutMs: 50 })
+    expect(answerOf(world, reading).type).toBe('get-failed')
+  })
+})
+
+describe('the deciders of exact buckets', () => {
+  it.each([
+    [2, [1]],
+    [8, [1, 2]],
+  ])('with %i cores are the nodes %j, and nodes 1 and 2 log every write', (cores, expected) => {
+    const world = start({ cores })
+    const logging = new Set<NodeId>()
+    world.watch = ({ from, message }) => {
+      if (message.type === 'replicated' && message.level === 'disk') logging.add(from.node)
+    }
+    const keys = Array.from({ length: 50 }, (_, at) => `key ${at}`)
+    for (const key of keys) mustPut(world, key, 'value', exact)
+    const deciders = new Set(keys.map((key) => nodeIn(world.deciders.read(partitionOfKey(world, key)))))
+    expect([...deciders].sort()).toEqual(expected)
+    expect([...new Set([...deciders, ...logging])].sort()).toEqual([1, 2])
+  })
+})
