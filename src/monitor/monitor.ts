@@ -14,6 +14,8 @@ import { exposition } from './exposition.js'
 import { type Monitor, startMonitor } from './http-server.js'
 import { ClusterReader } from './reading.js'
 
+export type { Monitor }
+
 /** Options for `monitorCluster`. */
 export interface PageOptions {
   /**
