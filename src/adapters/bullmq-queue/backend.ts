@@ -1,54 +1,67 @@
-// What BullMQ calls to add jobs, to work on them and to hear of them. A queue, a worker and a listener have a backend each, and share what
-// this thread knows of the queue.
+// The half of BullMQ's backend interface that adds jobs, processes them and reads events. Every queue, worker
+// and listener has a backend of its own.
+//
+// Invariant: a call that BullMQ repeats in a loop never fails or returns empty-handed without yielding to the
+// event loop. Otherwise the loop would spin in microtasks and freeze the process.
 
 import type {
   IQueueBackend,
   JobJson,
   JobsOptions,
-  KeepJobs,
   MinimalJob,
   MoveToDelayedOpts,
   MoveToWaitingChildrenOpts,
-  ParentKeyOpts,
   RepeatableOptions,
   RetryJobOpts,
   WorkerOptions,
 } from 'bullmq'
 import type { Millis } from '../../base/units.js'
-import { type Adding, addJob, putJob, storedJob } from './add.js'
-import { expectChild, hasChildren, makeParent, releaseParent } from './children.js'
-import { settleEnd, settleRest } from './ending.js'
-import type { EventEntry, EventInbox } from './events.js'
+import { addJob } from './add.js'
+import { lanesOf } from './call-order.js'
+import { completeEnd, emitFinished } from './ending.js'
+import { Alarm, type EventEntry, type EventInbox } from './events.js'
 import {
   awaitChildren,
   delayJob,
+  emitDrained,
+  extendLock,
+  failureOf,
   finishJob,
   freeStalled,
-  prolongLock,
-  retryJob,
-  tellDrained,
+  requeueJob,
 } from './finish.js'
+import { addFlow } from './flows.js'
 import { countFinished } from './metrics.js'
-import type { JobQueue } from './queue.js'
 import { QueueCalls } from './queue-calls.js'
-import { type Finished, JobError, type StoredJob } from './records.js'
-import { keptJobs } from './remove.js'
-import { addNext, putScheduler } from './schedulers.js'
+import { type Finished, numberOf, type StoredJob } from './records.js'
+import { completeAbandoned } from './recovery.js'
+import { type KeepOption, keptJobs } from './retention.js'
+import { advanceScheduler, upsertScheduler } from './schedulers.js'
 import type { SharedQueue, SharedQueues } from './shared-queue.js'
-import { type Taken, takeJob, waitForWork } from './take.js'
+import { NextJob, none, type Taken, takeJob, type WorkerSettings, waitForWork } from './take.js'
 
 export type Options = Partial<Omit<WorkerOptions, 'connection'>> & { readonly prefix?: string }
 
-/** What a backend must hear of before it is ready. */
+/** The notifications to which a backend subscribes before it is ready. */
 export type Hears = 'events' | 'work' | 'nothing'
+
+interface FinishResult {
+  result: Taken | undefined
+  finishedOn: number
+}
 
 const prefixDefault = 'bull'
 const lockMsDefault: Millis = 30_000
 const eventsMsDefault: Millis = 10_000
+/** After consecutive failures to fetch a job, the worker waits twice as long each time, within these bounds. */
+const backOffMsMin: Millis = 50
+const backOffMsMax: Millis = 5_000
+
+const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
 export class RingspunBackend extends QueueCalls implements IQueueBackend {
   closing: Promise<void> | undefined
-  /** Seconds. */
+  /** In seconds. */
   readonly minimumBlockTimeout = 0.001
   readonly keys = {}
   readonly qualifiedName: string
@@ -57,12 +70,15 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
   private readonly queues: SharedQueues
   private readonly isWorker: boolean
   private readonly ready: Promise<void>
+  /** Interrupts the current waits. It is then replaced, so that later waits block again. */
   private waits = new AbortController()
-  /** The `news` of the queue when this worker looked last. */
+  private isDisconnected = false
+  private backOffMs = backOffMsMin
+  /** The `news` of the queue when this worker last tried to take a job. */
   private newsSeen = -1
   private readonly inbox: EventInbox | undefined
 
-  /** Without `hears`, BullMQ never closes it, and it keeps nothing. */
+  /** A backend without `hears` holds no resources, because BullMQ never closes it. */
   constructor(name: string, options: Options, queues: SharedQueues, hears?: Hears) {
     super()
     this.setMaxListeners(0)
@@ -70,54 +86,72 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     this.options = options
     this.queues = queues
     this.isWorker = hears === 'work'
-    this.qualifiedName = `${options.prefix ?? prefixDefault}:${name}`
+    this.qualifiedName = this.qualify(name)
     if (hears !== undefined) queues.join(this.qualifiedName, this)
     if (hears === 'events') this.inbox = this.queue.events.listen()
-    this.ready = this.hear(hears)
-    this.ready.then(
-      () => this.emit('ready'),
-      (error) => this.listenerCount('error') > 0 && this.emit('error', error),
-    )
+    this.ready = this.subscribe(hears)
+    this.ready.then(() => this.emit('ready'), this.report)
   }
 
   protected get shared(): SharedQueue {
     return this.queues.find(this.qualifiedName)
   }
 
-  // Life
+  private get prefix(): string {
+    return this.options.prefix ?? prefixDefault
+  }
 
-  private async hear(hears: Hears | undefined): Promise<void> {
-    if (hears === 'events') await this.queue.hearEvents()
-    if (hears === 'work') await this.queue.hearWork()
+  private qualify(name: string, prefix = this.prefix): string {
+    return `${prefix}:${name}`.toWellFormed()
+  }
+
+  private readonly report = (error: unknown): undefined => {
+    if (this.listenerCount('error') > 0) this.emit('error', error)
+  }
+
+  // Lifecycle
+
+  private async subscribe(hears: Hears | undefined): Promise<void> {
+    if (hears === 'events') await this.queue.subscribeToEvents()
+    if (hears === 'work') await this.queue.subscribeToWork()
   }
 
   async waitUntilReady(): Promise<void> {
     await this.ready
   }
 
-  close(): Promise<void> {
+  /** Waits for the calls in flight, unless `force` is set. */
+  close(force = false): Promise<void> {
     if (this.closing === undefined) {
-      this.closing = Promise.resolve()
-      this.waits.abort()
-      if (this.inbox !== undefined) this.queue.events.leave(this.inbox)
-      // This worker may have been woken for a job that another one is to take now.
-      if (this.isWorker) this.queue.announce()
-      this.queues.leave(this.qualifiedName, this)
-      this.emit('close')
+      const leave = async () => {
+        if (this.inbox !== undefined) this.queue.events.leave(this.inbox)
+        // This worker may have been woken for a job that another worker must now take.
+        if (this.isWorker) this.queue.announce()
+        this.queues.leave(this.qualifiedName, this)
+        this.emit('close')
+      }
+      void this.disconnect()
+      this.closing = force ? leave() : this.order.afterAll(leave)
     }
     return this.closing
   }
 
+  /** A disconnected worker takes no more jobs, and a disconnected listener receives no more events. */
   async disconnect(): Promise<void> {
-    this.waits.abort()
+    this.isDisconnected = true
+    await this.disconnectBlocking()
   }
 
   async disconnectBlocking(): Promise<void> {
     this.waits.abort()
+    this.waits = new AbortController()
   }
 
-  async reconnectBlocking(): Promise<void> {
-    if (this.waits.signal.aborted) this.waits = new AbortController()
+  async reconnectBlocking(): Promise<void> {}
+
+  private async idle(ms: Millis): Promise<null> {
+    await (this.closing ? nextTurn() : new Alarm().sleep(ms, this.waits.signal))
+    return null
   }
 
   async setName(name: string): Promise<void> {
@@ -137,39 +171,63 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     return `${this.qualifiedName}:${type}`
   }
 
+  /** Both a prefix and an id may contain colons, so an unknown prefix is taken to be as long as possible. */
   parseNodeKey(key: string): { prefix: string; queueName: string; id: string } {
-    const [prefix = '', queueName = '', ...id] = key.split(':')
-    return { prefix, queueName, id: id.join(':') }
+    const parts = key.split(':')
+    const own = key.startsWith(`${this.prefix}:`) ? this.prefix.split(':').length : 0
+    const at = own > 0 && parts.length === own + 4 ? own : Math.max(parts.length - 2, 1)
+    return {
+      prefix: parts.slice(0, at).join(':'),
+      queueName: parts[at] ?? '',
+      id: parts.slice(at + 1).join(':'),
+    }
   }
 
   clientName(suffix = ''): string {
-    return `${this.options.prefix ?? prefixDefault}:${Buffer.from(this.name).toString('base64')}${suffix}`
+    return `${this.prefix}:${Buffer.from(this.name).toString('base64')}${suffix}`
   }
 
-  // New jobs
+  // Adding jobs
 
   addJob(job: JobJson, jobId: string): Promise<string> {
-    return addJob(this.queue, this.shared.adding, job, jobId)
+    const { queue, batches } = this.shared
+    const [id, turn] = [jobId || job.id, queue.store.turn()]
+    const deduplicationId = job.opts?.deduplication?.id
+    const lanes = [...(id ? lanesOf(id) : []), ...(deduplicationId ? [`once:${deduplicationId}`] : [])]
+    return this.order.run(lanes, () => addJob(queue, batches.current, job, id, turn))
   }
 
-  addJobs(entries: { job: JobJson; jobId: string }[]): Promise<string[]> {
-    return Promise.all(entries.map(({ job, jobId }) => this.addJob(job, jobId)))
+  async addJobs(
+    entries: { job: JobJson; jobId: string }[],
+    onJobAdded?: (index: number, id: string) => void,
+  ): Promise<string[]> {
+    const additions = entries.map(async ({ job, jobId }, index) => {
+      const id = await this.addJob(job, jobId)
+      onJobAdded?.(index, id)
+      return id
+    })
+    await Promise.allSettled(additions)
+    return Promise.all(additions)
   }
 
   async addFlow(
-    entries: {
-      jobData: JobJson
-      jobId: string
-      parentKeyOpts: ParentKeyOpts
-      prefix: string
-      queueName: string
-    }[],
+    entries: { jobData: JobJson; jobId: string; prefix: string; queueName: string }[],
   ): Promise<[Error | null, string][]> {
-    const jobs = entries.map(({ jobData: job, jobId: id, parentKeyOpts, prefix, queueName }) => {
-      const shared = this.queues.find(`${prefix ?? this.options.prefix ?? prefixDefault}:${queueName}`)
-      return { job, id, isParent: parentKeyOpts.addToWaitingChildren === true, ...shared }
+    const found = new Map<string, SharedQueue>()
+    const add = () =>
+      addFlow(
+        entries.map(({ jobData: job, jobId: id, prefix, queueName }) => {
+          const name = this.qualify(queueName, prefix)
+          const shared = found.get(name) ?? this.queues.find(name)
+          found.set(name, shared)
+          return { job, id, queue: shared.queue, batch: shared.batches.current }
+        }),
+      )
+    const lanes = entries.flatMap(({ jobData, jobId }) => {
+      const deduplicationId = jobData.opts?.deduplication?.id
+      return [`job:${jobId}`, ...(deduplicationId ? [`once:${deduplicationId}`] : [])]
     })
-    return (await addFlow(jobs)).map((result) => (result instanceof Error ? [result, ''] : [null, result]))
+    return (await this.order.run(lanes, add)).map((id) => (id instanceof Error ? [id, ''] : [null, id]))
   }
 
   addJobScheduler(
@@ -180,8 +238,9 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     given: RepeatableOptions,
     options: JobsOptions,
   ): Promise<[string, number]> {
-    const schedule = { key, data, template, options }
-    return putScheduler(this.queue, this.shared.adding, schedule, given, nextMillis)
+    return this.onScheduler(key, (queue) =>
+      upsertScheduler(queue, { key, data, template, options }, given, nextMillis),
+    )
   }
 
   updateJobSchedulerNextMillis(
@@ -191,52 +250,62 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     options: JobsOptions,
     producerId?: string,
   ): Promise<string | null> {
-    return addNext(this.queue, this.shared.adding, { key, options }, nextMillis, producerId)
+    return this.onScheduler(key, (queue) => advanceScheduler(queue, key, options, nextMillis, producerId))
   }
 
-  // A worker
+  // Processing jobs
 
-  async moveToActive(token: string, name?: string): Promise<Taken> {
-    // A program that makes a worker and adds jobs at once does not expect `drained` before them.
-    if (this.newsSeen === -1) await this.shared.adding.settled()
-    this.newsSeen = this.queue.news
-    const { lockDuration = lockMsDefault, limiter } = this.options
-    return takeJob(this.queue, this.shared.beginning, { name, lockDuration, limiter }, token)
+  private workerSettings(name = this.options.name): WorkerSettings {
+    const { lockDuration, limiter } = this.options
+    return { name, lockDuration: numberOf(lockDuration, lockMsDefault), limiter }
+  }
+
+  async moveToActive(token: string, name?: string, next?: NextJob): Promise<Taken> {
+    const { queue, batches, limiter } = this.shared
+    // A program that starts a worker and adds jobs at once does not expect `drained` before those jobs.
+    if (this.newsSeen === -1) await batches.settled()
+    this.newsSeen = queue.news
+    try {
+      const taken = this.isDisconnected
+        ? none
+        : await takeJob(queue, limiter, this.workerSettings(name), token, next)
+      this.backOffMs = backOffMsMin
+      if (taken[0] === null) await nextTurn()
+      return taken
+    } catch (error) {
+      await this.idle(this.backOffMs)
+      this.backOffMs = Math.min(this.backOffMs * 2, backOffMsMax)
+      throw error
+    }
   }
 
   async waitForJob(seconds: number): Promise<{ member: string; score: number } | null> {
+    if (this.isDisconnected) return this.idle(seconds * 1_000)
     const hasWork = await waitForWork(this.queue, this.newsSeen, seconds * 1_000, this.waits.signal)
     return hasWork ? { member: '0', score: 0 } : null
   }
 
-  moveToCompleted<T, R, N extends string>(
-    job: MinimalJob<T, R, N>,
+  async moveToCompleted<T, R, N extends string>(
+    { id = '' }: MinimalJob<T, R, N>,
     value: R,
-    keep: boolean | number | KeepJobs,
+    keep: KeepOption,
     token: string,
     fetchNext: boolean,
-  ): Promise<{ result: Taken | undefined; finishedOn: number }> {
-    const fields = { returnvalue: JSON.stringify(value ?? null) }
-    return this.finish(
-      job.id ?? '',
-      token,
-      'completed',
-      fields,
-      keep ?? this.options.removeOnComplete,
-      fetchNext,
-    )
+  ): Promise<FinishResult> {
+    const fields = { returnvalue: JSON.stringify(value) ?? 'null' }
+    return this.finish(id, token, 'completed', fields, keep ?? this.options.removeOnComplete, fetchNext)
   }
 
   moveToFailed<T, R, N extends string>(
-    job: MinimalJob<T, R, N>,
+    { id = '' }: MinimalJob<T, R, N>,
     failedReason: string,
-    keep: boolean | number | KeepJobs,
+    keep: KeepOption,
     token: string,
     fetchNext: boolean,
-    { stacktrace }: { readonly stacktrace?: string } = {},
-  ): Promise<{ result: Taken | undefined; finishedOn: number }> {
-    const fields = { failedReason, ...(stacktrace !== undefined && { stacktrace }) }
-    return this.finish(job.id ?? '', token, 'failed', fields, keep ?? this.options.removeOnFail, fetchNext)
+    fieldsToUpdate: { readonly stacktrace?: string } = {},
+  ): Promise<FinishResult> {
+    const fields = failureOf({ ...fieldsToUpdate, failedReason })
+    return this.finish(id, token, 'failed', fields, keep ?? this.options.removeOnFail, fetchNext)
   }
 
   private async finish(
@@ -244,55 +313,60 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     token: string,
     state: Finished,
     fields: Partial<JobJson>,
-    keep: boolean | number | KeepJobs | undefined,
+    keep: KeepOption,
     fetchNext: boolean,
-  ): Promise<{ result: Taken | undefined; finishedOn: number }> {
-    const { queue, shared } = this
-    const finished = await finishJob(queue, id, token, { state, fields, keep })
-    const result = await this.reported(async () => {
-      await settleEnd(queue, shared.adding, finished)
-      await shared.retention.keep(queue, state, keptJobs(keep))
-      const { maxDataPoints } = this.options.metrics ?? {}
-      if (maxDataPoints) await countFinished(queue, state, finished.rank, maxDataPoints)
+  ): Promise<FinishResult> {
+    const { queue, retention } = this.shared
+    const kept = keptJobs(keep)
+    const next = new NextJob(queue, this.workerSettings(), token)
+    const afterwards = async (finished: StoredJob) => {
+      if (finished.list === 'ending') await completeEnd(queue, finished)
+      else emitFinished(queue, state, finished.job)
+      await retention.keep(queue, state, kept)
+      const pointsMax = numberOf(this.options.metrics?.maxDataPoints)
+      if (pointsMax > 0) await countFinished(queue, state, finished.rank, pointsMax)
       if ((await queue.settings())['concurrency'] !== undefined) queue.announce()
-      const taken = fetchNext && !this.closing ? await this.moveToActive(token, this.options.name) : undefined
-      if (!taken?.[0]) await tellDrained(queue)
+      const taken = fetchNext && !this.closing ? await this.moveToActive(token, undefined, next) : undefined
+      if (!taken?.[0]) await emitDrained(queue, taken !== undefined)
       return taken
-    })
-    return { result, finishedOn: finished.rank }
-  }
-
-  /** The job has moved: what fails now must not look as if it had not, since BullMQ would have it fail. */
-  private async reported<T>(act: () => Promise<T>): Promise<T | undefined> {
+    }
     try {
-      return await act()
-    } catch (error) {
-      if (this.listenerCount('error') > 0) this.emit('error', error)
-      return undefined
+      const beside =
+        fetchNext && !this.isDisconnected && (await next.isAllowed()) ? () => next.start() : undefined
+      const outcome = { state, fields, isRemoved: kept.count === 0 }
+      const finished = await this.onJob(id, () => finishJob(queue, id, token, outcome, beside))
+      // The job has moved. If a later error were thrown, BullMQ would try to fail the job.
+      return { result: await afterwards(finished).catch(this.report), finishedOn: finished.rank }
+    } finally {
+      if (next.hasStarted) await next.giveBack().catch(this.report)
     }
   }
 
   async moveToDelayed(
     id: string,
     timestamp: number,
-    delay: number,
+    given: number,
     token = '0',
     { fetchNext, ...attempt }: MoveToDelayedOpts = {},
   ): Promise<Taken | []> {
-    await delayJob(this.queue, id, token, { dueAt: timestamp + delay, delay }, attempt)
+    const delay = numberOf(given)
+    const dueAt = numberOf(timestamp) + Math.max(delay, 0)
+    await this.onJob(id, (queue) => delayJob(queue, id, token, { dueAt, delay }, attempt))
     if (!fetchNext || this.closing) return []
-    const taken = await this.reported(() => this.moveToActive(token, this.options.name))
+    const taken = await this.moveToActive(token).catch(this.report)
     return taken?.[0] ? taken : []
   }
 
-  async retryJob(id: string, lifo: boolean, token = '0', attempt: RetryJobOpts = {}): Promise<void> {
-    await this.queue.promoteDue()
-    await retryJob(this.queue, id, token, lifo, attempt)
+  retryJob(id: string, lifo: boolean, token = '0', attempt: RetryJobOpts = {}): Promise<void> {
+    return this.onJob(id, async (queue) => {
+      await queue.promoteDue()
+      await requeueJob(queue, id, token, lifo ? 'lifo' : 'back', attempt)
+    })
   }
 
   async moveJobFromActiveToWait(id: string, token = '0'): Promise<number> {
-    await retryJob(this.queue, id, token, true, { skipAttempt: true })
-    return Math.max(await this.shared.beginning.msOfWindow(), 0)
+    await this.onJob(id, (queue) => requeueJob(queue, id, token, 'front', { skipAttempt: true }))
+    return Math.max(await this.shared.limiter.msOfWindow(), 0)
   }
 
   moveToWaitingChildren(
@@ -300,132 +374,41 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     token: string,
     { child }: MoveToWaitingChildrenOpts = {},
   ): Promise<boolean> {
-    return awaitChildren(this.queue, id, token, child)
+    return this.onJob(id, (queue) => awaitChildren(queue, id, token, child))
   }
 
   async moveStalledJobsToWait(): Promise<string[]> {
-    await settleRest(this.queue, this.shared.adding)
-    return freeStalled(this.queue, this.options.maxStalledCount ?? 1)
+    const { queue, auditor } = this.shared
+    const stalled = await freeStalled(queue, numberOf(this.options.maxStalledCount, 1))
+    if (!this.closing) await completeAbandoned(queue).catch((error) => this.closing ?? this.report(error))
+    if (!this.closing) auditor.startIfDue(queue, (error) => this.closing ?? this.report(error))
+    return stalled
   }
 
   async extendLock(id: string, token: string, ms: Millis): Promise<number> {
-    return (await prolongLock(this.queue, id, token, Date.now() + ms)) ? 1 : 0
+    return Number(await extendLock(this.queue, id, token, Date.now() + numberOf(ms)))
   }
 
   async extendLocks(ids: string[], tokens: string[], ms: Millis): Promise<string[]> {
-    const until = Date.now() + ms
-    const held = await Promise.all(ids.map((id, at) => prolongLock(this.queue, id, tokens[at] ?? '', until)))
+    const held = await Promise.all(ids.map((id, at) => this.extendLock(id, tokens[at] ?? '', ms)))
     return ids.filter((_, at) => !held[at])
   }
 
   // Events
 
   async publishEvent({ event, ...fields }: Record<string, string | number>): Promise<string> {
-    return this.queue.tell(String(event), fields)
+    return this.queue.emit(String(event), fields)
   }
 
-  /** No event is kept for later listeners. */
+  /** Events are not stored, so there is nothing to trim. */
   async trimEvents(): Promise<number> {
     return 0
   }
 
   async readEvents(_id: string, blockMs: Millis): Promise<[string, EventEntry[]][] | null> {
-    const events = (await this.inbox?.take(blockMs || eventsMsDefault, this.waits.signal)) ?? []
+    const ms = numberOf(blockMs) || eventsMsDefault
+    if (this.isDisconnected || this.inbox === undefined) return this.idle(ms)
+    const events = await this.inbox.take(ms, this.waits.signal)
     return events.length > 0 ? [['events', events]] : null
   }
-}
-
-// Flows: parents and children that are added together, in any queues.
-//
-// Invariant: a parent is added when all below it are there. So if the process ends meanwhile, no parent waits for a child that never came.
-
-/** One job of a flow. */
-export interface FlowJob {
-  readonly job: JobJson
-  readonly id: string
-  /** It waits for its children. */
-  readonly isParent: boolean
-  readonly queue: JobQueue
-  readonly adding: Adding
-}
-
-interface Planned extends FlowJob {
-  /** 0: its parent is not in the flow, or it has none. */
-  readonly depth: number
-  /** Names the tree that it belongs to. */
-  readonly root: string
-  readonly stored: StoredJob
-}
-
-/**
- * Adds trees of parents and children, and returns their ids; or, for the jobs of a tree that BullMQ's rules forbid, why. Each parent comes
- * before its children in `jobs`.
- */
-async function addFlow(jobs: readonly FlowJob[]): Promise<(string | JobError)[]> {
-  const planned = plan(jobs)
-  const trees = new Map<string, Planned[]>()
-  for (const job of planned) {
-    const tree = trees.get(job.root)
-    if (tree === undefined) trees.set(job.root, [job])
-    else tree.push(job)
-  }
-  const adding = Promise.all([...trees.values()].map(addTree))
-  // Workers of this thread see all of them together.
-  await Promise.all(planned.map(({ queue, adding: { batch } }) => batch.run(queue, () => adding)))
-  // Workers of others may have ended some children before their parent came.
-  for (const { queue, adding, depth, stored, isParent } of planned) {
-    const now = depth > 0 ? await queue.store.read<StoredJob>(queue.jobKey(stored.job.id)) : undefined
-    if (now?.list === 'ending') await settleEnd(queue, adding, now)
-    if (isParent && !(await hasChildren(queue, stored.job.id, 'unprocessed')))
-      await releaseParent(queue, stored.job.id)
-  }
-  const results = new Map((await adding).flatMap((tree) => [...tree]))
-  return planned.map((job) => results.get(job) as string | JobError)
-}
-
-function plan(jobs: readonly FlowJob[]): Planned[] {
-  const known = new Map<string, Planned>()
-  return jobs.map((flowJob) => {
-    const { job, id, queue, isParent } = flowJob
-    const parent = known.get(job.parentKey ?? '')
-    const name = `${queue.name}:${id}`
-    const stored = storedJob(queue, job, id, queue.store.turn())
-    const waits = { list: 'waiting-children', rank: Date.now(), isParent } as const
-    const planned = {
-      ...flowJob,
-      depth: parent === undefined ? 0 : parent.depth + 1,
-      root: parent?.root ?? name,
-      stored: isParent ? { ...stored, ...waits } : stored,
-    }
-    known.set(name, planned)
-    return planned
-  })
-}
-
-async function addTree(jobs: readonly Planned[]): Promise<Map<Planned, string | JobError>> {
-  const batches = new Map(jobs.map((job) => [job, job.adding.batch]))
-  const ids = new Map<Planned, string>()
-  try {
-    await Promise.all(jobs.map(prepareParent))
-    for (let depth = Math.max(...jobs.map((job) => job.depth)); depth >= 0; depth--)
-      await Promise.all(
-        jobs.map(async (job) => {
-          if (job.depth !== depth) return
-          const batch = batches.get(job) as Adding['batch']
-          ids.set(job, await putJob(job.queue, batch, job.stored, depth > 0))
-        }),
-      )
-    return ids
-  } catch (error) {
-    if (!(error instanceof JobError)) throw error
-    return new Map(jobs.map((job) => [job, error]))
-  }
-}
-
-/** Has the parent expect the job. */
-async function prepareParent({ queue, depth, stored: { job } }: Planned): Promise<void> {
-  if (job.parent?.id === undefined) return
-  const parents = queue.sibling(job.parent.queueKey)
-  if (depth === 0) await makeParent(parents, job.parent.id, 'addJob')
-  else await expectChild(parents, job.parent.id, { queue: queue.name, id: job.id })
 }

@@ -1,292 +1,315 @@
-// What a parent knows of its children: each is a value of its own, in a list of the parent that tells the child's state.
+// The links between a parent and its children, and the release of the parent. Each link is a value of its own
+// in one of the parent's lists, which names the state of the child.
 //
-// Invariant: a child counts as unprocessed until its end is noted here, and the parent goes on when none is left. A note may come before the
-// parent's own word of the child, and more than once.
+// Invariant: a link is derived from the child's record and written by compare-and-swap, so any process may
+// synchronize it at any time. A child leaves a transition only after its link has been synchronized.
 
-import type { DependenciesOpts, JobJson } from 'bullmq'
-import type { Millis } from '../../base/units.js'
+import { JobError } from './job-error.js'
 import type { JobQueue } from './queue.js'
-import { type ChildState, delayed, JobError, keyOf, type Place, type StoredJob, waiting } from './records.js'
+import {
+  type ChildState,
+  childStates,
+  delayed,
+  type JobName,
+  keyOf,
+  type Place,
+  type StoredJob,
+  waiting,
+} from './records.js'
+import { inChunks } from './store.js'
 
-/** After that, a parent that is not there will not come any more. */
-export const comingMs: Millis = 60_000
-
-/** Names a job of any queue. */
-export interface JobName {
+export interface Link extends Place {
+  /** The queue of the parent. */
   readonly queue: string
-  readonly id: string
-}
-
-export interface StoredChild extends Place {
-  /** That of the parent. */
-  readonly queue: string
+  /** Absent in older records, where the family is the id of the parent. */
+  readonly parentId?: string
   readonly child: JobName
-  /** What the child has returned, as JSON, or why it has failed. */
+  /** The token of the child's attachment. */
+  readonly token?: string | undefined
+  /** The result of the child as JSON, or its failure reason. */
   readonly value?: string | undefined
+  /** The child was removed while the parent still waited for it. */
+  readonly isRemoved?: boolean
 }
 
-/** As BullMQ writes it. */
+/** One incarnation of a parent. A later job with the same id has another `name`, and so other links. */
+export interface Family {
+  readonly queue: JobQueue
+  readonly parentId: string
+  readonly name: string
+}
+
+const incomplete = 'a child job is missing from the restored backup'
+
 export const textOf = ({ queue, id }: JobName) => `${queue}:${id}`
+export const stateOf = ({ list }: Link) => list.slice(0, list.indexOf(':')) as ChildState
+const listOf = ({ name }: Family, state: ChildState) => `${state}:${name}` as const
+const linkKey = ({ queue, name }: Family, child: JobName) =>
+  keyOf('child', queue.name, `${name}:${textOf(child)}`)
 
-const listOf = (parentId: string, state: ChildState) => `${state}:${parentId}` as const
-const keyOfChild = (parents: JobQueue, parentId: string, child: JobName) =>
-  keyOf('child', parents.name, `${parentId}:${textOf(child)}`)
-
-/** Throws unless the job exists. From now on it is asked about its children when it ends. */
-export async function makeParent(parents: JobQueue, id: string, command: string): Promise<void> {
-  const key = parents.jobKey(id)
-  await parents.store.change<StoredJob>(key, (stored) => {
-    if (stored === undefined) throw new JobError(-5, `${parents.name}:${id}`, command)
-    return stored.isParent ? undefined : { ...stored, isParent: true }
-  })
+export function familyOf(queue: JobQueue, { job, family }: StoredJob): Family {
+  return { queue, parentId: job.id, name: family ?? job.id }
 }
 
-/** The parent waits for the child, unless the end of that is noted already. */
-export async function expectChild(parents: JobQueue, parentId: string, child: JobName): Promise<void> {
-  const place = { list: listOf(parentId, 'unprocessed'), rank: 0, turn: parents.store.turn() }
-  await parents.store.add(keyOfChild(parents, parentId, child), { queue: parents.name, ...place, child })
-}
-
-async function noteEnd(
-  parents: JobQueue,
-  parentId: string,
-  child: JobName,
-  state: ChildState,
-  value?: string,
-): Promise<void> {
-  const place = { list: listOf(parentId, state), rank: 0, turn: parents.store.turn() }
-  await parents.store.change<StoredChild>(keyOfChild(parents, parentId, child), (known) =>
-    known === undefined || known.list === listOf(parentId, 'unprocessed')
-      ? { queue: parents.name, ...place, child, ...(value !== undefined && { value }) }
-      : undefined,
-  )
-}
-
-/**
- * Notes how a job has ended with its parent, and has that go on if it can. False: the parent is still to come, as the flow is being added. It
- * must be told again.
- */
-export async function tellParent(
+export function parentFamilyOf(
   queue: JobQueue,
-  { job }: StoredJob,
-  isCompleted: boolean,
-): Promise<boolean> {
-  const { parent, returnvalue, failedReason, id } = job
-  if (parent?.id === undefined) return true
-  const parents = queue.sibling(parent.queueKey)
-  const child = { queue: queue.name, id }
-  const isThere = (await parents.store.read(parents.jobKey(parent.id))) !== undefined
-  // A parent that has gone has taken with it what it knew.
-  if (!isThere && (await parents.store.read(keyOfChild(parents, parent.id, child))) === undefined) return true
-  if (isCompleted) await noteEnd(parents, parent.id, child, 'processed', returnvalue)
-  else if (parent.fpof) await noteEnd(parents, parent.id, child, 'failed')
-  else if (parent.cpof || parent.idof) await noteEnd(parents, parent.id, child, 'ignored', failedReason)
-  else if (parent.rdof) await noteEnd(parents, parent.id, child, 'forgotten')
-  // Otherwise the parent waits until the child has been tried again, and is completed.
-  else return true
-  if (!isCompleted && parent.fpof) await failParent(parents, parent.id, `child ${textOf(child)} failed`)
-  else if ((!isCompleted && parent.cpof) || !(await hasChildren(parents, parent.id, 'unprocessed')))
-    await releaseParent(parents, parent.id)
-  return isThere
+  { job: { parent }, attachment }: StoredJob,
+): Family | undefined {
+  if (parent?.id === undefined) return undefined
+  return { queue: queue.sibling(parent.queueKey), parentId: parent.id, name: attachment?.family ?? parent.id }
 }
 
-/** Has a parent that waits for its children wait for a worker. */
-export async function releaseParent(parents: JobQueue, id: string): Promise<void> {
-  const turn = parents.store.turn()
-  const stored = await parents.store.change<StoredJob>(parents.jobKey(id), (found) => {
-    if (found?.list !== 'waiting-children') return undefined
-    const { delay = 0 } = found.job
-    return delay > 0 ? delayed(found, turn, Date.now() + delay) : waiting(found, turn, true)
-  })
-  tellReleased(parents, stored)
+export function asParent(stored: StoredJob): StoredJob {
+  return stored.isParent ? stored : { ...stored, isParent: true, family: `#${stored.born}` }
 }
 
-/** A worker is to take it next, and fails it. */
-async function failParent(parents: JobQueue, id: string, deferredFailure: string): Promise<void> {
-  const turn = parents.store.turn()
-  let isReleased = false
-  const stored = await parents.store.change<StoredJob>(parents.jobKey(id), (found) => {
-    if (found === undefined || found.list === 'failed') return undefined
-    isReleased = found.list === 'waiting-children' || found.list === 'delayed'
-    if (!isReleased) return { ...found, job: { ...found.job, deferredFailure } }
-    return waiting({ ...found, job: { ...found.job, delay: 0, deferredFailure } }, turn, true)
-  })
-  if (isReleased) tellReleased(parents, stored)
+function heads(stored: StoredJob | undefined, { name }: Family): stored is StoredJob {
+  return stored !== undefined && stored.list !== 'removing' && (stored.family ?? stored.job.id) === name
 }
 
-function tellReleased(parents: JobQueue, stored: StoredJob | undefined): void {
-  if (stored === undefined) return
-  const { id: jobId } = stored.job
-  if (stored.list === 'delayed') parents.tell('delayed', { jobId, delay: stored.rank })
-  else parents.tell('waiting', { jobId, prev: 'waiting-children' })
-  parents.announce(stored)
+export function belongsTo(stored: StoredJob | undefined, family: Family): stored is StoredJob {
+  const parent = stored?.job.parent
+  return parent?.queueKey === family.queue.name && (stored?.attachment?.family ?? parent.id) === family.name
 }
 
-/** The parent waits for the child no more. Returns how many it still waits for; undefined: it did not wait for this one. */
-export async function forgetChild(
-  parents: JobQueue,
-  parentId: string,
-  child: JobName,
-): Promise<number | undefined> {
-  const isUnprocessed = ({ list }: StoredChild) => list === listOf(parentId, 'unprocessed')
-  const key = keyOfChild(parents, parentId, child)
-  const removed = await parents.store.remove<StoredChild>(key, isUnprocessed)
-  return removed && countChildren(parents, parentId, 'unprocessed')
+export async function parentOf(family: Family): Promise<StoredJob | undefined> {
+  const stored = await family.queue.store.read<StoredJob>(family.queue.jobKey(family.parentId))
+  return heads(stored, family) ? stored : undefined
 }
 
-/** A child that had ended is tried again. */
-export async function expectAgain(queue: JobQueue, { job }: StoredJob): Promise<void> {
-  const { parent, id } = job
-  if (parent?.id === undefined) return
-  const parents = queue.sibling(parent.queueKey)
-  const list = listOf(parent.id, 'unprocessed')
-  const key = keyOfChild(parents, parent.id, { queue: queue.name, id })
-  await parents.store.change<StoredChild>(key, (known) => known && { ...known, list })
+/** Prepares a job to have children. Throws if it does not exist. */
+export async function makeParent(queue: JobQueue, id: string, command: string): Promise<Family> {
+  for (;;) {
+    const stored = await queue.store.read<StoredJob>(queue.jobKey(id))
+    if (stored?.isParent && stored.list !== 'removing') return familyOf(queue, stored)
+    await queue.store.change<StoredJob>(queue.jobKey(id), (found) => {
+      if (found === undefined || found.list === 'removing')
+        throw new JobError(-5, `${queue.name}:${id}`, command)
+      return found.isParent ? undefined : asParent(found)
+    })
+  }
 }
 
-export async function hasChildren(parents: JobQueue, id: string, state: ChildState): Promise<boolean> {
-  return (await parents.lists.first(listOf(id, state), 1)).length > 0
+// Links
+
+function outcomeOf({
+  job,
+  list,
+  end,
+  removal,
+}: StoredJob): Pick<Link, 'value' | 'isRemoved'> & { state: ChildState } {
+  const state = end?.state ?? removal?.from ?? list
+  const { fpof, cpof, idof, rdof } = job.parent ?? {}
+  if (state === 'completed') return { state: 'processed', value: job.returnvalue }
+  if (state === 'failed' && fpof) return { state: 'failed' }
+  if (state === 'failed' && (cpof || idof)) return { state: 'ignored', value: job.failedReason ?? '' }
+  if (state === 'failed' && rdof) return { state: 'forgotten' }
+  if (removal === undefined) return { state: 'unprocessed' }
+  return state === 'adding' ? { state: 'lost' } : { state: 'forgotten', isRemoved: true }
 }
 
-/** Whether the parent waits for this child. */
-export async function waitsFor(parents: JobQueue, id: string, child: JobName): Promise<boolean> {
-  const known = await parents.store.read<StoredChild>(keyOfChild(parents, id, child))
-  return known?.list === listOf(id, 'unprocessed')
+/** The link that the child's record calls for, or undefined if the stored link is right. */
+function derive(
+  family: Family,
+  name: JobName,
+  link: Link | undefined,
+  child: StoredJob | undefined,
+): Link | undefined {
+  const known = link && stateOf(link)
+  const base = { queue: family.queue.name, parentId: family.parentId, child: name, rank: 0 }
+  const turn = family.queue.store.turn()
+  if (!belongsTo(child, family))
+    return known === 'unprocessed' ? { ...base, list: listOf(family, 'lost'), turn } : undefined
+  const { state, ...details } = outcomeOf(child)
+  const token = child.attachment?.token
+  if (link?.token === token && (known === state || known === 'forgotten')) return undefined
+  // An attempt to add the child again was rolled back, which must not erase the earlier result.
+  if (state === 'lost' && known !== 'unprocessed') return undefined
+  return { ...base, ...details, list: listOf(family, state), turn, token }
 }
 
-export async function countChildren(parents: JobQueue, id: string, state: ChildState): Promise<number> {
-  return parents.lists.count(listOf(id, state))
+/** Brings a link up to date with the child's record. Returns undefined if there is no link or no parent. */
+export async function syncLink(family: Family, name: JobName): Promise<Link | undefined> {
+  const { store } = family.queue
+  const key = linkKey(family, name)
+  for (;;) {
+    // The link is read first: if the child changes after that, so does the version of the link.
+    const { value: link, version } = await store.inspect<Link>(key)
+    const { value: child } = await store.inspect<StoredJob>(keyOf('job', name.queue, name.id))
+    const wanted = (await parentOf(family)) && derive(family, name, link, child)
+    if (wanted !== undefined && !(await store.swap(key, version, wanted))) continue
+    if ((await parentOf(family)) !== undefined) return wanted ?? link
+    // The removal of the parent may have listed its links before this one was written.
+    if ((wanted ?? link) !== undefined) await store.remove(key)
+    return undefined
+  }
 }
 
-/** Those of one state, in the order in which they came to it; or a page of them. */
-export async function childrenOf(
-  { lists, store }: JobQueue,
-  parentId: string,
+/** Synchronizes the link of a child with its parent, and applies the outcome to the parent. */
+export async function notifyParent(queue: JobQueue, child: StoredJob): Promise<void> {
+  const family = parentFamilyOf(queue, child)
+  if (family !== undefined) await updateParent(family, { queue: queue.name, id: child.job.id }, child)
+}
+
+export async function updateParent(family: Family, name: JobName, child?: StoredJob): Promise<void> {
+  const link = await syncLink(family, name)
+  if (link !== undefined) await applyLink(family, link, child)
+}
+
+async function applyLink(family: Family, link: Link, child: StoredJob | undefined): Promise<void> {
+  const state = stateOf(link)
+  if (state === 'failed') await failParent(family, `child ${textOf(link.child)} failed`)
+  else if (state === 'ignored' && child?.job.parent?.cpof) await release(family, () => ({}))
+  else if (state !== 'unprocessed') await releaseIfDone(family)
+}
+
+/** The parent stops waiting for a child that lives on. Returns false if it was not waiting for that child. */
+export async function forgetChild(family: Family, child: JobName): Promise<boolean> {
+  const forgotten = await family.queue.store.change<Link>(linkKey(family, child), (link) =>
+    link?.list === listOf(family, 'unprocessed') ? { ...link, list: listOf(family, 'forgotten') } : undefined,
+  )
+  return forgotten !== undefined
+}
+
+export async function waitsFor(family: Family, child: JobName): Promise<boolean> {
+  const link = await family.queue.store.read<Link>(linkKey(family, child))
+  return link?.list === listOf(family, 'unprocessed')
+}
+
+export async function hasLinks(family: Family, state: ChildState): Promise<boolean> {
+  return (await family.queue.lists.first(listOf(family, state), 1)).length > 0
+}
+
+export function countLinks(family: Family, state: ChildState): Promise<number> {
+  return family.queue.lists.count(listOf(family, state))
+}
+
+const linkKeys = (family: Family, state: ChildState) => family.queue.lists.all(listOf(family, state))
+
+/** The links in one state, in the order in which they reached it. */
+export async function linksOf(
+  family: Family,
   state: ChildState,
   start = 0,
   count = Number.MAX_SAFE_INTEGER,
-): Promise<StoredChild[]> {
-  const keys = await lists.page(listOf(parentId, state), start, count, false)
-  const all = await Promise.all(keys.map((key) => store.read<StoredChild>(key)))
-  return all.filter((child) => child !== undefined)
+): Promise<Link[]> {
+  const { lists, store } = family.queue
+  const keys = await lists.page(listOf(family, state), start, count, false)
+  return (await inChunks(keys, (key) => store.read<Link>(key))).filter((link) => link !== undefined)
 }
 
-const states = ['unprocessed', 'processed', 'ignored', 'failed', 'forgotten'] as const
-
-/** The parent has been removed. */
-export async function forgetChildren({ lists, store }: JobQueue, parentId: string): Promise<void> {
-  for (const state of states) {
-    const keys = await lists.first(listOf(parentId, state), Number.MAX_SAFE_INTEGER)
-    await Promise.all(keys.map((key) => store.remove(key)))
+export async function removeLinks(family: Family): Promise<void> {
+  // A link may move to a list that has been emptied already.
+  for (let isEmpty = false; !isEmpty; ) {
+    const keys = (await Promise.all(childStates.map((state) => linkKeys(family, state)))).flat()
+    await inChunks(keys, (key) => family.queue.store.remove(key))
+    isEmpty = keys.length === 0
   }
 }
 
-/** The id of the parent that has noted the child under this key, unless that is new: while a flow is being added, its parent is to come. */
-export async function oldParentOf({ store }: JobQueue, key: string): Promise<string | undefined> {
-  const known = await store.read<StoredChild>(key)
-  if (known === undefined || known.turn > (Date.now() - comingMs) * 1_000) return undefined
-  return known.list.slice(known.list.indexOf(':') + 1)
+// Releasing the parent
+
+const settledStates = ['processed', 'ignored', 'failed', 'forgotten'] as const
+
+/** Counts the children that were accepted, never too many, although their links move meanwhile. */
+export async function countAccepted(family: Family): Promise<number> {
+  const { store } = family.queue
+  const keys = new Set<string>()
+  await inChunks(await linksOf(family, 'unprocessed'), async ({ child }) => {
+    const stored = await store.read<StoredJob>(keyOf('job', child.queue, child.id))
+    if ((stored?.removal?.from ?? stored?.list) !== 'adding') keys.add(linkKey(family, child))
+  })
+  for (const state of settledStates) for (const key of await linkKeys(family, state)) keys.add(key)
+  for (const key of await linkKeys(family, 'lost')) keys.delete(key)
+  return keys.size
 }
 
-// As BullMQ shows them
-
-const pageDefault = 20
-
-/** Texts by child. `read` makes a value of them. */
-function valuesOf<T>(children: readonly StoredChild[], read: (text: string) => T): Record<string, T> {
-  return Object.fromEntries(children.map(({ child, value = 'null' }) => [textOf(child), read(value)]))
+/** Whether the outcomes of at least `expected` children are known. Only a restore can lose one. */
+async function hasOutcomes(family: Family, expected = 0): Promise<boolean> {
+  let missing = expected
+  for (const state of settledStates) if (missing > 0) missing -= await countLinks(family, state)
+  return missing <= 0
 }
 
-const namesOf = (children: readonly StoredChild[]) => children.map(({ child }) => textOf(child))
-
-export async function returnedValues(queue: JobQueue, id: string): Promise<Record<string, string>> {
-  return valuesOf(await childrenOf(queue, id, 'processed'), String)
-}
-
-export async function ignoredReasons(queue: JobQueue, id: string): Promise<Record<string, string>> {
-  return valuesOf(await childrenOf(queue, id, 'ignored'), String)
-}
-
-export interface Dependencies {
-  processed?: Record<string, unknown>
-  nextProcessedCursor?: number
-  unprocessed?: string[]
-  nextUnprocessedCursor?: number
-  ignored?: Record<string, unknown>
-  nextIgnoredCursor?: number
-  failed?: string[]
-  nextFailedCursor?: number
-}
-
-/** All, or a page of each state that `options` names. */
-export async function dependenciesOf(
-  queue: JobQueue,
-  id: string,
-  options: DependenciesOpts = {},
-): Promise<Dependencies> {
-  const isWhole = !(options.processed || options.unprocessed || options.ignored || options.failed)
-  const page = async (state: 'processed' | 'unprocessed' | 'ignored' | 'failed') => {
-    if (isWhole) return { children: await childrenOf(queue, id, state), next: undefined }
-    const wanted = options[state]
-    if (wanted === undefined) return undefined
-    const { cursor = 0, count = pageDefault } = wanted
-    const children = await childrenOf(queue, id, state, cursor, count)
-    return { children, next: children.length < count ? 0 : cursor + count }
-  }
-  const [processed, unprocessed, ignored, failed] = await Promise.all([
-    page('processed'),
-    page('unprocessed'),
-    page('ignored'),
-    page('failed'),
-  ])
-  return {
-    ...(processed && { processed: valuesOf(processed.children, JSON.parse) }),
-    ...(processed?.next !== undefined && { nextProcessedCursor: processed.next }),
-    ...(unprocessed && { unprocessed: namesOf(unprocessed.children) }),
-    ...(unprocessed?.next !== undefined && { nextUnprocessedCursor: unprocessed.next }),
-    ...(ignored && { ignored: valuesOf(ignored.children, String) }),
-    ...(ignored?.next !== undefined && { nextIgnoredCursor: ignored.next }),
-    ...(failed && { failed: namesOf(failed.children) }),
-    ...(failed?.next !== undefined && { nextFailedCursor: failed.next }),
+/** Queues a parent that waits for its children if none of them is unprocessed. */
+export async function releaseIfDone(family: Family): Promise<void> {
+  // The lists are counted one after another, so a child that is being retried can escape one count.
+  for (let tries = 1; ; tries++) {
+    const parent = await parentOf(family)
+    const releasedAt = family.queue.store.turn()
+    if (parent?.list !== 'waiting-children' || (await hasLinks(family, 'unprocessed'))) return
+    const isComplete = await hasOutcomes(family, parent.expected)
+    if (!isComplete && tries < 4) continue
+    await release(family, ({ turn, job }) => {
+      if (turn !== parent.turn) return undefined
+      return isComplete ? { releasedAt } : { job: { ...job, delay: 0, deferredFailure: incomplete } }
+    })
+    return
   }
 }
 
-export interface ChildrenPage {
-  readonly cursor: string
-  readonly items: { id: string; v?: unknown }[]
-  readonly total: number
-  readonly jobs?: JobJson[]
+async function release(
+  family: Family,
+  changes: (parent: StoredJob) => Partial<StoredJob> | undefined,
+): Promise<void> {
+  const { queue, parentId } = family
+  const turn = queue.store.turn()
+  const stored = await queue.store.change<StoredJob>(queue.jobKey(parentId), (found) => {
+    const changed = heads(found, family) && found.list === 'waiting-children' && changes(found)
+    if (!changed) return undefined
+    const parent = { ...found, releasedAt: undefined, ...changed }
+    const { delay = 0, priority = 0 } = parent.job
+    return delay > 0 ? delayed(parent, turn, Date.now() + delay) : waiting(parent, turn, priority === 0)
+  })
+  if (stored !== undefined) announceReleased(queue, stored)
 }
 
-/** What dashboards show of a parent: `key` names it, and which of its children are meant. */
-export async function pageOfChildren(
-  queue: JobQueue,
-  key: string,
-  { start, end, fetchJobs }: { readonly start: number; readonly end: number; readonly fetchJobs?: boolean },
-): Promise<ChildrenPage> {
-  const isProcessed = key.endsWith(':processed')
-  const id = key.slice(queue.name.length + 1, key.lastIndexOf(':'))
-  const state = isProcessed ? 'processed' : 'unprocessed'
-  const count = end < 0 ? undefined : end - start + 1
-  const [children, total] = await Promise.all([
-    childrenOf(queue, id, state, start, count),
-    countChildren(queue, id, state),
-  ])
-  const items = children.map(({ child, value = 'null' }) => ({
-    id: textOf(child),
-    ...(isProcessed && { v: JSON.parse(value) as unknown }),
-  }))
-  if (!fetchJobs) return { cursor: '0', items, total }
-  const jobs = await Promise.all(
-    children.map(({ child }) => {
-      const siblings = queue.sibling(child.queue)
-      return siblings.store.read<StoredJob>(siblings.jobKey(child.id))
-    }),
-  )
-  return {
-    cursor: '0',
-    items,
-    total,
-    jobs: jobs.flatMap((stored) => (stored ? [stored.job as JobJson] : [])),
-  }
+/** Marks the parent so that the next worker to take it fails it. */
+async function failParent(family: Family, deferredFailure: string): Promise<void> {
+  const { queue, parentId } = family
+  const turn = queue.store.turn()
+  let isReleased = false
+  const stored = await queue.store.change<StoredJob>(queue.jobKey(parentId), (found) => {
+    if (!heads(found, family) || (found.end?.state ?? found.list) === 'failed') return undefined
+    isReleased = found.list === 'waiting-children' || found.list === 'delayed'
+    const delay = found.list === 'delayed' ? 0 : (found.job.delay ?? 0)
+    const parent = { ...found, releasedAt: undefined, job: { ...found.job, delay, deferredFailure } }
+    if (!isReleased) return parent
+    return delay > 0 ? delayed(parent, turn, Date.now() + delay) : waiting(parent, turn, !found.job.priority)
+  })
+  if (stored !== undefined && isReleased) announceReleased(queue, stored)
+}
+
+function announceReleased(queue: JobQueue, stored: StoredJob): void {
+  const { id: jobId } = stored.job
+  if (stored.list === 'delayed') queue.emit('delayed', { jobId, delay: stored.rank })
+  else queue.emit('waiting', { jobId, prev: 'waiting-children' })
+  queue.announce(stored)
+}
+
+/** Whether the links contradict the release of a parent, as they can after a restore or a concurrent add. */
+export async function isReleasedEarly(queue: JobQueue, parent: StoredJob): Promise<boolean> {
+  if (parent.releasedAt === undefined) return false
+  const family = familyOf(queue, parent)
+  const oldest = await queue.lists.head<Link>(listOf(family, 'unprocessed'))
+  return oldest === undefined
+    ? !(await hasOutcomes(family, parent.expected))
+    : oldest.turn <= parent.releasedAt
+}
+
+/** Checks that every child that the parent waits for exists and is unfinished, and corrects the other links. */
+export async function verifyLinks(family: Family): Promise<void> {
+  await inChunks(await linksOf(family, 'unprocessed'), async ({ child: name }) => {
+    const child = await family.queue.store.read<StoredJob>(keyOf('job', name.queue, name.id))
+    if (belongsTo(child, family) && outcomeOf(child).state === 'unprocessed') return
+    await updateParent(family, name, child)
+  })
+}
+
+/** Repairs a waiting parent whose record, links and children were backed up at different moments. */
+export async function auditParent(family: Family): Promise<void> {
+  await verifyLinks(family)
+  const [failed] = await linksOf(family, 'failed', 0, 1)
+  if (failed === undefined) await releaseIfDone(family)
+  else await applyLink(family, failed, undefined)
 }

@@ -1,149 +1,185 @@
-// Deduplication: while one job stands for an id of the application, others with this id are left out.
+// Deduplication: while one job stands for a deduplication id, other jobs with that id are dropped, replace it,
+// or wait for it to finish.
 //
-// Invariant: the key of the id is written before its job. If a crash comes between, the key names a job that never was: the next addition
-// takes it over.
+// Invariant: a job is dropped only in favor of a job that has been published. A marker whose job is missing is
+// retired first, and an accepted job that such a marker still holds is added again.
 
 import type { JobJson } from 'bullmq'
 import type { Millis } from '../../base/units.js'
+import { isInForce, type Marker, markerKey, namesJob } from './markers.js'
+import { newJob } from './new-job.js'
 import type { JobQueue } from './queue.js'
-import { type JobFields, keyOf, type StoredJob } from './records.js'
-
-/** After that, a job that does not exist will not come any more. */
-const comingMs: Millis = 60_000
-
-interface Standing {
-  readonly jobId: string
-  readonly since: Millis
-  /** When it ends by itself; 0: with its job. */
-  readonly until: Millis
-  /** To be added when its job has ended (`keepLastIfActive`). */
-  readonly next?: JobJson | undefined
-}
+import { delayed, isFinished, type JobFields, numberOf, type StoredJob } from './records.js'
+import { commitStaged, replacing, type Show, staged } from './staging.js'
 
 type Options = NonNullable<JobJson['opts']['deduplication']>
 
-const onceKey = (queue: JobQueue, id: string) => keyOf('once', queue.name, id)
-
-function isStanding(standing: Standing | undefined): standing is Standing {
-  return standing !== undefined && (standing.until === 0 || standing.until > Date.now())
+interface Current {
+  readonly marker: Marker | undefined
+  readonly version: string
+  /** The unfinished job that the marker names. */
+  readonly holder?: StoredJob | undefined
 }
 
-function endOf({ ttl, keepLastIfActive }: Options): Millis {
-  return ttl && !keepLastIfActive ? Date.now() + ttl : 0
+/** Markers that hold a job have rank 1, so that recovery can list them. */
+export const holdingJobs = { from: 1 }
+
+function indexed(queue: JobQueue, marker: Marker, holdsJob = Boolean(marker.next ?? marker.copy)): object {
+  return { ...marker, queue: queue.name, list: 'markers', rank: holdsJob ? 1 : 0, turn: 0 }
 }
 
-/** Undefined: the job may be added. Otherwise the id of the job that stands for it. */
-export async function admitOnce(queue: JobQueue, job: JobJson, jobId: string): Promise<string | undefined> {
-  const options = job.opts?.deduplication
-  if (!options?.id) return undefined
-  const key = onceKey(queue, options.id)
+/** The bucket expires the marker of a finished job. */
+function write(queue: JobQueue, id: string, version: string, marker: Marker | undefined): Promise<boolean> {
+  const ttl = marker?.isEnded ? marker.until - Date.now() + 1_000 : undefined
+  return queue.store.swap(markerKey(queue, id), version, marker && indexed(queue, marker), ttl)
+}
+
+function expiryOf({ ttl, keepLastIfActive }: Options): Millis {
+  return numberOf(ttl) > 0 && !keepLastIfActive ? Date.now() + numberOf(ttl) : 0
+}
+
+/** Reads a marker and verifies it against its job. */
+export async function currentMarker(queue: JobQueue, id: string): Promise<Current> {
+  const key = markerKey(queue, id)
   for (;;) {
-    const before = await queue.store.read<Standing>(key)
-    const current = isStanding(before) ? before : undefined
-    const holder = current && (await queue.store.read<StoredJob>(queue.jobKey(current.jobId)))
-    const isFree = current === undefined || isLost(current, holder) || hasEnded(current, holder)
-    const isAdmitted = isFree || isReplaced(options, holder)
-    const next = isAdmitted
-      ? successor(options, current, jobId)
-      : refused(options, current, holder, { ...job, id: jobId })
-    let isCurrent = next === undefined
-    if (next !== undefined)
-      await queue.store.change<Standing>(key, (standing) => {
-        isCurrent = standing?.jobId === before?.jobId && standing?.since === before?.since
-        return isCurrent ? next : undefined
-      })
-    if (!isCurrent) continue
-    if (!isAdmitted) return leaveOut(queue, options.id, current.jobId, jobId)
-    if (holder !== undefined) await removeReplaced(queue, options.id, holder.job.id, jobId)
-    return undefined
+    const { value: marker, version } = await queue.store.inspect<Marker>(key)
+    if (marker === undefined || marker.isEnded) return { marker, version }
+    const found = await queue.settledJob(marker.jobId)
+    const isNamed =
+      found && namesJob(marker, found) && String(found.job.opts.deduplication?.id).toWellFormed() === id
+    const holder = isNamed ? found : undefined
+    if (holder !== undefined && !isFinished(holder)) return { marker, version, holder }
+    // Earlier versions did not record the end of a job in a marker with a `ttl`.
+    const hasRun = holder !== undefined || (marker.holder === undefined && marker.until > 0)
+    await retire(queue, id, marker, version, hasRun)
   }
 }
 
-/** Its job was never added, because a process has ended between both. */
-function isLost({ until, since }: Standing, holder: StoredJob | undefined): boolean {
-  return holder === undefined && until === 0 && since + comingMs < Date.now()
+/** Ends the marker of a job that has finished, and adds the job that waited for it. */
+export async function endMarker(queue: JobQueue, stored: StoredJob): Promise<void> {
+  const id = stored.job.opts.deduplication?.id
+  while (id) {
+    const { value: marker, version } = await queue.store.inspect<Marker>(markerKey(queue, id))
+    if (marker === undefined || marker.isEnded || !namesJob(marker, stored)) return
+    await retire(queue, id, marker, version, true)
+  }
 }
 
-/** The worker of its process has done it, and then the process may have ended. */
-function hasEnded({ until }: Standing, holder: StoredJob | undefined): boolean {
-  return holder?.list === 'ending' && until === 0
-}
-
-function isReplaced({ replace }: Options, holder: StoredJob | undefined): boolean {
-  return replace === true && holder?.list === 'delayed'
-}
-
-function successor(options: Options, current: Standing | undefined, jobId: string): Standing {
-  const keepsEnd = current !== undefined && options.ttl && !options.extend && !options.keepLastIfActive
-  return { jobId, since: Date.now(), until: keepsEnd ? current.until : endOf(options) }
-}
-
-/** What the key becomes when a job is left out; undefined: it stays. */
-function refused(
-  options: Options,
-  current: Standing,
-  holder: StoredJob | undefined,
-  job: JobJson,
-): Standing | undefined {
-  if (options.keepLastIfActive && holder?.list === 'active') return { ...current, until: 0, next: job }
-  return options.extend && options.ttl && !options.replace ? { ...current, until: endOf(options) } : undefined
-}
-
-function leaveOut(
+/** Makes one attempt to move a marker past a job that has finished or is missing. */
+async function retire(
   queue: JobQueue,
-  deduplicationId: string,
-  jobId: string,
-  deduplicatedJobId: string,
-): string {
-  queue.tell('deduplicated', { jobId, deduplicationId, deduplicatedJobId })
-  return jobId
-}
-
-async function removeReplaced(
-  queue: JobQueue,
-  onceId: string,
-  replaced: string,
-  jobId: string,
+  id: string,
+  marker: Marker,
+  version: string,
+  hasRun: boolean,
 ): Promise<void> {
-  const { store } = queue
-  const removed = await store.remove<StoredJob>(queue.jobKey(replaced), ({ list }) => list === 'delayed')
-  if (removed === undefined) return
-  queue.tell('removed', { jobId: replaced, prev: 'delayed' })
-  queue.tell('deduplicated', { jobId, deduplicationId: onceId, deduplicatedJobId: replaced })
+  const heir = marker.next ? { ...marker.next, timestamp: Date.now() } : hasRun ? undefined : marker.copy
+  if (heir !== undefined && (await addHeir(queue, id, heir, marker.next ? 0 : marker.until, version))) return
+  const remains = hasRun && marker.until > Date.now()
+  await write(
+    queue,
+    id,
+    version,
+    remains ? { jobId: marker.jobId, holder: marker.holder, until: marker.until, isEnded: true } : undefined,
+  )
 }
 
-/** The job has ended. `add` adds one that has waited for that, which then stands here. */
-export async function endOnce(
+/** Returns false if another job has the custom id of the heir, which makes the heir a duplicate. */
+async function addHeir(
   queue: JobQueue,
-  { id, opts }: JobFields,
-  add: (next: JobJson) => Promise<void>,
-): Promise<void> {
-  if (!opts.deduplication?.id) return
-  const key = onceKey(queue, opts.deduplication.id)
-  for (;;) {
-    const standing = await queue.store.read<Standing>(key)
-    if (standing?.jobId !== id || standing.until !== 0) return
-    const { next } = standing
-    const isCurrent = (found: Standing) => found.jobId === id && found.next?.id === next?.id
-    if (next === undefined) {
-      if ((await queue.store.remove<Standing>(key, isCurrent)) !== undefined) return
-      continue
+  id: string,
+  heir: JobFields,
+  until: Millis,
+  version: string,
+): Promise<boolean> {
+  const key = markerKey(queue, id)
+  for (let jobId = heir.id; ; ) {
+    const value = indexed(queue, { jobId, until }, true)
+    const admission = { key, version, value, copies: 'job' } as const
+    const stored = staged(queue, newJob(queue, { ...heir, id: jobId }), { admission })
+    if (await queue.store.insert(queue.jobKey(jobId), stored)) {
+      await commitStaged(queue, stored)
+      return true
     }
-    await add(next)
-    const heir = { jobId: next.id, since: Date.now(), until: 0 }
-    if (await queue.store.change<Standing>(key, (found) => (found && isCurrent(found) ? heir : undefined)))
-      return
+    // Usually another process is adding the same heir.
+    const other = await queue.settledJob(jobId, ({ list }) => list === 'ending')
+    if ((await queue.store.inspect(key)).version !== version) return true
+    if (other !== undefined && heir.opts.jobId) return false
+    if (other !== undefined) jobId = await queue.ids.takeInsteadOf(jobId)
   }
 }
 
-export async function standingJobId(queue: JobQueue, onceId: string): Promise<string | null> {
-  const standing = await queue.store.read<Standing>(onceKey(queue, onceId))
-  return isStanding(standing) ? standing.jobId : null
+/**
+ * Makes one attempt to add a job that has a deduplication id. Returns the id of the job that stands for it,
+ * or undefined after a lost race or if the job id is taken.
+ */
+export async function addDeduplicated(
+  queue: JobQueue,
+  job: StoredJob,
+  show: Show,
+): Promise<string | undefined> {
+  const options = job.job.opts.deduplication as Options
+  const id = String(options.id).toWellFormed()
+  const current = await currentMarker(queue, id)
+  const { version, holder } = current
+  const marker = isInForce(current.marker) ? current.marker : undefined
+  const replaced = marker && options.replace && holder?.list === 'delayed' ? holder : undefined
+  if (marker !== undefined && replaced === undefined) {
+    // The job id may be the holder's own, if an equal call has just added it.
+    if (holder?.job.id === job.job.id) return undefined
+    return (await drop(queue, id, job.job, { ...current, marker })) ? marker.jobId : undefined
+  }
+  const keepsExpiry = marker && expiryOf(options) > 0 && !options.extend
+  const until = keepsExpiry ? marker.until : expiryOf(options)
+  const copies = options.replace || current.marker?.next ? ('job' as const) : undefined
+  const value = indexed(queue, { jobId: job.job.id, until }, copies !== undefined)
+  const admission = { key: markerKey(queue, id), version, value, copies }
+  const stored = staged(queue, job, { admission, ...(replaced && { replaces: replacing(replaced) }) })
+  const isAdded =
+    (await queue.store.insert(queue.jobKey(job.job.id), stored)) && (await commitStaged(queue, stored, show))
+  return isAdded ? job.job.id : undefined
 }
 
-/** Without a job's id it ends whatever stands there. */
-export async function forgetOnce(queue: JobQueue, onceId: string, jobId?: string): Promise<number> {
-  const isMeant = (standing: Standing) =>
-    isStanding(standing) && (jobId === undefined || standing.jobId === jobId)
-  return (await queue.store.remove<Standing>(onceKey(queue, onceId), isMeant)) === undefined ? 0 : 1
+/** Drops a job in favor of the marker's job. Returns false if the marker has changed meanwhile. */
+async function drop(
+  queue: JobQueue,
+  id: string,
+  job: JobFields,
+  { marker, version, holder }: Current & { readonly marker: Marker },
+): Promise<boolean> {
+  const options = job.opts.deduplication as Options
+  const isKept = options.keepLastIfActive && holder?.list === 'active'
+  let next: Marker | undefined
+  if (isKept) next = { ...marker, until: 0, next: job, copy: undefined }
+  else if (options.extend && numberOf(options.ttl) > 0 && !options.replace && !marker.next) {
+    const until = expiryOf(options)
+    if (until > 0 || !marker.isEnded) next = { ...marker, until }
+  }
+  if (next !== undefined && !(await write(queue, id, version, next))) return false
+  if (isKept || !options.replace)
+    queue.emit('deduplicated', { jobId: marker.jobId, deduplicationId: id, deduplicatedJobId: job.id })
+  if (options.reschedule && !options.replace && holder?.list === 'delayed')
+    await reschedule(queue, holder, job)
+  return true
+}
+
+async function reschedule(
+  queue: JobQueue,
+  holder: StoredJob,
+  { delay = 0, timestamp }: JobFields,
+): Promise<void> {
+  const turn = queue.store.turn()
+  const stored = await queue.store.change<StoredJob>(queue.jobKey(holder.job.id), (found) =>
+    found?.born === holder.born && found.list === 'delayed'
+      ? delayed({ ...found, job: { ...found.job, delay } }, turn, timestamp + Math.max(delay, 0))
+      : undefined,
+  )
+  if (stored === undefined) return
+  queue.emit('delayed', { jobId: stored.job.id, delay: stored.rank })
+  queue.announce(stored)
+}
+
+export async function deduplicationJobId(queue: JobQueue, id: string): Promise<string | null> {
+  const { marker } = await currentMarker(queue, String(id).toWellFormed())
+  return isInForce(marker) ? marker.jobId : null
 }

@@ -1,72 +1,41 @@
-// The end of a job that others wait for: its parent, and the next job with its deduplication id.
+// Completes the end of a job that other keys depend on: its parent, its deduplication marker or its scheduler.
 //
-// Invariant: the job is in the list `ending` until all of them know. Each step may be repeated, so another worker does what is left when the
-// process of this one has ended.
+// Invariant: the job stays in the list `ending` until all of them are up to date. Every step is idempotent, so
+// any process can take over from a worker that has died.
 
-import type { Millis } from '../../base/units.js'
-import { type Adding, addStored, storedJob } from './add.js'
-import { comingMs, tellParent } from './children.js'
-import { endOnce } from './deduplication.js'
+import { notifyParent } from './children.js'
+import { endMarker } from './deduplication.js'
 import type { JobQueue } from './queue.js'
 import type { End, JobFields, ListName, StoredJob } from './records.js'
-import { leaveParent, removeJob } from './remove.js'
+import { removeJob } from './remove.js'
+import { endSchedule } from './schedulers.js'
 
-/** After that, the worker that has ended a job does not settle the end any more. */
-const restMs: Millis = 5_000
-const restMax = 1_000
-
-export function isAwaited({ parent, opts }: JobFields): boolean {
-  return parent !== undefined || opts.deduplication?.id !== undefined
+export function hasDependents({ parent, opts, repeatJobKey }: JobFields): boolean {
+  return parent !== undefined || opts.deduplication?.id !== undefined || repeatJobKey !== undefined
 }
 
-/** Tells the jobs that wait for this one, moves it to where it stays, and tells all listeners. */
-export async function settleEnd(queue: JobQueue, adding: Adding, ended: StoredJob): Promise<void> {
-  const { end, job, list } = ended
-  if (end !== undefined && !(await settle(queue, adding, ended, end))) return
-  tellFinished(queue, end?.state ?? list, job)
+export async function completeEnd(queue: JobQueue, ending: StoredJob): Promise<void> {
+  const { state, isRemoved } = ending.end as End
+  await endMarker(queue, ending)
+  await notifyParent(queue, ending)
+  await endSchedule(queue, ending)
+  const key = queue.jobKey(ending.job.id)
+  const isSame = (found: StoredJob | undefined): found is StoredJob =>
+    found?.list === 'ending' && found.born === ending.born && found.turn === ending.turn
+  const ended = await (isRemoved
+    ? removeJob(queue, key, isSame, { keepsMarker: true })
+    : queue.store.change<StoredJob>(key, (found) =>
+        isSame(found) ? { ...found, list: state, end: undefined } : undefined,
+      ))
+  if (ended !== undefined) emitFinished(queue, state, ending.job)
 }
 
-/** False: it is to be done again when its parent has come. */
-async function settle(
-  queue: JobQueue,
-  adding: Adding,
-  ending: StoredJob,
-  { state, isRemoved }: End,
-): Promise<boolean> {
-  const { job, rank } = ending
-  const isHeard = await tellParent(queue, ending, state === 'completed')
-  await endOnce(queue, job, async (next) => {
-    await addStored(queue, adding, storedJob(queue, next, next.id, queue.store.turn()))
-  })
-  if (!isHeard && Date.now() < rank + comingMs) return false
-  const key = queue.jobKey(job.id)
-  if (isRemoved) {
-    await leaveParent(queue, ending)
-    return (await removeJob(queue, key, ({ list }) => list === 'ending')) !== undefined
-  }
-  const settled = await queue.store.change<StoredJob>(key, (stored) => {
-    if (stored?.list !== 'ending') return undefined
-    const { end: _end, ...rest } = stored
-    return { ...rest, list: state }
-  })
-  return settled !== undefined
-}
-
-function tellFinished(queue: JobQueue, list: ListName, job: JobFields): void {
+export function emitFinished(queue: JobQueue, state: ListName, job: JobFields): void {
   const { id: jobId, returnvalue, failedReason, attemptsMade = 0, opts } = job
-  if (list === 'completed') {
-    queue.tell('completed', { jobId, returnvalue, prev: 'active' })
+  if (state === 'completed') {
+    queue.emit('completed', { jobId, returnvalue, prev: 'active' })
     return
   }
-  queue.tell('failed', { jobId, failedReason, prev: 'active' })
-  if (attemptsMade >= (opts.attempts ?? 0)) queue.tell('retries-exhausted', { jobId, attemptsMade })
-}
-
-/** Does what is left of ends whose process has ended. */
-export async function settleRest(queue: JobQueue, adding: Adding): Promise<void> {
-  const keys = await queue.lists.first('ending', restMax, { to: Date.now() - restMs })
-  for (const key of keys) {
-    const stored = await queue.store.read<StoredJob>(key)
-    if (stored?.list === 'ending') await settleEnd(queue, adding, stored)
-  }
+  queue.emit('failed', { jobId, failedReason, prev: 'active' })
+  if (attemptsMade >= (opts.attempts ?? 0)) queue.emit('retries-exhausted', { jobId, attemptsMade })
 }

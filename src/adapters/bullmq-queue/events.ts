@@ -1,14 +1,14 @@
-// The events of a queue for the listeners of this thread: they hear at once what this thread does, and what others do when it is told.
+// Delivers the events of a queue to the listeners of this thread.
 //
-// Invariant: without a listener an event is not kept. Ids grow. They are those of this thread: another one has others for the same events.
+// Invariant: an event is kept only for current listeners. Event ids increase, and are local to this thread.
 
 import type { Millis } from '../../base/units.js'
 
-/** Workers or listeners that wait until there is something to do, in the order in which they began. */
+/** Wakes waiting workers or listeners in the order in which they went to sleep. */
 export class Alarm {
   private readonly sleepers = new Set<(isWoken: boolean) => void>()
 
-  /** Resolves with true when it rings; with false when the time is over or the signal is aborted. */
+  /** Resolves with true when the alarm rings, and with false on timeout or abort. */
   sleep(ms: Millis, signal: AbortSignal): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (isWoken: boolean) => {
@@ -25,7 +25,7 @@ export class Alarm {
     })
   }
 
-  /** Wakes so many of them, and returns how many there were. */
+  /** Wakes up to `most` sleepers and returns their number. */
   ring(most = Number.POSITIVE_INFINITY): number {
     let woken = 0
     for (const wake of this.sleepers) {
@@ -38,13 +38,13 @@ export class Alarm {
 }
 
 export type EventFields = Readonly<Record<string, unknown>>
-/** As in a Redis stream: the id, then names and texts by turns. */
+/** As in a Redis stream: the id, then alternating field names and values. */
 export type EventEntry = [id: string, fields: string[]]
 
-/** A listener that is further behind loses the oldest ones. */
+/** A listener that falls further behind loses its oldest events. */
 const waitingMax = 20_000
 
-/** What one listener has not read yet. */
+/** The events that one listener has not read yet. */
 export class EventInbox {
   private readonly alarm = new Alarm()
   private entries: (readonly [id: string, fields: EventFields])[] = []
@@ -55,7 +55,7 @@ export class EventInbox {
     this.alarm.ring()
   }
 
-  /** Waits for events, and takes all that there are. */
+  /** Waits for at least one event, and returns all that are pending. */
   async take(ms: Millis, signal: AbortSignal): Promise<EventEntry[]> {
     if (this.entries.length === 0) await this.alarm.sleep(ms, signal)
     if (signal.aborted) return []
@@ -66,13 +66,19 @@ export class EventInbox {
 }
 
 function textsOf(fields: EventFields): string[] {
-  return Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [name, String(value)]))
+  return Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined ? [] : [name, String(value).toWellFormed()],
+  )
 }
 
 export class QueueEvents {
   private readonly inboxes = new Set<EventInbox>()
   private ms: Millis = 0
   private count = 0
+
+  get hasListeners(): boolean {
+    return this.inboxes.size > 0
+  }
 
   listen(): EventInbox {
     const inbox = new EventInbox()

@@ -1,36 +1,38 @@
-// What becomes of an active job: it is completed, has failed, or waits again; or its worker is gone.
+// Moves an active job on: it completes, fails, waits again, or is taken from a worker that has died.
 //
-// Invariant: only the worker that has the lock moves the job, and what it has done is repeated until it is stored: a lost answer makes no
-// finished job a failed one.
+// Invariant: only the worker that holds the lock moves the job, and its result is retried until it is stored.
+// A lost acknowledgement never turns a completed job into a failed one.
 
-import type { JobJson, KeepJobs } from 'bullmq'
+import type { JobJson } from 'bullmq'
 import type { Millis } from '../../base/units.js'
-import { withErrorsCut } from './add.js'
-import { hasChildren, type JobName, releaseParent, waitsFor } from './children.js'
-import { isAwaited } from './ending.js'
+import { auditParent, countAccepted, familyOf, hasLinks, verifyLinks, waitsFor } from './children.js'
+import { hasDependents } from './ending.js'
+import { JobError } from './job-error.js'
+import { checkResultSize, withErrorsCut } from './new-job.js'
 import type { JobQueue } from './queue.js'
-import { delayed, type Finished, JobError, present, type StoredJob, waiting } from './records.js'
-import { keptJobs, removeJob } from './remove.js'
+import { delayed, type Finished, type JobName, type StoredJob, waiting } from './records.js'
+import { needsCleanup } from './remove.js'
+import { readScheduler } from './schedulers.js'
 import { endless } from './store.js'
 
-export interface Ending {
+export interface Outcome {
   readonly state: Finished
   readonly fields: Partial<JobJson>
-  readonly keep: boolean | number | KeepJobs | undefined
+  readonly isRemoved: boolean
 }
 
-/** With this token a caller moves a job without its lock. */
+/** With this token a caller moves a job without holding its lock. */
 const anyone = '0'
 const stalledMax = 1_000
 
 function checkLock(stored: StoredJob | undefined, id: string, token: string, command: string): StoredJob {
-  if (stored === undefined) throw new JobError(-1, id, command)
+  if (stored === undefined || stored.list === 'removing') throw new JobError(-1, id, command)
   if (stored.list !== 'active') throw new JobError(token === anyone ? -3 : -2, id, command)
   if (token !== anyone && stored.lock !== token) throw new JobError(-6, id, command)
   return stored
 }
 
-/** Changes a job that the caller works on, and repeats that for as long as it takes. */
+/** Changes a job that the caller holds, and retries for as long as it takes. */
 async function changeOwn(
   queue: JobQueue,
   id: string,
@@ -45,50 +47,61 @@ async function changeOwn(
   return (await queue.store.change<StoredJob>(queue.jobKey(id), change, endless)) as StoredJob
 }
 
-async function removeOwn(queue: JobQueue, id: string, token: string, command: string): Promise<StoredJob> {
-  const isOwn = (stored: StoredJob) => checkLock(stored, id, token, command) !== undefined
-  const removed = await removeJob(queue, queue.jobKey(id), isOwn, endless)
-  if (removed === undefined) throw new JobError(-1, id, command)
-  return removed
-}
-
-/** Returns the job as it has ended. The jobs that wait for it are still to be told (ending.ts). */
+/**
+ * Returns the finished job, which may still be in `ending`. `beside` is called together with the write, so
+ * that a write of its own shares the fsync, unless the end of this job can put another one at the front.
+ */
 export async function finishJob(
   queue: JobQueue,
   id: string,
   token: string,
-  { state, fields, keep }: Ending,
+  { state, fields, isRemoved }: Outcome,
+  beside?: () => void,
 ): Promise<StoredJob> {
   const command = 'moveToFinished'
-  const finishedOn = Date.now()
-  const turn = queue.store.turn()
-  const isRemoved = keptJobs(keep).count === 0
-  const finish = ({ lock: _lock, job, ...stored }: StoredJob): StoredJob => {
-    const { deferredFailure: _done, attemptsMade = 0, ...before } = job
-    const ended = present({ ...before, ...fields, finishedOn, attemptsMade: attemptsMade + 1 })
-    const place = isAwaited(job) ? ({ list: 'ending', end: { state, isRemoved } } as const) : { list: state }
-    return { ...stored, ...place, rank: finishedOn, turn, job: ended }
+  const { store } = queue
+  const [key, finishedOn, turn] = [queue.jobKey(id), Date.now(), store.turn()]
+  const isSimple = (stored: StoredJob) => !hasDependents(stored.job) && !(isRemoved && needsCleanup(stored))
+  const finish = (active: StoredJob): StoredJob => {
+    const { deferredFailure: _done, attemptsMade = 0, ...before } = active.job
+    const job = withErrorsCut(
+      { ...before, ...fields, finishedOn, attemptsMade: attemptsMade + 1 },
+      store.valueBytesMax,
+    )
+    if (state === 'completed' && !isRemoved) checkResultSize(job, store.valueBytesMax)
+    const place = isSimple(active)
+      ? { list: state }
+      : ({ list: 'ending', end: { state, isRemoved } } as const)
+    return { ...active, ...place, lock: undefined, rank: finishedOn, turn, job }
   }
-  const known = await queue.store.read<StoredJob>(queue.jobKey(id))
-  if (known?.isParent && state === 'completed') await checkChildren(queue, id, command)
-  if (isRemoved && !(known !== undefined && isAwaited(known.job)))
-    return finish(await removeOwn(queue, id, token, command))
+  const known = await store.read<StoredJob>(key)
+  if (known?.isParent && state === 'completed') await checkChildren(queue, known, command)
+  if (known?.lock === token && !hasDependents(known.job)) beside?.()
+  if (isRemoved && known !== undefined && isSimple(known)) {
+    const isOwn = (stored: StoredJob) => isSimple(checkLock(stored, id, token, command))
+    const removed = await store.remove(key, isOwn, { patience: endless })
+    if (removed !== undefined) return finish(removed)
+  }
   try {
     return await changeOwn(queue, id, token, command, finish)
   } catch (error) {
-    // It had happened, without an answer, and another worker has gone on from there.
-    const now = await queue.store.read<StoredJob>(queue.jobKey(id))
+    // The write may have succeeded without an acknowledgement, and another process may have continued from it.
+    const now = await store.read<StoredJob>(key)
     if (now?.turn === turn) return now
     throw error
   }
 }
 
-async function checkChildren(queue: JobQueue, id: string, command: string): Promise<void> {
-  if (await hasChildren(queue, id, 'unprocessed')) throw new JobError(-4, id, command)
-  if (await hasChildren(queue, id, 'failed')) throw new JobError(-9, id, command)
+async function checkChildren(queue: JobQueue, parent: StoredJob, command: string): Promise<void> {
+  const family = familyOf(queue, parent)
+  if (await hasLinks(family, 'unprocessed')) {
+    await verifyLinks(family)
+    if (await hasLinks(family, 'unprocessed')) throw new JobError(-4, parent.job.id, command)
+  }
+  if (await hasLinks(family, 'failed')) throw new JobError(-9, parent.job.id, command)
 }
 
-/** Has a job wait for its children, or for one of them. False: it has none to wait for. */
+/** Makes a job wait for its children. Returns false if none of them, or not `child`, is unprocessed. */
 export async function awaitChildren(
   queue: JobQueue,
   id: string,
@@ -96,41 +109,50 @@ export async function awaitChildren(
   child: JobName | undefined,
 ): Promise<boolean> {
   const command = 'moveToWaitingChildren'
-  if (await hasChildren(queue, id, 'failed')) throw new JobError(-9, id, command)
-  const waits = () => (child ? waitsFor(queue, id, child) : hasChildren(queue, id, 'unprocessed'))
-  if (!(await waits())) {
-    if ((await queue.store.read(queue.jobKey(id))) === undefined) throw new JobError(-1, id, command)
-    return false
-  }
-  const turn = queue.store.turn()
-  await changeOwn(queue, id, token, command, ({ lock: _lock, ...stored }) => ({
-    ...stored,
-    list: 'waiting-children',
-    rank: Date.now(),
-    turn,
-  }))
-  queue.tell('waiting-children', { jobId: id, prev: 'active' })
-  // The last one may have ended in between.
-  if (!(await hasChildren(queue, id, 'unprocessed'))) await releaseParent(queue, id)
+  const parent = await queue.store.read<StoredJob>(queue.jobKey(id))
+  if (parent === undefined) throw new JobError(-1, id, command)
+  if (!parent.isParent) return false
+  const family = familyOf(queue, parent)
+  const waits = await (child ? waitsFor(family, child) : hasLinks(family, 'unprocessed'))
+  if (await hasLinks(family, 'failed')) throw new JobError(-9, id, command)
+  if (!waits) return false
+  const expected = await countAccepted(family)
+  const place = { list: 'waiting-children', rank: Date.now(), turn: queue.store.turn() } as const
+  await changeOwn(queue, id, token, command, (stored) => ({ ...stored, ...place, lock: undefined, expected }))
+  queue.emit('waiting-children', { jobId: id, prev: 'active' })
+  // Children may have finished in the meantime.
+  await auditParent(family)
   return true
 }
 
-/** Tells that no job is active and none waits, if that is so. */
-export async function tellDrained(queue: JobQueue): Promise<void> {
-  for (const list of ['active', 'wait', 'prioritized'] as const)
+/** Emits `drained` if no job is active or waiting. As on Redis, a delayed job counts after a fetch. */
+export async function emitDrained(queue: JobQueue, hasFetched: boolean): Promise<void> {
+  if (!queue.hasListeners) return
+  for (const list of ['active', 'wait', 'prioritized', ...(hasFetched ? ['delayed' as const] : [])] as const)
     if ((await queue.lists.first(list, 1)).length > 0) return
-  queue.tell('drained')
+  queue.emit('drained')
 }
 
-interface Attempt {
+export interface Attempt {
   readonly skipAttempt?: boolean
-  readonly fieldsToUpdate?: Record<string, unknown>
+  readonly fieldsToUpdate?: { readonly failedReason?: unknown; readonly stacktrace?: string }
 }
 
-/** The job after an attempt that has not finished it. */
+/** The fields that describe a failure. A processor can throw anything, so the reason need not be a string. */
+export function failureOf({
+  failedReason,
+  stacktrace,
+}: NonNullable<Attempt['fieldsToUpdate']>): Partial<JobJson> {
+  return {
+    failedReason: String(failedReason ?? '').toWellFormed(),
+    ...(stacktrace !== undefined && { stacktrace }),
+  }
+}
+
+/** The job after an attempt that did not finish it. */
 function attempted({ job, ...stored }: StoredJob, { skipAttempt, fieldsToUpdate }: Attempt): StoredJob {
   const attemptsMade = (job.attemptsMade ?? 0) + (skipAttempt ? 0 : 1)
-  return { ...stored, job: present({ ...job, ...fieldsToUpdate, attemptsMade }) }
+  return { ...stored, job: { ...job, ...(fieldsToUpdate && failureOf(fieldsToUpdate)), attemptsMade } }
 }
 
 export async function delayJob(
@@ -145,52 +167,60 @@ export async function delayJob(
     const { job, ...after } = attempted(active, attempt)
     return delayed({ ...after, job: { ...job, delay } }, turn, dueAt)
   })
-  queue.tell('delayed', { jobId: id, delay: dueAt })
+  queue.emit('delayed', { jobId: id, delay: dueAt })
   queue.announce(stored)
 }
 
-export async function retryJob(
+/** As on Redis, `lifo` has no effect on a job with a priority, while `front` has. */
+export async function requeueJob(
   queue: JobQueue,
   id: string,
   token: string,
-  isAhead: boolean,
+  end: 'back' | 'lifo' | 'front',
   attempt: Attempt,
 ): Promise<void> {
   const turn = queue.store.turn()
-  const stored = await changeOwn(queue, id, token, 'retryJob', (active) =>
-    waiting(attempted(active, attempt), turn, isAhead),
+  const command = end === 'front' ? 'moveJobFromActiveToWait' : 'retryJob'
+  const stored = await changeOwn(queue, id, token, command, (active) =>
+    waiting(attempted(active, attempt), turn, end === 'front' || (end === 'lifo' && !active.job.priority)),
   )
-  queue.tell('waiting', { jobId: id, prev: 'active' })
+  queue.emit('waiting', { jobId: id, prev: 'active' })
   queue.announce(stored)
 }
 
-/** Jobs whose lock has ended wait again, ahead of others. Those that have stalled too often fail when a worker takes them. */
+/** Returns jobs whose lock has expired to the front. A job that stalled too often fails when it is next taken. */
 export async function freeStalled(queue: JobQueue, maxStalledCount: number): Promise<string[]> {
   const now = Date.now()
   const keys = await queue.lists.first('active', stalledMax, { to: now + 1 })
+  const scheduled = new Set<string>()
+  for (const key of keys) {
+    const job = (await queue.store.read<StoredJob>(key))?.job
+    if (job?.repeatJobKey !== undefined && (await readScheduler(queue, job.repeatJobKey)))
+      scheduled.add(job.id)
+  }
   const free = (stored: StoredJob, turn: number) => {
     if (stored.rank > now) return undefined
     const stalledCounter = (stored.job.stalledCounter ?? 0) + 1
-    const isLast = stalledCounter > maxStalledCount && stored.job.repeatJobKey === undefined
+    const isLast = stalledCounter > maxStalledCount && !scheduled.has(stored.job.id)
     const failure = isLast ? { deferredFailure: 'job stalled more than allowable limit' } : {}
     return waiting({ ...stored, job: { ...stored.job, stalledCounter, ...failure } }, turn, true)
   }
   const freed = await queue.move(keys, 'active', free, (jobId) => {
-    queue.tell('waiting', { jobId, prev: 'active' })
-    queue.tell('stalled', { jobId })
+    queue.emit('waiting', { jobId, prev: 'active' })
+    queue.emit('stalled', { jobId })
   })
   return freed.map(({ job }) => job.id)
 }
 
-/** False: the worker has lost the job. */
-export async function prolongLock(
+/** Returns false if the worker has lost the job. */
+export async function extendLock(
   queue: JobQueue,
   id: string,
   token: string,
   until: Millis,
 ): Promise<boolean> {
-  const prolonged = await queue.store.change<StoredJob>(queue.jobKey(id), (stored) =>
+  const extended = await queue.store.change<StoredJob>(queue.jobKey(id), (stored) =>
     stored?.list === 'active' && stored.lock === token ? { ...stored, rank: until } : undefined,
   )
-  return prolonged !== undefined
+  return extended !== undefined
 }

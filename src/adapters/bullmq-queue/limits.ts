@@ -1,27 +1,28 @@
-// How many jobs of a queue may begin in a time, over all threads and processes.
+// The rate limit of a queue: how many jobs may start within a window, across all threads and processes.
 //
-// Invariant: a job is counted before it is taken. So no more begin than the limit says, and after a lost race some less.
+// Invariant: a job is counted before it is taken, so the limit is never exceeded.
 
 import type { Millis } from '../../base/units.js'
 import { msLeft, RateCounts } from '../rate-counts.js'
 import type { JobQueue, Settings } from './queue.js'
-import { keyOf } from './records.js'
+import { keyOf, numberOf } from './records.js'
 
 export interface Limit {
   readonly max: number
   readonly duration: Millis
 }
 
-/** What `queue.rateLimit` sets: no limit is higher. */
+/** The count that `queue.rateLimit` sets, which exceeds every limit. */
 const full = Number.MAX_SAFE_INTEGER
 
-/** The limit of the queue counts before that of the worker. */
+/** The limit of the queue takes precedence over the limit of the worker. */
 export function limitOf({ max, duration }: Settings, own: Limit | undefined): Limit | undefined {
-  if (max !== undefined) return { max: Number(max), duration: Number(duration ?? own?.duration) }
-  return own?.max ? own : undefined
+  if (max === undefined && !own?.max) return undefined
+  const windowMs = Math.floor(Math.abs(numberOf(duration ?? own?.duration)))
+  return { max: numberOf(max ?? own?.max), duration: Math.max(windowMs, 1) }
 }
 
-export class BeginningJobs {
+export class RateLimiter {
   private readonly counts: RateCounts
   private readonly queue: JobQueue
   private readonly key: string
@@ -32,24 +33,24 @@ export class BeginningJobs {
     this.counts = new RateCounts(queue.store.bucket, 'ringspun/bullmq')
   }
 
-  /** Counts a job that is to begin. Returns 0, or the time until one may. */
+  /** Counts a job that is about to start. Returns 0, or the time until a job may start. */
   async admit({ max, duration }: Limit): Promise<Millis> {
     const count = await this.queue.store.persist(() => this.counts.add(this.key, 1, duration))
     return count.hits <= max ? 0 : Math.max(msLeft(count), 1)
   }
 
-  /** The job that was counted has not begun. */
+  /** Uncounts a job that did not start. */
   async takeBack(): Promise<void> {
     await this.queue.store.persist(() => this.counts.takeBack(this.key))
   }
 
-  /** The time until a job may begin, if `max` have begun. 0: one may. */
-  async msFull(max: number): Promise<Millis> {
+  /** The rest of the window if `max` jobs have started in it, and otherwise 0. */
+  async msUntilFree(max: number): Promise<Millis> {
     const count = await this.queue.store.persist(() => this.counts.get(this.key))
     return count !== undefined && count.hits >= max ? Math.max(msLeft(count), 0) : 0
   }
 
-  /** -2 without a window, as Redis says. */
+  /** The rest of the window, or -2 without one, as Redis reports it. */
   async msOfWindow(): Promise<Millis> {
     const count = await this.queue.store.persist(() => this.counts.get(this.key))
     return count === undefined ? -2 : msLeft(count)
@@ -59,7 +60,7 @@ export class BeginningJobs {
     await this.queue.store.persist(() => this.counts.set(this.key, full, ms))
   }
 
-  async forget(): Promise<boolean> {
+  async reset(): Promise<boolean> {
     return this.queue.store.persist(() => this.counts.remove(this.key))
   }
 }

@@ -1,22 +1,20 @@
-// The lists of a queue. They are ranges of one index of the bucket, in the order of rank and turn: nothing else keeps them.
+// The lists of a queue. Each is a range of one index of the bucket, ordered by rank and turn.
 //
-// Invariant: a list proposes. Whether a job is still in it, the change of that job decides.
+// Invariant: a list only proposes keys. The conditional write of a job decides whether it is still there.
 
 import type { Millis } from '../../base/units.js'
 import type { ListName } from './records.js'
 import type { JobStore } from './store.js'
 
-/** Keys of one request. */
+/** The most keys that one request returns. */
 const pageMax = 16_384
 
-/** A list that was empty is read again after so long, or when there is word of a job. That may have been lost. */
+/** An empty list is read again after this time, because the notification of a job may have been lost. */
 export const quietMs: Millis = 15_000
 
-/** Which part of a list is meant. Default: all of it. */
+/** A part of a list. `from` is inclusive and `to` is exclusive. */
 export interface Ranks {
-  /** The first rank. */
   readonly from?: number
-  /** The first that is not meant any more. */
   readonly to?: number
 }
 
@@ -33,12 +31,15 @@ export class Lists {
     return { index: 'places', equals: [this.queue, list], from, to }
   }
 
-  /** The keys of the first ones. */
+  all(list: ListName, ranks: Ranks = {}): Promise<string[]> {
+    return this.first(list, Number.MAX_SAFE_INTEGER, ranks)
+  }
+
   async first(list: ListName, limit: number, ranks: Ranks = {}): Promise<string[]> {
     return this.page(list, 0, limit, false, ranks)
   }
 
-  /** The keys behind the first `offset` ones. Writes meanwhile may move it by some places. */
+  /** Skips `offset` keys. Concurrent writes may shift the page by a few places. */
   async page(
     list: ListName,
     offset: number,
@@ -59,7 +60,7 @@ export class Lists {
     return keys
   }
 
-  /** By places as BullMQ counts them: both included, and negative ones from the end. */
+  /** Takes positions as BullMQ does: both are inclusive, and negative ones count from the end. */
   async between(list: ListName, start: number, end: number, reverse: boolean): Promise<string[]> {
     const isFromEnd = start < 0 || end < -1
     const size = isFromEnd ? await this.count(list) : Number.MAX_SAFE_INTEGER

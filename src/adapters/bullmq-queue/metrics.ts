@@ -1,4 +1,4 @@
-// How many jobs have finished, minute by minute, for queues whose workers ask for it.
+// Counts finished jobs per minute, for workers that have the `metrics` option.
 
 import type { Millis } from '../../base/units.js'
 import type { JobQueue } from './queue.js'
@@ -7,11 +7,11 @@ import { keyOf } from './records.js'
 const minuteMs: Millis = 60_000
 
 interface Finished {
-  /** All, and all before the minute of `latest`. */
+  /** The total, and the total before the minute of `latest`. */
   readonly count: number
   readonly before: number
   readonly latest: Millis
-  /** Of each minute before that of `latest`, the last one first. */
+  /** The count of each earlier minute, newest first. */
   readonly points: readonly number[]
 }
 
@@ -34,7 +34,7 @@ export async function countFinished(
   })
 }
 
-/** As BullMQ expects it: count, time and earlier count; the points of a page; how many there are. */
+/** Returns the totals, one page of points, and the number of points, as BullMQ expects them. */
 export async function finishedMetrics(
   { store, name }: JobQueue,
   state: State,

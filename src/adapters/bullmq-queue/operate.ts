@@ -1,65 +1,71 @@
-// What an operator does to jobs: change, remove, repeat and promote them, one or many.
+// The operations that an application or an operator applies to existing jobs, one or many at a time.
 //
-// Invariant: each job changes by itself. What a crash leaves of many, the next call does.
+// Invariant: each job changes on its own. If a crash interrupts a bulk operation, repeating it does the rest.
 
-import type { JobJson, RetryOptions } from 'bullmq'
+import type { RetryOptions } from 'bullmq'
 import type { Millis } from '../../base/units.js'
-import { checkJobSize, withErrorsCut } from './add.js'
-import { expectAgain, makeParent } from './children.js'
+import { forgetChild, makeParent, parentFamilyOf, releaseIfDone } from './children.js'
+import { JobError } from './job-error.js'
+import { checkJobSize, withErrorsCut } from './new-job.js'
 import type { JobQueue } from './queue.js'
 import {
   delayed,
   type Finished,
-  JobError,
+  isFinished,
+  isInTransition,
   type JobFields,
+  type JobList,
   keyOf,
   type ListName,
   type StoredJob,
   waiting,
 } from './records.js'
-import { isTreeHeld, leaveParent, removeJobs, removeTree } from './remove.js'
-import { isPlanned, schedulersOf } from './schedulers.js'
+import { completeAbandoned, removeOrphans } from './recovery.js'
+import { isLocked, isTreeLocked, removeJob } from './remove.js'
+import { isPlanned, removeScheduler, schedulersOf } from './schedulers.js'
+import { completeAddition, staged } from './staging.js'
+import { inChunks } from './store.js'
 
-/** Changes a job that exists. */
+/** Changes a job that must exist, after completing any transition that it is in. */
 async function edit(
   queue: JobQueue,
   id: string,
   command: string,
-  next: (stored: StoredJob) => StoredJob | undefined,
-): Promise<StoredJob | undefined> {
-  return queue.store.change<StoredJob>(queue.jobKey(id), (stored) => {
-    if (stored === undefined) throw new JobError(-1, id, command)
-    return next(stored)
-  })
+  next: (stored: StoredJob) => StoredJob,
+): Promise<StoredJob> {
+  for (;;) {
+    const edited = await queue.store.change<StoredJob>(queue.jobKey(id), (stored) => {
+      if (stored === undefined) throw new JobError(-1, id, command)
+      return isInTransition(stored) ? undefined : next(stored)
+    })
+    if (edited !== undefined) return edited
+    await queue.settledJob(id)
+  }
 }
 
 export async function setFields(
   queue: JobQueue,
   id: string,
   command: string,
-  fields: Partial<JobJson>,
+  fields: Partial<JobFields>,
 ): Promise<void> {
   const { valueBytesMax } = queue.store
   await edit(queue, id, command, (stored) => {
     const job = { ...stored.job, ...fields }
+    if (fields.progressJson !== undefined) job.progress = 0
     checkJobSize(job, valueBytesMax)
     return { ...stored, job: withErrorsCut(job, valueBytesMax) }
   })
 }
 
-/** Its log then goes when it goes. */
-export async function noteLog(queue: JobQueue, id: string): Promise<void> {
-  await edit(queue, id, 'addLog', (stored) => (stored.hasLog ? undefined : { ...stored, hasLog: true }))
-}
-
 export async function changeDelay(queue: JobQueue, id: string, delay: Millis): Promise<void> {
-  const dueAt = Date.now() + delay
+  const dueAt = Date.now() + Math.max(delay, 0)
   const turn = queue.store.turn()
   const stored = await edit(queue, id, 'changeDelay', (found) => {
     if (found.list !== 'delayed') throw new JobError(-3, id, 'changeDelay', 'delayed')
     return delayed({ ...found, job: { ...found.job, delay } }, turn, dueAt)
   })
-  queue.tell('delayed', { jobId: id, delay: dueAt })
+  queue.emit('delayed', { jobId: id, delay: dueAt })
   queue.announce(stored)
 }
 
@@ -70,12 +76,12 @@ export async function changePriority(
   isAhead: boolean,
 ): Promise<void> {
   const turn = queue.store.turn()
+  const waits = ({ list }: StoredJob) => list === 'wait' || list === 'prioritized'
   const stored = await edit(queue, id, 'changePriority', (found) => {
     const changed = { ...found, job: { ...found.job, priority } }
-    const waits = found.list === 'wait' || found.list === 'prioritized'
-    return waits ? waiting(changed, turn, isAhead) : changed
+    return waits(found) ? waiting(changed, turn, isAhead) : changed
   })
-  queue.announce(stored)
+  if (waits(stored)) queue.announce(stored)
 }
 
 function promoted(stored: StoredJob, turn: number): StoredJob {
@@ -88,7 +94,7 @@ export async function promote(queue: JobQueue, id: string): Promise<void> {
     if (found.list !== 'delayed') throw new JobError(-3, id, 'promote', 'delayed')
     return promoted(found, turn)
   })
-  queue.tell('waiting', { jobId: id, prev: 'delayed' })
+  queue.emit('waiting', { jobId: id, prev: 'delayed' })
   queue.announce(stored)
 }
 
@@ -99,20 +105,18 @@ export async function promoteMany(queue: JobQueue, most: number): Promise<number
   return keys.length < most ? 0 : 1
 }
 
-function again(stored: StoredJob, turn: number, state: Finished, options: RetryOptions = {}): StoredJob {
-  const { finishedOn: _end, processedOn: _begin, failedReason, returnvalue, ...job } = stored.job
-  const rest: JobFields =
-    state === 'failed'
-      ? { ...job, ...(returnvalue && { returnvalue }) }
-      : { ...job, ...(failedReason && { failedReason }) }
-  const attempts = {
-    ...(options.resetAttemptsMade && { attemptsMade: 0 }),
-    ...(options.resetAttemptsStarted && { attemptsStarted: 0 }),
-  }
-  return waiting({ ...stored, job: { ...rest, ...attempts } }, turn, job.opts?.lifo === true)
+/** A finished job that waits again. A child is staged, because its parent must expect it first. */
+function retried(queue: JobQueue, stored: StoredJob, turn: number, options?: RetryOptions): StoredJob {
+  const retriedFrom = stored.list as Finished
+  const { finishedOn: _end, processedOn: _start, ...job } = stored.job
+  delete job[retriedFrom === 'failed' ? 'failedReason' : 'returnvalue']
+  if (options?.resetAttemptsMade) job.attemptsMade = 0
+  if (options?.resetAttemptsStarted) job.attemptsStarted = 0
+  const again = waiting({ ...stored, job }, turn, Boolean(options && job.opts.lifo && !job.priority))
+  return job.parent === undefined ? again : staged(queue, again, { retriedFrom })
 }
 
-export async function repeat(
+export async function retry(
   queue: JobQueue,
   id: string,
   state: Finished,
@@ -121,117 +125,136 @@ export async function repeat(
   const turn = queue.store.turn()
   const stored = await edit(queue, id, 'reprocessJob', (found) => {
     if (found.list !== state) throw new JobError(-3, id, 'reprocessJob', state)
-    return again(found, turn, state, options)
+    return retried(queue, found, turn, options)
   })
-  if (stored !== undefined) await expectAgain(queue, stored)
-  queue.tell('waiting', { jobId: id, prev: state })
-  queue.announce(stored)
+  if (stored.list === 'adding') await completeAddition(queue, stored)
+  else {
+    queue.emit('waiting', { jobId: id, prev: state })
+    queue.announce(stored)
+  }
 }
 
 /** Returns 1 if there may be more. */
-export async function repeatMany(
+export async function retryMany(
   queue: JobQueue,
   state: Finished,
   most: number,
   until: Millis,
 ): Promise<number> {
   const keys = await queue.lists.first(state, most, { to: until + 1 })
-  const moved = await queue.move(keys, state, (stored, turn) => again(stored, turn, state))
-  for (const stored of moved) await expectAgain(queue, stored)
+  await queue.move(keys, state, (stored, turn) => retried(queue, stored, turn))
   return keys.length < most ? 0 : 1
 }
 
-/** Removes a job, and its children if `withChildren`. False: a worker has one of them. */
+/** Returns false if a worker holds the job or, with `withChildren`, one of its descendants. */
 export async function removeOne(queue: JobQueue, id: string, withChildren: boolean): Promise<boolean> {
-  const found = await queue.store.read<StoredJob>(queue.jobKey(id))
-  if (found === undefined) return true
-  if (await isPlanned(queue, found)) throw new JobError(-8, id, 'removeJob')
-  if (withChildren && (await isTreeHeld(queue, id))) return false
-  return removeTree(queue, id, withChildren ? 'with children' : 'alone')
+  const options = { children: withChildren ? 'all' : undefined, emitsEvent: true } as const
+  for (;;) {
+    const found = await queue.settledJob(id)
+    if (found === undefined) return true
+    if (await isPlanned(queue, id)) throw new JobError(-8, id, 'removeJob')
+    if (isLocked(found) || (withChildren && (await isTreeLocked(queue, id)))) return false
+    const isFree = (stored: StoredJob) => !isInTransition(stored) && !isLocked(stored)
+    if (await removeJob(queue, queue.jobKey(id), isFree, options)) return true
+  }
 }
 
-/** Has a job end without telling its parent. False: that does not wait for it. */
-export async function freeFromParent(queue: JobQueue, id: string, parentKey: string): Promise<boolean> {
+/** Detaches a job from its parent. Returns false if the parent was not waiting for it. */
+export async function detachFromParent(queue: JobQueue, id: string, parentKey: string): Promise<boolean> {
   const command = 'removeChildDependency'
-  const stored = await queue.store.read<StoredJob>(queue.jobKey(id))
+  const stored = await queue.settledJob(id)
   if (stored === undefined) throw new JobError(-1, id, command)
-  const { parent } = stored.job
-  if (parent?.id === undefined) return false
-  await makeParent(queue.sibling(parent.queueKey), parent.id, command)
-  if (stored.job.parentKey !== parentKey || !(await leaveParent(queue, stored))) return false
-  await edit(queue, id, command, (found) => {
+  const family = parentFamilyOf(queue, stored)
+  if (family === undefined) return false
+  await makeParent(family.queue, family.parentId, command)
+  if (stored.job.parentKey !== parentKey || !(await forgetChild(family, { queue: queue.name, id })))
+    return false
+  await releaseIfDone(family)
+  await queue.store.change<StoredJob>(queue.jobKey(id), (found) => {
+    if (found?.born !== stored.born || found.attachment?.token !== stored.attachment?.token) return undefined
     const { parent: _parent, parentKey: _key, ...job } = found.job
-    return { ...found, job }
+    return { ...found, attachment: undefined, job }
   })
   return true
 }
 
-/** The keys of jobs that schedulers have planned. They stay when others go. */
-async function plannedKeys(queue: JobQueue): Promise<Set<string>> {
-  const schedulers = await schedulersOf(queue, 0, -1, true)
-  return new Set(schedulers.map(({ key, rank }) => queue.jobKey(`repeat:${key}:${rank}`)))
+/** Removes jobs in bulk and returns their ids. The planned job of a scheduler stays, unless it has finished. */
+async function removeMany(
+  queue: JobQueue,
+  keys: readonly string[],
+  list: ListName,
+  isMeant = (_: StoredJob) => true,
+): Promise<string[]> {
+  const removed = await inChunks(keys, async (key) => {
+    if (list !== 'completed' && list !== 'failed' && (await isPlanned(queue, queue.jobId(key))))
+      return undefined
+    return removeJob(queue, key, (stored) => stored.list === list && isMeant(stored), { withParent: true })
+  })
+  return removed.flatMap((stored) => stored?.job.id ?? [])
 }
 
 export async function drain(queue: JobQueue, withDelayed: boolean): Promise<void> {
-  const planned = await plannedKeys(queue)
-  for (const list of ['wait', 'prioritized', ...(withDelayed ? (['delayed'] as const) : [])] as const) {
-    const keys = await queue.lists.first(list, Number.MAX_SAFE_INTEGER)
-    const free = keys.filter((key) => !planned.has(key))
-    await removeJobs(queue, free, (stored) => stored.list === list)
-  }
+  for (const list of ['wait', ...(withDelayed ? (['delayed'] as const) : []), 'prioritized'] as const)
+    await removeMany(queue, await queue.lists.all(list), list)
 }
 
-/** Removes the jobs of a list that are older than `until`, up to `most` (0: all), and returns their ids. */
-export async function clean(queue: JobQueue, list: ListName, until: Millis, most: number): Promise<string[]> {
-  const hasFinished = list === 'completed' || list === 'failed'
-  const planned = hasFinished ? new Set() : await plannedKeys(queue)
+/** Removes up to `most` jobs (0 for all) that are no newer than `until`, and returns their ids. */
+export async function clean(queue: JobQueue, list: JobList, until: Millis, most: number): Promise<string[]> {
   const limit = most || Number.MAX_SAFE_INTEGER
-  const keys = await queue.lists.first(
-    list,
-    hasFinished ? limit : Number.MAX_SAFE_INTEGER,
-    hasFinished ? { to: until + 1 } : {},
-  )
+  const keys = await (list === 'completed' || list === 'failed'
+    ? queue.lists.first(list, limit, { to: until + 1 })
+    : queue.lists.all(list))
   const isOld = (stored: StoredJob) => {
-    const { processedOn = 0, timestamp } = stored.job
-    const at = hasFinished ? stored.rank : list === 'delayed' ? processedOn || timestamp : timestamp
-    return stored.list === list && at <= until && !(list === 'active' && stored.rank > Date.now())
+    const { processedOn, timestamp } = stored.job
+    const at = isFinished(stored)
+      ? stored.rank
+      : list === 'prioritized'
+        ? timestamp
+        : processedOn || timestamp
+    return at <= until && !isLocked(stored)
   }
-  const ids: string[] = []
-  const free = keys.filter((key) => !planned.has(key))
-  while (free.length > 0 && ids.length < limit)
-    ids.push(...(await removeJobs(queue, free.splice(0, Math.min(limit - ids.length, 1_000)), isOld)))
-  queue.tell('cleaned', { count: ids.length })
+  let ids: string[] = []
+  while (keys.length > 0 && ids.length < limit)
+    ids = ids.concat(
+      await removeMany(queue, keys.splice(0, Math.min(limit - ids.length, 1_000)), list, isOld),
+    )
+  queue.emit('cleaned', { count: ids.length })
   return ids
 }
 
-const all: readonly ListName[] = [
+const jobLists: readonly JobList[] = [
+  'active',
+  'delayed',
+  'completed',
   'wait',
   'prioritized',
-  'delayed',
-  'waiting-children',
-  'active',
-  'ending',
-  'completed',
   'failed',
+  'waiting-children',
 ]
 
-/** Removes up to `most` jobs of a paused queue, and returns 1 if there are more; then all else that belongs to it. */
+/** Removes up to `most` jobs of a paused queue and returns 1, or removes everything else and returns 0. */
 export async function obliterate(queue: JobQueue, isForced: boolean, most: number): Promise<number> {
   const { lists, store, name } = queue
   if ((await queue.latestSettings())['paused'] === undefined)
     throw new Error('Cannot obliterate non-paused queue')
   if (!isForced && (await lists.first('active', 1)).length > 0)
     throw new Error('Cannot obliterate queue with active jobs')
+  await completeAbandoned(queue, 0)
+  for (const { key } of await schedulersOf(queue, 0, -1, true)) await removeScheduler(queue, key)
   let left = most
-  for (const list of all) {
+  for (const list of [...jobLists, 'adding', 'ending', 'removing'] as const) {
     const keys = await lists.first(list, left)
-    await removeJobs(queue, keys, () => true)
+    if (jobLists.includes(list as JobList)) await removeMany(queue, keys, list)
+    else await inChunks(keys, (key) => queue.settledJob(queue.jobId(key)))
     left -= keys.length
-    if (left <= 0) return 1
   }
-  for (const key of await lists.first('schedulers', Number.MAX_SAFE_INTEGER)) await store.remove(key)
+  // Jobs move between lists meanwhile, so only a pass that finds nothing is the last.
+  if (left < most) return 1
+  await removeOrphans(queue, Number.POSITIVE_INFINITY, true)
   for (const state of ['completed', 'failed']) await store.remove(keyOf('metrics', name, state))
-  // Ids go on: none is given twice.
-  await queue.changeSettings(() => ({}))
+  await store.persist(() => store.bucket.delete(keyOf('rate', name)))
+  await queue.ids.reset()
+  await store.remove(keyOf('meta', name))
+  queue.announce()
   return 0
 }

@@ -1,4 +1,5 @@
-// What BullMQ's queues and dashboards call: what they ask about jobs is read here, and changes are handed on.
+// The half of BullMQ's backend interface that queues and dashboards use. Each method normalizes its arguments
+// as Redis would, takes its place in the call order, and delegates.
 
 import { EventEmitter } from 'node:events'
 import type {
@@ -10,61 +11,88 @@ import type {
   MinimalJob,
   RetryOptions,
 } from 'bullmq'
+import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
+import { CallOrder, lanesOf } from './call-order.js'
+import { familyOf } from './children.js'
+import { deduplicationJobId } from './deduplication.js'
 import {
   type ChildrenPage,
+  childValues,
   countChildren,
   type Dependencies,
   dependenciesOf,
-  ignoredReasons,
   pageOfChildren,
-  returnedValues,
-} from './children.js'
-import { forgetOnce, standingJobId } from './deduplication.js'
+} from './dependencies.js'
+import { countByPriority, countJobs, findJob, listOf, pagesOfIds, resultOf, stateOf } from './getters.js'
+import { appendToLog, readLog, trimLog } from './logs.js'
+import { liftMarker } from './markers.js'
 import { finishedMetrics } from './metrics.js'
 import * as operate from './operate.js'
-import type { JobQueue, Settings } from './queue.js'
-import {
-  type ChildState,
-  type Finished,
-  keyOf,
-  type ListName,
-  type StoredJob,
-  type StoredScheduler,
-} from './records.js'
-import { removeOrphans, removeUnprocessed } from './remove.js'
+import type { JobQueue } from './queue.js'
+import { type ChildState, type Finished, jsonOf, numberOf } from './records.js'
+import { completeAbandoned, removeOrphans } from './recovery.js'
+import { removeChildren } from './remove.js'
 import { readScheduler, removeScheduler, schedulersOf } from './schedulers.js'
 import type { SharedQueue } from './shared-queue.js'
 import { concurrencyOf, isFull } from './take.js'
 
+/** The number of jobs that a bulk operation handles in one call. */
+const batchOf = (count: unknown) => Math.max(Math.floor(numberOf(count, 1_000)), 1)
+
 export abstract class QueueCalls extends EventEmitter {
   protected abstract readonly shared: SharedQueue
-  private repeatedUntil: Millis | undefined
+  protected readonly order = new CallOrder()
+  private retriesUntil: Millis | undefined
 
   protected get queue(): JobQueue {
     return this.shared.queue
   }
 
+  protected onJob<T>(id: string, act: (queue: JobQueue) => Promise<T>): Promise<T> {
+    return this.order.run(lanesOf(id), () => act(this.queue))
+  }
+
+  protected onScheduler<T>(key: string, act: (queue: JobQueue) => Promise<T>): Promise<T> {
+    return this.order.run([`scheduler:${key}`], () => act(this.queue))
+  }
+
+  private reading<T>(act: (queue: JobQueue) => Promise<T>): Promise<T> {
+    return this.order.afterAll(() => act(this.queue))
+  }
+
+  private exclusively<T>(act: (queue: JobQueue) => Promise<T>): Promise<T> {
+    return this.order.exclusive(() => act(this.queue))
+  }
+
   // One job
 
-  async updateData<T, R, N extends string>(job: MinimalJob<T, R, N>, data: T): Promise<void> {
-    await operate.setFields(this.queue, job.id ?? '', 'updateData', { data: JSON.stringify(data ?? {}) })
+  async updateData<T, R, N extends string>({ id = '' }: MinimalJob<T, R, N>, data: T): Promise<void> {
+    const fields = { data: JSON.stringify(data) ?? '{}' }
+    await this.onJob(id, (queue) => operate.setFields(queue, id, 'updateData', fields))
   }
 
   async updateProgress(id: string, progress: JobProgress): Promise<void> {
-    // BullMQ's own stores keep its JSON, so applications pass what a bucket would refuse.
-    const data = JSON.stringify(progress) ?? '0'
-    await operate.setFields(this.queue, id, 'updateProgress', { progress: JSON.parse(data) as JobProgress })
-    this.queue.tell('progress', { jobId: id, data })
+    await this.order.merge(lanesOf(id)[2], JSON.stringify(progress) ?? '0', async (updates) => {
+      await operate.setFields(this.queue, id, 'updateProgress', { progressJson: updates.at(-1) as string })
+      return updates.map((data) => this.queue.emit('progress', { jobId: id, data }))
+    })
   }
 
-  async addLog(id: string, row: string, kept?: number): Promise<number> {
-    await operate.noteLog(this.queue, id)
-    return addToLog(this.queue, id, row, kept)
+  async addLog(id: string, given: string, kept?: number): Promise<number> {
+    const row = String(given ?? '')
+    const [bytes, limit] = [Buffer.byteLength(row), this.queue.store.valueBytesMax - 1_024]
+    if (bytes > limit) {
+      const reason = `a log row of job ${id} takes ${bytes} bytes, but the limit is ${limit}`
+      throw new RingspunError('value-too-large', reason, { bytes, limit })
+    }
+    return this.order.merge(lanesOf(id)[1], { row, kept: numberOf(kept) }, (rows) =>
+      appendToLog(this.queue, id, rows),
+    )
   }
 
-  clearLogs(id: string, kept = 0): Promise<void> {
-    return cutLog(this.queue, id, kept)
+  clearLogs(id: string, kept?: number): Promise<void> {
+    return this.onJob(id, (queue) => trimLog(queue, id, numberOf(kept)))
   }
 
   getJobLogs(
@@ -73,104 +101,105 @@ export abstract class QueueCalls extends EventEmitter {
     end: number,
     asc: boolean,
   ): Promise<{ logs: string[]; count: number }> {
-    return readLog(this.queue, id, start, end, asc)
+    return this.onJob(id, (queue) => readLog(queue, id, numberOf(start), numberOf(end, -1), asc))
   }
 
   changeDelay(id: string, delay: Millis): Promise<void> {
-    return operate.changeDelay(this.queue, id, delay)
+    return this.onJob(id, (queue) => operate.changeDelay(queue, id, numberOf(delay)))
   }
 
   changePriority(id: string, priority = 0, lifo = false): Promise<void> {
-    return operate.changePriority(this.queue, id, priority, lifo)
+    return this.onJob(id, (queue) => operate.changePriority(queue, id, numberOf(priority), lifo))
   }
 
   promote(id: string): Promise<void> {
-    return operate.promote(this.queue, id)
+    return this.onJob(id, (queue) => operate.promote(queue, id))
   }
 
-  async retryFinishedJob<T, R, N extends string>(
-    job: MinimalJob<T, R, N>,
+  retryFinishedJob<T, R, N extends string>(
+    { id = '' }: MinimalJob<T, R, N>,
     state: Finished,
     options: RetryOptions = {},
   ): Promise<void> {
-    await operate.repeat(this.queue, job.id ?? '', state, options)
+    return this.onJob(id, (queue) => operate.retry(queue, id, state, options))
   }
 
-  async remove(id: string, removeChildren: boolean): Promise<number> {
-    return (await operate.removeOne(this.queue, id, removeChildren)) ? 1 : 0
+  remove(id: string, removeChildren: boolean): Promise<number> {
+    return this.onJob(id, async (queue) => Number(await operate.removeOne(queue, String(id), removeChildren)))
   }
 
   async getJobData(id: string): Promise<JobJson | undefined> {
-    return (await findJob(this.queue, id))?.job as JobJson | undefined
+    const stored = await this.onJob(id, (queue) => findJob(queue, id))
+    return stored && jsonOf(stored)
   }
 
-  async getState(id: string): Promise<JobState | 'unknown'> {
-    const list = (await findJob(this.queue, id))?.list ?? 'unknown'
-    if (list === 'ending') return 'active'
-    return list === 'wait' ? 'waiting' : (list as JobState)
+  getState(id: string): Promise<JobState | 'unknown'> {
+    return this.onJob(id, (queue) => stateOf(queue, id))
   }
 
   async isJobInState(state: string, id: string): Promise<boolean> {
-    return (await findJob(this.queue, id))?.list === (listOf(state) ?? state)
+    return (await this.getState(id)) === (state === 'wait' ? 'waiting' : state)
   }
 
   async isFinished(id: string, returnValue?: boolean): Promise<number | [number, string]> {
-    const result = await resultOf(this.queue, id)
+    const result = await this.onJob(id, (queue) => resultOf(queue, id))
     return returnValue ? result : result[0]
   }
 
   // Many jobs
 
-  /** BullMQ calls it until it returns 0. Jobs that have ended again meanwhile are not repeated again. */
-  async retryFinishedJobs(
-    state: Finished = 'failed',
-    count = 1_000,
-    until = this.repeatedUntil ?? Date.now(),
-  ): Promise<number> {
-    this.repeatedUntil = until
-    const left = await operate.repeatMany(this.queue, state, count, until)
-    if (left === 0) this.repeatedUntil = undefined
-    return left
+  /** BullMQ calls this until it returns 0. Jobs that finish again meanwhile are not retried a second time. */
+  async retryFinishedJobs(state: Finished = 'failed', count?: number, timestamp?: number): Promise<number> {
+    return this.exclusively(async (queue) => {
+      const until = numberOf(timestamp, this.retriesUntil ?? Date.now())
+      this.retriesUntil = undefined
+      const left = await operate.retryMany(queue, state, batchOf(count), until)
+      if (left > 0) this.retriesUntil = until
+      return left
+    })
   }
 
-  promoteJobs(count = 1_000): Promise<number> {
-    return operate.promoteMany(this.queue, count)
+  promoteJobs(count?: number): Promise<number> {
+    return this.exclusively((queue) => operate.promoteMany(queue, batchOf(count)))
   }
 
   drain(delayed: boolean): Promise<void> {
-    return operate.drain(this.queue, delayed)
+    return this.exclusively((queue) => operate.drain(queue, delayed))
   }
 
-  /** No job is in the state `paused`: those of a paused queue wait. */
   async cleanJobsByState(state: string, until: Millis, limit = 0): Promise<string[]> {
     const list = listOf(state)
-    return list === undefined ? [] : operate.clean(this.queue, list, until, limit)
+    if (list === undefined) return []
+    return this.exclusively((queue) => operate.clean(queue, list, numberOf(until), numberOf(limit)))
   }
 
   obliterate({ force, count }: { force: boolean; count: number }): Promise<number> {
-    return operate.obliterate(this.queue, force, count)
+    return this.exclusively((queue) => operate.obliterate(queue, force, batchOf(count)))
   }
 
-  removeOrphanedJobs(_count?: number, limit = Number.POSITIVE_INFINITY): Promise<number> {
-    return removeOrphans(this.queue, limit || Number.POSITIVE_INFINITY)
+  removeOrphanedJobs(_count?: number, limit = 0): Promise<number> {
+    return this.reading(async (queue) => {
+      await completeAbandoned(queue)
+      return removeOrphans(queue, numberOf(limit) || Number.POSITIVE_INFINITY)
+    })
   }
 
   getCounts(types: JobType[], delayedBefore?: number): Promise<number[]> {
-    return countJobs(this.queue, types, delayedBefore)
+    return this.reading((queue) => countJobs(queue, types, delayedBefore))
   }
 
   getCountsPerPriority(priorities: number[]): Promise<number[]> {
-    const { lists } = this.queue
-    const countOf = (rank: number) => lists.count('prioritized', { from: rank, to: rank + 1 })
-    return Promise.all(priorities.map((rank) => (rank === 0 ? lists.count('wait') : countOf(rank))))
+    return this.reading((queue) => countByPriority(queue, priorities))
   }
 
   async getRanges(types: JobType[], start = 0, end = -1, asc = false): Promise<[string][]> {
-    return (await pagesOfIds(this.queue, types, start, end, asc)) as [string][]
+    return (await this.reading((queue) =>
+      pagesOfIds(queue, types, numberOf(start), numberOf(end, -1), asc),
+    )) as [string][]
   }
 
   getMetrics(state: Finished, start = 0, end = -1): Promise<[string[], string[], number]> {
-    return finishedMetrics(this.queue, state, start, end)
+    return finishedMetrics(this.queue, state, numberOf(start), numberOf(end, -1))
   }
 
   // Children
@@ -184,19 +213,22 @@ export abstract class QueueCalls extends EventEmitter {
   }
 
   getProcessedChildrenValues(id: string): Promise<Record<string, string>> {
-    return returnedValues(this.queue, id)
+    return childValues(this.queue, id, 'processed')
   }
 
   getIgnoredChildrenFailures(id: string): Promise<Record<string, string>> {
-    return ignoredReasons(this.queue, id)
+    return childValues(this.queue, id, 'ignored')
   }
 
   removeUnprocessedChildren(id: string): Promise<void> {
-    return removeUnprocessed(this.queue, id)
+    return this.onJob(id, async (queue) => {
+      const parent = await findJob(queue, id)
+      if (parent?.isParent) await removeChildren(familyOf(queue, parent), 'unprocessed')
+    })
   }
 
   removeChildDependency(id: string, parentKey: string): Promise<boolean> {
-    return operate.freeFromParent(this.queue, id, parentKey)
+    return this.onJob(id, (queue) => operate.detachFromParent(queue, id, parentKey))
   }
 
   paginate(
@@ -209,11 +241,11 @@ export abstract class QueueCalls extends EventEmitter {
   // Schedulers and deduplication
 
   async removeJobScheduler(key: string): Promise<number> {
-    return (await removeScheduler(this.queue, key)) ? 0 : 1
+    return (await this.onScheduler(key, (queue) => removeScheduler(queue, key))) ? 0 : 1
   }
 
   async getJobScheduler(key: string): Promise<[string[] | null, string | null]> {
-    const scheduler = await readScheduler(this.queue, key)
+    const scheduler = await this.onScheduler(key, (queue) => readScheduler(queue, key))
     return scheduler === undefined
       ? [null, null]
       : [Object.entries(scheduler.fields).flat(), String(scheduler.rank)]
@@ -228,32 +260,37 @@ export abstract class QueueCalls extends EventEmitter {
   }
 
   async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
-    const textsOf = ({ key, rank }: StoredScheduler) => [key, String(rank)]
-    return (await schedulersOf(this.queue, start, end, asc)).flatMap(textsOf)
+    const schedulers = await this.reading((queue) =>
+      schedulersOf(queue, numberOf(start), numberOf(end, -1), asc),
+    )
+    return schedulers.flatMap(({ key, rank }) => [key, String(rank)])
   }
 
   getJobSchedulersCount(): Promise<number> {
-    return this.queue.lists.count('schedulers')
+    return this.reading(({ lists }) => lists.count('schedulers'))
   }
 
   getDeduplicationJobId(id: string): Promise<string | null> {
-    return standingJobId(this.queue, id)
+    return this.order.run([`once:${id}`], () => deduplicationJobId(this.queue, id))
   }
 
-  removeDeduplicationKey(id: string, jobId: string): Promise<number> {
-    return forgetOnce(this.queue, id, jobId)
+  removeDeduplicationKey(id: string, jobId?: string): Promise<number> {
+    return this.order.run([`once:${id}`], () => liftMarker(this.queue, id, jobId))
   }
 
   deleteDeduplicationKey(id: string): Promise<number> {
-    return forgetOnce(this.queue, id)
+    return this.removeDeduplicationKey(id)
   }
 
   // Settings and limits
 
-  async pause(isPaused: boolean): Promise<void> {
-    if (isPaused) await this.setQueueMeta({ paused: 1 })
-    else await this.removeQueueMetaFields(['paused'])
-    this.queue.tell(isPaused ? 'paused' : 'resumed')
+  pause(isPaused: boolean): Promise<void> {
+    return this.exclusively(async (queue) => {
+      await queue.changeSettings(({ paused: _paused, ...fields }) =>
+        isPaused ? { ...fields, paused: '1' } : fields,
+      )
+      queue.emit(isPaused ? 'paused' : 'resumed')
+    })
   }
 
   async setQueueMeta(values: Record<string, string | number>): Promise<number> {
@@ -263,10 +300,9 @@ export abstract class QueueCalls extends EventEmitter {
   }
 
   async removeQueueMetaFields(names: string[]): Promise<number> {
-    const isKept = ([name]: [string, string]) => !names.includes(name)
     let removed = 0
     await this.queue.changeSettings((fields) => {
-      const kept = Object.entries(fields).filter(isKept)
+      const kept = Object.entries(fields).filter(([name]) => !names.includes(name))
       removed = Object.keys(fields).length - kept.length
       return Object.fromEntries(kept)
     })
@@ -274,16 +310,16 @@ export abstract class QueueCalls extends EventEmitter {
   }
 
   async getQueueMeta(): Promise<Record<string, string>> {
-    return { ...(await this.queue.latestSettings()) }
+    return { ...(await this.reading((queue) => queue.latestSettings())) }
   }
 
   async getQueueMetaFields(names: string[]): Promise<(string | null)[]> {
-    const settings: Settings = await this.queue.latestSettings()
+    const settings = await this.getQueueMeta()
     return names.map((name) => settings[name] ?? null)
   }
 
   async getQueueMetaField(name: string): Promise<string | null> {
-    return (await this.queue.latestSettings())[name] ?? null
+    return (await this.getQueueMeta())[name] ?? null
   }
 
   async hasQueueMetaField(name: string): Promise<boolean> {
@@ -291,119 +327,23 @@ export abstract class QueueCalls extends EventEmitter {
   }
 
   async isMaxed(): Promise<boolean> {
-    return isFull(this.queue, concurrencyOf(await this.queue.latestSettings()))
+    return isFull(this.queue, concurrencyOf(await this.getQueueMeta()))
   }
 
   async getRateLimitTtl(maxJobs?: number): Promise<number> {
-    const max = maxJobs || Number((await this.getQueueMeta())['max'])
-    return max ? this.shared.beginning.msFull(max) : this.shared.beginning.msOfWindow()
+    const max = numberOf(maxJobs) || Number((await this.getQueueMeta())['max'])
+    return max ? this.shared.limiter.msUntilFree(max) : this.shared.limiter.msOfWindow()
   }
 
-  async setRateLimit(ms: Millis): Promise<void> {
-    await this.shared.beginning.stopFor(ms)
+  setRateLimit(ms: Millis): Promise<void> {
+    return this.exclusively(() => this.shared.limiter.stopFor(numberOf(ms)))
   }
 
-  async removeRateLimitKey(): Promise<number> {
-    return (await this.shared.beginning.forget()) ? 1 : 0
+  removeRateLimitKey(): Promise<number> {
+    return this.exclusively(async () => Number(await this.shared.limiter.reset()))
   }
 
   async removeDeprecatedPriorityKey(): Promise<number> {
     return 0
   }
-}
-
-// What dashboards and programs ask about jobs. It reads memory where that can tell.
-
-const names: Readonly<Record<string, ListName>> = {
-  wait: 'wait',
-  waiting: 'wait',
-  prioritized: 'prioritized',
-  delayed: 'delayed',
-  'waiting-children': 'waiting-children',
-  active: 'active',
-  completed: 'completed',
-  failed: 'failed',
-  repeat: 'schedulers',
-}
-
-/** Undefined for a state that is not known here. */
-function listOf(state: string): ListName | undefined {
-  return Object.hasOwn(names, state) ? names[state] : undefined
-}
-
-async function findJob(queue: JobQueue, id: string): Promise<StoredJob | undefined> {
-  return queue.store.read<StoredJob>(queue.jobKey(id))
-}
-
-async function countJobs(
-  { lists }: JobQueue,
-  types: readonly JobType[],
-  delayedBefore?: number,
-): Promise<number[]> {
-  return Promise.all(
-    types.map(async (type) => {
-      const list = listOf(type)
-      if (list === undefined) return 0
-      if (list === 'active') return (await lists.count(list)) + (await lists.count('ending'))
-      return lists.count(list, list === 'delayed' && delayedBefore !== undefined ? { to: delayedBefore } : {})
-    }),
-  )
-}
-
-/** Pages of ids. BullMQ reverses those of its lists, because Redis has the newest job of a list at its head. */
-async function pagesOfIds(
-  queue: JobQueue,
-  types: readonly JobType[],
-  start: number,
-  end: number,
-  isAscending: boolean,
-): Promise<string[][]> {
-  return Promise.all(
-    types.map(async (type) => {
-      const list = listOf(type)
-      if (list === undefined) return []
-      const keys = await queue.lists.between(list, start, end, !isAscending)
-      const ids = keys.map((key) => queue.jobId(key))
-      return isAscending && (list === 'wait' || list === 'active') ? ids.reverse() : ids
-    }),
-  )
-}
-
-/** 0: it has not finished; 1: completed; 2: failed; -1: there is none. With its result or reason. */
-async function resultOf(queue: JobQueue, id: string): Promise<[status: number, result: string]> {
-  const stored = await findJob(queue, id)
-  if (stored === undefined) return [-1, `Missing key for job ${queue.name}:${id}. isFinished`]
-  if (stored.list === 'completed') return [1, stored.job.returnvalue ?? '']
-  return stored.list === 'failed' ? [2, stored.job.failedReason ?? ''] : [0, '']
-}
-
-interface Log {
-  readonly rows: readonly string[]
-}
-
-/** Returns the number of rows. */
-async function addToLog(queue: JobQueue, id: string, row: string, kept: number | undefined): Promise<number> {
-  const log = await queue.store.change<Log>(keyOf('log', queue.name, id), (found) => {
-    const rows = [...(found?.rows ?? []), row]
-    return { rows: kept ? rows.slice(-kept) : rows }
-  })
-  return log?.rows.length ?? 0
-}
-
-async function cutLog({ store, name }: JobQueue, id: string, kept: number): Promise<void> {
-  const key = keyOf('log', name, id)
-  if (kept > 0) await store.change<Log>(key, (found) => found && { rows: found.rows.slice(-kept) })
-  else await store.remove(key)
-}
-
-async function readLog(
-  { store, name }: JobQueue,
-  id: string,
-  start: number,
-  end: number,
-  isAscending: boolean,
-): Promise<{ logs: string[]; count: number }> {
-  const { rows = [] } = (await store.read<Log>(keyOf('log', name, id))) ?? {}
-  const ordered = isAscending ? [...rows] : rows.toReversed()
-  return { logs: ordered.slice(start, end < 0 ? rows.length + end + 1 : end + 1), count: rows.length }
 }

@@ -1,42 +1,91 @@
-// What the bucket holds for a queue: one value for each job and each scheduler, and one for each thing that all of its users share.
+// The values that the bucket holds for a queue. They are a stored format: a later version may add optional
+// fields, but must read every record that an earlier version wrote.
 //
-// Invariant: a job is in exactly one list, because its value names the list. Each move is one write of that value.
+// Invariant: a job is in exactly one list, because its value names the list. Each move is one write.
 
 import type { JobJson } from 'bullmq'
 import type { Millis } from '../../base/units.js'
 
-/** In `ending`, jobs have ended for their worker, and others are told of it (ending.ts). */
-export type ListName =
-  | 'wait'
-  | 'prioritized'
-  | 'delayed'
-  | 'waiting-children'
-  | 'active'
-  | 'ending'
-  | 'completed'
-  | 'failed'
-  | 'schedulers'
-  | `${ChildState}:${string}`
-
-/** What has become of a child. Its parent has a list for each (children.ts). */
-export type ChildState = 'unprocessed' | 'processed' | 'ignored' | 'failed' | 'forgotten'
-
 export type Finished = 'completed' | 'failed'
 
-/** A place in a list: by `rank`, and where that is the same, by `turn`. */
+export type JobList = 'wait' | 'prioritized' | 'delayed' | 'waiting-children' | 'active' | Finished
+
+/**
+ * An operation that changes several keys first moves the job to one of these lists, with all that is needed
+ * to complete the operation. Any process can therefore complete it.
+ */
+export const transitions = ['adding', 'ending', 'removing'] as const
+export type Transition = (typeof transitions)[number]
+
+/** A parent has one list of links for each state. A `lost` child was never stored, or was not backed up. */
+export const childStates = ['unprocessed', 'processed', 'ignored', 'failed', 'forgotten', 'lost'] as const
+export type ChildState = (typeof childStates)[number]
+
+export type ListName =
+  | JobList
+  | Transition
+  | 'schedulers'
+  | 'flows'
+  | 'markers'
+  | `${ChildState}:${string}`
+  | `log:${string}`
+
+/** A position in a list, which is ordered by `rank` and then by `turn`. */
 export interface Place {
   readonly list: ListName
-  /** The priority; of a delayed job when it is due, of an active one when its lock ends, of a finished one when that was. */
+  /** The priority, or a time: when the job is due, its lock expires, it finished, or its transition began. */
   readonly rank: number
-  /** Grows with time (store.ts). What is to come first has a negative one. */
+  /** A logical timestamp (store.ts). It is negated to put a job at the head of its list. */
   readonly turn: number
 }
 
-/** The index `places` has these fields, in this order. */
 export const indexes = { places: ['queue', 'list', 'rank', 'turn'] }
 
-/** The fields that BullMQ reads as those of a job. What it has not got yet is absent. */
-export type JobFields = Pick<JobJson, 'id' | 'name' | 'data' | 'opts' | 'timestamp'> & Partial<JobJson>
+/** The fields that BullMQ reads. Progress is stored as JSON text; older records hold it in `progress`. */
+export type JobFields = Pick<JobJson, 'id' | 'name' | 'data' | 'opts' | 'timestamp'> &
+  Partial<JobJson> & { readonly progressJson?: string }
+
+/** Identifies a job in any queue. */
+export interface JobName {
+  readonly queue: string
+  readonly id: string
+}
+
+/** A conditional write of the record that admits a job: its scheduler, or its deduplication marker. */
+export interface Admission {
+  readonly key: string
+  /** The version of the record on which the decision was based. */
+  readonly version: string
+  readonly value: object
+  /** The part of the job that the record repeats. It is filled in late to keep the staged job small. */
+  readonly copies?: 'job' | 'data' | undefined
+}
+
+/** The remaining steps of a job in `adding` (staging.ts). */
+export interface Staging {
+  /** Unique to this transition. */
+  readonly token: string
+  readonly place: Place
+  readonly admission?: Admission | undefined
+  /** The job that this one supersedes, provided that no worker has taken it since. */
+  readonly replaces?: Pick<StoredJob, 'born'> & { readonly id: string; readonly attemptsStarted: number }
+  /** The key of the flow record that commits the job. */
+  readonly flow?: string | undefined
+  /** The previous state of a finished job that is being retried. */
+  readonly retriedFrom?: Finished | undefined
+}
+
+/** The remaining steps of a job in `removing` (remove.ts). */
+export interface Removal {
+  /** The list that the job left. `adding` means that it was never accepted. */
+  readonly from: ListName
+  readonly children?: 'all' | 'unprocessed' | undefined
+  /** Also removes a parent in the same queue that waited only for this job, as `drain` and `clean` do. */
+  readonly withParent?: boolean
+  /** Leaves a deduplication marker in place until its `ttl` expires. */
+  readonly keepsMarker?: boolean
+  readonly emitsEvent?: boolean
+}
 
 export interface End {
   readonly state: Finished
@@ -46,42 +95,70 @@ export interface End {
 export interface StoredJob extends Place {
   readonly queue: string
   readonly job: JobFields
-  /** The token of the worker that has the job. */
+  /** Distinguishes this job from earlier and later jobs with the same id. */
+  readonly born: string
+  /** The token of the worker that holds the job. */
   readonly lock?: string | undefined
   readonly hasLog?: boolean
-  /** It has or had children. */
   readonly isParent?: boolean
-  /** What is to become of a job in `ending`. */
+  /** Names the lists of a parent's links. Older records use the job id. */
+  readonly family?: string | undefined
+  /** The least number of links that a waiting parent must have. */
+  readonly expected?: number | undefined
+  /** The turn at which a parent was found to have no unprocessed child. */
+  readonly releasedAt?: number | undefined
+  /** The family of a child's parent, and a token that changes whenever the child is attached again. */
+  readonly attachment?: { readonly family: string; readonly token: string } | undefined
+  readonly staging?: Staging | undefined
   readonly end?: End | undefined
+  readonly removal?: Removal | undefined
 }
 
-/** Its `rank` is the time of its next job. */
-export interface StoredScheduler extends Place {
-  readonly queue: string
-  readonly key: string
-  /** As in BullMQ's own stores: texts by name. */
-  readonly fields: Readonly<Record<string, string>>
-}
-
-export type Kind = 'job' | 'log' | 'child' | 'scheduler' | 'once' | 'meta' | 'id' | 'rate' | 'metrics'
+export type Kind =
+  | 'job'
+  | 'log'
+  | 'log-part'
+  | 'child'
+  | 'flow'
+  | 'scheduler'
+  | 'once'
+  | 'meta'
+  | 'id'
+  | 'rate'
+  | 'metrics'
 
 export function keyOf(kind: Kind, queue: string, id?: string): string {
-  return id === undefined ? `${kind}:${queue}` : `${kind}:${queue}:${id}`
+  return id === undefined ? `${kind}:${queue}` : `${kind}:${queue}:${id}`.toWellFormed()
 }
 
 export function idOf(key: string, kind: Kind, queue: string): string {
   return key.slice(keyOf(kind, queue, '').length)
 }
 
-/** Without what is undefined: stored values have no such fields. */
-export function present<T extends object>(fields: T): T {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T
+export function isInTransition({ list }: Place): boolean {
+  return list === 'adding' || list === 'ending' || list === 'removing'
 }
 
-/** The job at the end of those that wait, or ahead of them. */
+export function isFinished({ list }: Place): boolean {
+  return list === 'completed' || list === 'failed'
+}
+
+/** Whether the job waits for a worker or for its time. */
+export function isQueued({ list }: Place): boolean {
+  return list === 'wait' || list === 'prioritized' || list === 'delayed'
+}
+
+/** The job as BullMQ reads it. */
+export function jsonOf({ job }: StoredJob): JobJson {
+  if (job.progressJson === undefined) return job as JobJson
+  const { progressJson, ...fields } = job
+  return { ...fields, progress: JSON.parse(progressJson) } as JobJson
+}
+
+/** The job at the tail of the waiting jobs of its priority, or at their head. */
 export function waiting(stored: StoredJob, turn: number, isAhead = false): StoredJob {
   const { lock: _lock, ...free } = stored
-  const rank = stored.job.priority ?? 0
+  const rank = Math.max(stored.job.priority ?? 0, 0)
   return { ...free, list: rank > 0 ? 'prioritized' : 'wait', rank, turn: isAhead ? -turn : turn }
 }
 
@@ -90,33 +167,9 @@ export function delayed(stored: StoredJob, turn: number, dueAt: Millis): StoredJ
   return { ...free, list: 'delayed', rank: dueAt, turn }
 }
 
-/** Applications know these errors of BullMQ by their codes and texts. */
-const reasons = {
-  [-1]: (id: string, command: string) => `Missing key for job ${id}. ${command}`,
-  [-2]: (id: string, command: string) => `Missing lock for job ${id}. ${command}`,
-  [-3]: (id: string, command: string, state: string) => `Job ${id} is not in the ${state} state. ${command}`,
-  [-4]: (id: string, command: string) => `Job ${id} has pending dependencies. ${command}`,
-  [-5]: (key: string, command: string) => `Missing key for parent job ${key}. ${command}`,
-  [-6]: (id: string, command: string, state: string) =>
-    `Lock mismatch for job ${id}. Cmd ${command} from ${state}`,
-  [-7]: (key: string, command: string) => `The parent job ${key} cannot be replaced. ${command}`,
-  [-8]: (id: string, command: string) =>
-    `Job ${id} belongs to a job scheduler and cannot be removed directly. ${command}`,
-  [-9]: (id: string, command: string) =>
-    `Cannot complete job ${id} because it has at least one failed child. ${command}`,
-  [-10]: (id: string, command: string) =>
-    `Cannot create job scheduler iteration - job ID already exists. ${command} ${id}`,
-  [-11]: (id: string, command: string) =>
-    `Cannot create job scheduler iteration - current and next time slots already have jobs. ${command} ${id}`,
-}
-
-export class JobError extends Error {
-  readonly code: number
-
-  constructor(code: keyof typeof reasons, id: string, command: string, state = 'active') {
-    super(reasons[code](id, command, state))
-    // BullMQ does not try a job again whose error has this name.
-    this.name = code === -9 ? 'UnrecoverableError' : 'JobError'
-    this.code = code
-  }
+/** Redis parses numbers that are given as strings, as they often are when they come from the environment. */
+export function numberOf(given: unknown, otherwise = 0): number {
+  const value = Number(given ?? otherwise)
+  if (Number.isNaN(value)) return otherwise
+  return Math.max(Math.min(value, Number.MAX_SAFE_INTEGER), Number.MIN_SAFE_INTEGER)
 }

@@ -1,25 +1,28 @@
-// What all backends of a queue in this thread share.
+// The state that all backends of one queue share within a thread.
 //
-// Invariant: a queue is known here once, for as long as a backend uses it.
+// Invariant: a queue has one such object for as long as any of its backends is open.
 
-import { Adding } from './add.js'
-import { BeginningJobs } from './limits.js'
-import { JobQueue } from './queue.js'
-import { Retention } from './remove.js'
+import { Batches } from './add.js'
+import { RateLimiter } from './limits.js'
+import { JobQueue, type QueuePorts } from './queue.js'
+import { Auditor, completeTransition } from './recovery.js'
+import { Retention } from './retention.js'
 import type { JobStore } from './store.js'
 import type { Wire } from './wire.js'
 
 export class SharedQueue {
   readonly queue: JobQueue
-  readonly adding = new Adding()
+  readonly batches: Batches
+  readonly limiter: RateLimiter
   readonly retention = new Retention()
-  readonly beginning: BeginningJobs
-  /** The backends that are open, with the names that BullMQ gives to workers and listeners. */
+  readonly auditor = new Auditor()
+  /** The open backends, with the client names that BullMQ gives to workers and listeners. */
   readonly users = new Map<object, string>()
 
   constructor(queue: JobQueue) {
     this.queue = queue
-    this.beginning = new BeginningJobs(queue)
+    this.batches = new Batches(queue)
+    this.limiter = new RateLimiter(queue)
   }
 
   get names(): string[] {
@@ -29,18 +32,15 @@ export class SharedQueue {
 
 export class SharedQueues {
   private readonly queues = new Map<string, SharedQueue>()
-  private readonly store: JobStore
-  private readonly wire: Wire
+  private readonly ports: QueuePorts
 
   constructor(store: JobStore, wire: Wire) {
-    this.store = store
-    this.wire = wire
+    this.ports = { store, wire, sibling: (name) => this.find(name).queue, complete: completeTransition }
   }
 
-  /** One without an open backend is not kept. */
+  /** A queue without an open backend is not retained. */
   find(name: string): SharedQueue {
-    const sibling = (other: string) => this.find(other).queue
-    return this.queues.get(name) ?? new SharedQueue(new JobQueue(name, this.store, this.wire, sibling))
+    return this.queues.get(name) ?? new SharedQueue(new JobQueue(name, this.ports))
   }
 
   join(name: string, user: object): void {

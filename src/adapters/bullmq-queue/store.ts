@@ -1,17 +1,17 @@
-// The bucket of all queues. Each change of a job or setting is one conditional write of one key.
+// The bucket that holds all queues. Every change is one conditional write of one key.
 //
-// Invariant: what failed because a node or its process has ended is repeated until its result is known, and happens once. Each value
-// names the change that wrote it, and what was removed leaves a note for a minute: so the repeated one sees that it has happened.
+// Invariant: a write that fails because a node or its process died is retried until its outcome is known.
+// Each value names the change that wrote it, and a removal leaves a tombstone for a minute, so that the retry
+// can recognize its own write.
 
 import { randomUUID } from 'node:crypto'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { Bucket, Cluster } from '../../client/api.js'
 import { indexes } from './records.js'
 
-/** Refusals that end by themselves, when a node is back or has less to do. */
-const passing: ReadonlySet<string> = new Set([
+/** Refusals that end when a node is back or less busy. */
+const transient: ReadonlySet<string> = new Set([
   'unavailable',
   'recovering',
   'decider-changed',
@@ -20,32 +20,61 @@ const passing: ReadonlySet<string> = new Set([
 ])
 const pauseMs: Millis = 50
 
-/** How long an operation is repeated. A worker that has done a job repeats it for as long as it takes (`endless`). */
+/** How long an operation is retried. A worker retries the result of a job without limit (`endless`). */
 const patienceMs: Millis = 30_000
 export const endless: Millis = Number.POSITIVE_INFINITY
-/** Longer than the patience of an addition, which may look for it. */
-const noteMs: Millis = 60_000
+/** Longer than `patienceMs`, because a retried insert may look for the tombstone. */
+const tombstoneMs: Millis = 60_000
 
-/** Tests of applications stop their clock, often in 1970. */
-function noteEnd(): Millis {
-  return Math.ceil(Math.max(Date.now(), performance.timeOrigin + performance.now())) + noteMs
+export function pause(ms: Millis): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms))
+}
+
+/** Application tests often fake `Date`, while the bucket expires keys by the real clock. */
+function expiryAfter(ms: Millis): Millis {
+  const latest = Date.UTC(9999, 0)
+  return Math.min(Math.ceil(Math.max(Date.now(), performance.timeOrigin + performance.now()) + ms), latest)
 }
 
 interface Written {
   readonly change?: string
-  /** Names what was added under the key, as long as that exists. */
+  /** Identifies an inserted value for as long as it exists. */
   readonly born?: string
-  /** The `born` of what was removed. */
+  /** In a tombstone, the `born` of the removed value. */
   readonly gone?: string
 }
 
-function isLive(value: unknown): boolean {
-  return value !== undefined && (value as Written).gone === undefined
+export interface Versioned<T> {
+  readonly value: T | undefined
+  /** Changes with every write. It is empty for a key that has neither a value nor a tombstone. */
+  readonly version: string
+}
+
+function liveValue<T>(found: unknown): T | undefined {
+  return found !== undefined && (found as Written).gone === undefined ? (found as T) : undefined
+}
+
+export function versionOf(found: unknown): string {
+  return (found as Written | undefined)?.change ?? (found as Written | undefined)?.born ?? ''
+}
+
+/** Drops undefined fields, and replaces lone surrogates as a Redis client does. A bucket refuses both. */
+function storable(value: unknown): unknown {
+  if (typeof value === 'string') return value.toWellFormed()
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(storable)
+  if (value instanceof Date || ArrayBuffer.isView(value)) return value
+  const copy: Record<string, unknown> = {}
+  for (const name of Object.keys(value)) {
+    const field = (value as Record<string, unknown>)[name]
+    if (field !== undefined && name !== '__proto__') copy[name.toWellFormed()] = storable(field)
+  }
+  return copy
 }
 
 export class JobStore {
   readonly bucket: Bucket<unknown>
-  /** Names this thread. */
+  /** Identifies this thread. */
   readonly tag = randomUUID().slice(0, 8)
   readonly valueBytesMax: number
   private latest = 0
@@ -55,17 +84,18 @@ export class JobStore {
     this.bucket = cluster.bucket(bucket, { exact: true, indexes })
   }
 
-  /** Greater than all before it in this thread, and close to the wall clock that others use: microseconds since 1970. */
+  /** A timestamp in microseconds that increases strictly within this thread and follows the wall clock. */
   turn(): number {
     this.latest = Math.max(this.latest + 1, Date.now() * 1_000)
     return this.latest
   }
 
-  private nameChange(): string {
+  /** A string that no other call in any thread returns. */
+  token(): string {
     return `${this.tag}${this.turn().toString(36)}`
   }
 
-  /** Repeats an attempt that failed for a while. `isRepeated`: an earlier one may have happened. */
+  /** Retries transient failures. `isRepeated` is true when an earlier attempt may have taken effect. */
   async persist<T>(attempt: (isRepeated: boolean) => Promise<T>, patience = patienceMs): Promise<T> {
     const until = Date.now() + patience
     for (let isRepeated = false; ; ) {
@@ -74,56 +104,69 @@ export class JobStore {
       } catch (error) {
         const { outcome, code } = error as Partial<RingspunError>
         const isLost = outcome === 'indeterminate'
-        if (!(isLost || passing.has(code as string)) || Date.now() > until) throw error
+        if (!(isLost || transient.has(code as string)) || Date.now() > until) throw error
         isRepeated ||= isLost
         await pause(pauseMs)
       }
     }
   }
 
-  /** From memory where that can tell. */
+  /** Reads shared memory if possible, which may show a write that later fails. */
   async read<T>(key: string): Promise<T | undefined> {
     const { value } = this.bucket.getSync(key) ?? (await this.persist(() => this.bucket.get(key)))
-    return isLive(value) ? (value as T) : undefined
+    return liveValue<T>(value)
   }
 
-  /** Writes what `next` makes of the value, and returns that; undefined when `next` returns it. When `next` throws, nothing changes. */
-  async change<T extends object>(
+  /** A linearizable read, for decisions that lead to a write of another key. */
+  async inspect<T>(key: string): Promise<Versioned<T>> {
+    const { value } = await this.persist(() => this.bucket.get(key))
+    return { value: liveValue<T>(value), version: versionOf(value) }
+  }
+
+  /** Whether the value with this `born` was removed within the last minute, other than by `undo`. */
+  async wasRemoved(key: string, born: string): Promise<boolean> {
+    const { value } = await this.persist(() => this.bucket.get(key))
+    return (value as Written | undefined)?.gone === born
+  }
+
+  /** Writes and returns the result of `next`. Nothing is written if `next` returns undefined or throws. */
+  change<T extends object>(
     key: string,
     next: (value: T | undefined) => T | undefined,
     patience = patienceMs,
   ): Promise<T | undefined> {
-    return this.write<T>(key, next, () => ({}), patience)
+    return this.write<T>(key, (found) => next(liveValue(found)), undefined, patience)
   }
 
-  /** Removes a value if `isMeant` says so, and returns it. */
+  /** Compare-and-swap. An undefined value removes the key. */
+  async swap(key: string, version: string, value: object | undefined, ttl?: Millis): Promise<boolean> {
+    const next = (found: unknown) => (versionOf(found) === version ? (value ?? { gone: '' }) : undefined)
+    return (await this.write(key, next, value === undefined ? tombstoneMs : ttl, patienceMs)) !== undefined
+  }
+
+  /** Removes and returns the value if it satisfies `isMeant`. */
   async remove<T extends object>(
     key: string,
     isMeant: (value: T) => boolean = () => true,
-    patience = patienceMs,
+    { patience = patienceMs, undo = false } = {},
   ): Promise<T | undefined> {
     let removed: T | undefined
-    const note = await this.write<Written>(
-      key,
-      (value) => {
-        if (value === undefined || !isMeant(value as T)) return undefined
-        removed = value as T
-        return { gone: value.born ?? '' }
-      },
-      () => ({ expiresAt: noteEnd() }),
-      patience,
-    )
-    return note && removed
+    const next = (found: unknown) => {
+      const value = liveValue<T>(found)
+      if (value === undefined || !isMeant(value)) return undefined
+      removed = value
+      return { gone: undo ? '' : ((value as Written).born ?? '') }
+    }
+    return (await this.write(key, next, tombstoneMs, patience)) && removed
   }
 
-  private async write<T extends object>(
+  private write<T extends object>(
     key: string,
-    next: (value: T | undefined) => T | undefined,
-    how: () => { readonly expiresAt?: Millis },
+    next: (found: unknown) => T | undefined,
+    ttl: Millis | undefined,
     patience: Millis,
   ): Promise<T | undefined> {
-    const change = this.nameChange()
-    const valueAfter = (found: unknown) => next(isLive(found) ? (found as T) : undefined)
+    const change = this.token()
     return this.persist(async (isRepeated) => {
       for (;;) {
         let hasHappened = false
@@ -132,28 +175,30 @@ export class JobStore {
           hasHappened = isRepeated && (found as Written | undefined)?.change === change
           refusal = undefined
           try {
-            const wanted = hasHappened ? undefined : valueAfter(found)
-            return wanted && { ...wanted, change }
+            const wanted = hasHappened ? undefined : next(found)
+            return wanted && Object.assign(storable(wanted) as object, { change })
           } catch (error) {
             refusal = error
             return undefined
           }
         }
-        const { written, value } = await this.bucket.update(key, changed, how())
+        const how = ttl === undefined ? {} : { expiresAt: expiryAfter(ttl) }
+        const { written, value } = await this.bucket.update(key, changed, how)
         if (refusal === undefined) return written || hasHappened ? (value as T) : undefined
-        // Memory may show a write that then never was. An exact read does not: if that is refused, too, it throws.
-        valueAfter((await this.bucket.get(key)).value)
+        // Shared memory may show a write that later fails, so an exact read must confirm the refusal.
+        next((await this.bucket.get(key)).value)
       }
     }, patience)
   }
 
-  /** Writes a value where none is. False: there is one already. */
-  async add(key: string, value: object): Promise<boolean> {
-    const born = this.nameChange()
+  /** Writes a value under a free key. Returns false if the key is taken. */
+  insert(key: string, value: { readonly born: string }): Promise<boolean> {
+    const { born } = value
+    const stored = storable(value)
     return this.persist(async (isRepeated) => {
       for (let how: object = { condition: 'absent' }; ; ) {
         try {
-          await this.bucket.put(key, { ...value, born }, how)
+          await this.bucket.put(key, stored, how)
           return true
         } catch (error) {
           if ((error as RingspunError).code !== 'condition-failed') throw error
@@ -161,9 +206,29 @@ export class JobStore {
         const { value: found, context } = await this.bucket.get(key)
         const { born: there, gone } = (found ?? {}) as Written
         if (isRepeated && (there === born || gone === born)) return true
-        if (isLive(found)) return false
+        if (liveValue(found) !== undefined) return false
         how = { context, condition: 'unchanged' }
       }
     })
   }
+
+  /** The keys that start with `prefix`, including those of tombstones. */
+  async *keys(prefix: string): AsyncGenerator<string> {
+    for (let place = {}; ; ) {
+      const options = { prefix, values: false, keyType: 'text', limit: 1_000, ...place } as const
+      const { entries, cursor } = await this.persist(() => this.bucket.range(options))
+      for (const { key } of entries) yield key
+      if (cursor === undefined) return
+      place = { cursor }
+    }
+  }
+}
+
+/** Runs `act` for all items with bounded concurrency, and returns the results in order. */
+export async function inChunks<T, R>(items: readonly T[], act: (item: T) => Promise<R>): Promise<R[]> {
+  const size = 500
+  const results: R[] = []
+  for (let start = 0; start < items.length; start += size)
+    results.push(...(await Promise.all(items.slice(start, start + size).map((item) => act(item)))))
+  return results
 }

@@ -1,19 +1,21 @@
-// What threads and processes tell each other about queues: events, and that there is something to do. At most once, so each listener also
-// looks by itself now and then.
+// Carries events and work notifications between threads and processes. Delivery is at most once, so workers
+// also poll.
 //
-// Invariant: without listeners a thread sends next to nothing. A new listener calls on the common channel.
+// Invariant: the items of one sender arrive in order, whatever their size. A thread sends almost nothing to a
+// channel without subscribers; a new subscriber announces itself on a common channel.
 
 import type { Millis } from '../../base/units.js'
 import type { Cluster } from '../../client/api.js'
 
-/** On it a new listener tells the name of its channel. */
-const calls = 'bullmq'
-/** Without a listener, a channel is tried again after so long: the call may have been lost. */
-const deafMs: Millis = 5_000
-/** Messages of one turn go together up to so many characters. */
-const partMax = 200_000
+const announcements = 'bullmq'
+/** A channel without subscribers is tried again after this time, because an announcement may be lost. */
+const unheardMs: Millis = 5_000
+const fragmentBytesMax = 256 * 1024
+/** A fragment starts with the line `#sender index count`. A whole message is JSON. */
+const fragmentMark = '#'.charCodeAt(0)
 
-type Hear = (item: unknown) => void
+type Receive = (item: unknown) => void
+type Messaging = Pick<Cluster, 'publish' | 'subscribe' | 'options'>
 
 interface Message {
   readonly from: string
@@ -21,55 +23,69 @@ interface Message {
 }
 
 export class Wire {
-  private readonly cluster: Pick<Cluster, 'publish' | 'subscribe'>
+  private readonly cluster: Messaging
   private readonly tag: string
   private readonly outbox = new Map<string, unknown[]>()
-  private readonly deafUntil = new Map<string, Millis>()
-  private readonly heard = new Map<string, Hear>()
-  private callsHeard = 0
+  private readonly unheardUntil = new Map<string, Millis>()
+  private readonly subscribed = new Set<string>()
+  /** By channel, the fragments that later messages must wait for. */
+  private readonly sending = new Map<string, Promise<void>>()
+  private changes = 0
 
-  constructor(cluster: Pick<Cluster, 'publish' | 'subscribe'>, tag: string) {
+  constructor(cluster: Messaging, tag: string) {
     this.cluster = cluster
     this.tag = tag
   }
 
-  /** Must be called once, before all else. */
+  /** Must be called once, before anything else. */
   async open(): Promise<void> {
-    await this.follow(calls, (channel) => {
-      this.callsHeard++
-      this.deafUntil.delete(channel as string)
+    await this.follow(announcements, (channel) => {
+      this.changes++
+      this.unheardUntil.delete(channel as string)
     })
   }
 
-  /** Has `hear` called with each item that others send, until the returned function is called. */
-  async listen(channel: string, hear: Hear): Promise<() => void> {
-    this.heard.set(channel, hear)
-    const end = await this.follow(channel, hear)
-    this.send(calls, channel)
+  /** Passes the items of other threads to `receive` until the returned function is called. */
+  async listen(channel: string, receive: Receive): Promise<() => void> {
+    const end = await this.follow(channel, receive)
+    this.changes++
+    this.subscribed.add(channel)
+    await this.cluster.publish(announcements, this.encode([channel])).catch(() => {})
     return () => {
-      this.heard.delete(channel)
+      this.subscribed.delete(channel)
       end()
     }
   }
 
-  private async follow(channel: string, hear: Hear, ending = new AbortController()): Promise<() => void> {
+  private async follow(
+    channel: string,
+    receive: Receive,
+    ending = new AbortController(),
+  ): Promise<() => void> {
     const messages = await this.cluster.subscribe(channel, { signal: ending.signal })
     const read = async () => {
-      for await (const { message } of messages) {
-        const { from, items } = JSON.parse(String(message)) as Message
-        if (from !== this.tag) for (const item of items) hear(item)
+      const fragments = new Map<string, Buffer[]>()
+      for await (const { message: bytes } of messages) {
+        const message = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+        const whole = message[0] === fragmentMark ? reassemble(fragments, message) : message
+        if (whole === undefined) continue
+        const { from, items } = JSON.parse(String(whole)) as Message
+        if (from !== this.tag) for (const item of items) receive(item)
       }
     }
-    // It ends with its signal, with the cluster, or when this thread is far behind. Then it begins again.
+    // The loop fails if this thread falls far behind. Subscribing again fails once the cluster is closed.
     read().catch(() => {
-      if (!ending.signal.aborted) this.follow(channel, hear, ending).catch(() => {})
+      if (!ending.signal.aborted) setImmediate(() => this.follow(channel, receive, ending).catch(() => {}))
     })
     return () => ending.abort()
   }
 
-  /** Sends an item to the other listeners of a channel, together with all others of this turn. */
+  isUnheard(channel: string): boolean {
+    return Date.now() < (this.unheardUntil.get(channel) ?? 0)
+  }
+
+  /** Sends an item to the other subscribers, in one message with the other items of this turn. */
   send(channel: string, item: unknown): void {
-    if (Date.now() < (this.deafUntil.get(channel) ?? 0)) return
     const items = this.outbox.get(channel)
     if (items !== undefined) {
       items.push(item)
@@ -81,27 +97,57 @@ export class Wire {
 
   private flush(): void {
     const all = [...this.outbox]
-    const { callsHeard } = this
     this.outbox.clear()
-    for (const [channel, items] of all) {
-      const text = this.textOf(items)
-      const parts = text.length <= partMax ? [text] : items.map((item) => this.textOf([item]))
-      for (const part of parts)
-        this.cluster.publish(channel, part).then(
-          // A listener that has called since then is not among them.
-          (listeners) => callsHeard === this.callsHeard && this.count(channel, listeners),
-          // Lost. Workers look by themselves after a while.
-          () => {},
-        )
+    // Checked only now, so that an announcement that arrived in this turn counts.
+    for (const [channel, items] of all)
+      if (!this.isUnheard(channel)) this.transmit(channel, this.encode(items))
+  }
+
+  private encode(items: readonly unknown[]): Buffer {
+    return Buffer.from(JSON.stringify({ from: this.tag, items } satisfies Message))
+  }
+
+  private transmit(channel: string, message: Buffer): void {
+    const size = Math.min(fragmentBytesMax, Math.floor(this.cluster.options.valueBytesMax / 2))
+    const earlier = this.sending.get(channel)
+    if (message.length <= size && earlier === undefined) {
+      void this.publish(channel, message)
+      return
     }
+    // One fragment at a time, because a burst of them would overflow a mailbox.
+    const send = async () => {
+      await earlier
+      const count = Math.ceil(message.length / size)
+      for (let index = 0; index < count && !this.isUnheard(channel); index++) {
+        const header = Buffer.from(`#${this.tag} ${index} ${count}\n`)
+        await this.publish(
+          channel,
+          Buffer.concat([header, message.subarray(index * size, (index + 1) * size)]),
+        )
+      }
+      if (this.sending.get(channel) === sent) this.sending.delete(channel)
+    }
+    const sent = send()
+    this.sending.set(channel, sent)
   }
 
-  private textOf(items: readonly unknown[]): string {
-    return JSON.stringify({ from: this.tag, items } satisfies Message)
+  private async publish(channel: string, message: Buffer): Promise<void> {
+    const { changes } = this
+    const subscribers = await this.cluster.publish(channel, message).catch(() => Number.POSITIVE_INFINITY)
+    // The count says nothing about a subscriber that has joined since.
+    if (changes === this.changes && subscribers <= (this.subscribed.has(channel) ? 1 : 0))
+      this.unheardUntil.set(channel, Date.now() + unheardMs)
   }
+}
 
-  private count(channel: string, listeners: number): void {
-    const own = this.heard.has(channel) ? 1 : 0
-    if (channel !== calls && listeners <= own) this.deafUntil.set(channel, Date.now() + deafMs)
-  }
+/** Returns the message when its last fragment arrives. A message that is missing a fragment is dropped. */
+function reassemble(bySender: Map<string, Buffer[]>, fragment: Buffer): Buffer | undefined {
+  const headerEnd = fragment.indexOf('\n')
+  const [sender = '', index, count] = fragment.toString('latin1', 1, headerEnd).split(' ')
+  const parts = index === '0' ? [] : bySender.get(sender)
+  bySender.delete(sender)
+  if (parts?.length !== Number(index)) return undefined
+  if (parts.push(fragment.subarray(headerEnd + 1)) === Number(count)) return Buffer.concat(parts)
+  bySender.set(sender, parts)
+  return undefined
 }

@@ -1,0 +1,74 @@
+// Orders the calls of one backend. A Redis connection runs commands in the order in which they were sent, so
+// applications rely on that order even for calls that they do not await.
+//
+// Invariant: calls that share a lane take effect in call order, and so does an exclusive call relative to all
+// others. Calls in different lanes run concurrently and share their disk writes.
+
+interface Tail {
+  readonly done: Promise<void>
+  /** The items of a merged call that has not started yet. */
+  items?: unknown[] | undefined
+  results?: Promise<unknown[]>
+}
+
+export class CallOrder {
+  private readonly tails = new Map<string, Tail>()
+  private readonly running = new Set<Promise<void>>()
+  private barrier: Promise<void> | undefined
+
+  /** Runs `act` after the earlier calls in these lanes. It starts synchronously if there are none. */
+  run<T>(lanes: readonly string[], act: () => Promise<T>): Promise<T> {
+    const earlier = [this.barrier, ...lanes.map((lane) => this.tails.get(lane)?.done)].filter(Boolean)
+    const result = earlier.length === 0 ? act() : Promise.all(earlier).then(act)
+    const release = () => {
+      this.running.delete(tail.done)
+      for (const lane of lanes) if (this.tails.get(lane) === tail) this.tails.delete(lane)
+    }
+    const tail: Tail = { done: result.then(release, release) }
+    this.running.add(tail.done)
+    for (const lane of lanes) this.tails.set(lane, tail)
+    return result
+  }
+
+  /** Like `run`, but consecutive calls that have to wait are passed to `act` together. */
+  async merge<I, R>(lane: string, item: I, act: (items: I[]) => Promise<R[]>): Promise<R> {
+    const last = this.tails.get(lane)
+    if (last?.items !== undefined && this.barrier === undefined) {
+      const at = last.items.push(item) - 1
+      return (await last.results)?.[at] as R
+    }
+    const items = [item]
+    let tail: Tail | undefined
+    let hasStarted = false
+    const results = this.run([lane], () => {
+      hasStarted = true
+      if (tail !== undefined) tail.items = undefined
+      return act(items)
+    })
+    if (!hasStarted) tail = Object.assign(this.tails.get(lane) as Tail, { items, results })
+    return (await results)[0] as R
+  }
+
+  /** Runs a read of the whole queue after all earlier calls. Later calls do not wait for it. */
+  afterAll<T>(act: () => Promise<T>): Promise<T> {
+    return this.running.size === 0 ? act() : Promise.all(this.running).then(act)
+  }
+
+  /** Runs a change of the whole queue after all earlier calls and before all later ones. */
+  exclusive<T>(act: () => Promise<T>): Promise<T> {
+    const result = this.afterAll(act)
+    const release = () => {
+      this.running.delete(done)
+      if (this.barrier === done) this.barrier = undefined
+    }
+    const done = result.then(release, release)
+    this.running.add(done)
+    this.barrier = done
+    return result
+  }
+}
+
+/** The lanes of a job. Its log and its progress have their own, so that bursts of each can be merged. */
+export function lanesOf(id: string): [job: string, log: string, progress: string] {
+  return [`job:${id}`, `log:${id}`, `progress:${id}`]
+}
