@@ -79,15 +79,16 @@ export async function parentOf(family: Family): Promise<StoredJob | undefined> {
 
 /** Prepares a job to have children. Throws if it does not exist. */
 export async function makeParent(queue: JobQueue, id: string, command: string): Promise<Family> {
-  for (;;) {
-    const stored = await queue.store.read<StoredJob>(queue.jobKey(id))
-    if (stored?.isParent && stored.list !== 'removing') return familyOf(queue, stored)
-    await queue.store.change<StoredJob>(queue.jobKey(id), (found) => {
-      if (found === undefined || found.list === 'removing')
-        throw new JobError(-5, `${queue.name}:${id}`, command)
-      return found.isParent ? undefined : asParent(found)
-    })
-  }
+  let parent: StoredJob | undefined
+  const changed = await queue.store.change<StoredJob>(queue.jobKey(id), (found) => {
+    if (found === undefined || found.list === 'removing')
+      throw new JobError(-5, `${queue.name}:${id}`, command)
+    parent = found
+    // A running parent that adds more children may replace the links on which its release was based.
+    if (found.list === 'active' && found.releasedAt !== undefined) return { ...found, releasedAt: undefined }
+    return found.isParent ? undefined : asParent(found)
+  })
+  return familyOf(queue, changed ?? (parent as StoredJob))
 }
 
 // Links

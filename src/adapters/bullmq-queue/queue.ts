@@ -119,7 +119,7 @@ export class JobQueue {
     this.subscriptions.clear()
   }
 
-  /** False if an event is known to reach nobody. */
+  /** False if an event is known to reach no listener. */
   get hasListeners(): boolean {
     return this.events.hasListeners || !this.ports.wire.isUnheard(this.eventChannel)
   }

@@ -235,7 +235,6 @@ async function activate(
         rank: now + lockDuration,
         turn,
         lock: token,
-        releasedAt: undefined,
         job,
       }
     })

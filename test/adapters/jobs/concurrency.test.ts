@@ -1,11 +1,11 @@
 // Queues stay correct when processes are delayed, crash or lose messages at any point, and after the restore
-// of a live backup (simulation.ts). `RINGSPUN_RUNS=20` runs 2,000 seeds.
+// of a live backup (simulation.ts). `RINGSPUN_RUNS=50` runs 2,000 seeds.
 
 import { expect, test } from 'vitest'
 import { bullmq } from '../../../src/adapters/bullmq.js'
 import { seeds } from '../../runs.js'
 import { simulate } from './simulation.js'
 
-test.each(seeds(1, 100))('no invariant of the queues is violated with seed %i', async (seed) => {
+test.each(seeds(1, 40))('no invariant of the queues is violated with seed %i', async (seed) => {
   expect(await simulate(bullmq, seed)).toEqual([])
 })

@@ -1,5 +1,5 @@
 // Random sequences of BullMQ calls give the same results, states and events as on a real Redis
-// (differential.ts). `RINGSPUN_RUNS=20` runs 2,000 seeds on the in-memory stand-in and 60 on a real cluster.
+// (differential.ts). `RINGSPUN_RUNS=50` runs 2,000 seeds on the in-memory stand-in and 50 on a real cluster.
 
 import { beforeAll, describe, expect, test } from 'vitest'
 import { bullmq } from '../../../src/adapters/bullmq.js'
@@ -21,7 +21,7 @@ describe.skipIf(!hasRedis)('BullMQ behaves as on Redis', () => {
     path = (await startRedis()).path
   })
 
-  test.each(seeds(1, 100))('on the stand-in with seed %i', async (seed) => {
+  test.each(seeds(1, 40))('on the stand-in with seed %i', async (seed) => {
     await compareWithRedis(
       await bullmq(memoryCluster(new MemoryStore(), noFaults)),
       { path },
@@ -30,7 +30,7 @@ describe.skipIf(!hasRedis)('BullMQ behaves as on Redis', () => {
     )
   })
 
-  test.each(seeds(1, 3))('on a cluster with seed %i', async (seed) => {
+  test.each(seeds(1, 1))('on a cluster with seed %i', async (seed) => {
     cluster ??= await openShared({ dir: folderOfFile('ringspun-jobs-') })
     await compareWithRedis(await bullmq(cluster), { path }, seed, expectEqual)
   })

@@ -158,7 +158,10 @@ class World {
     for (const queue of host.queues)
       await this.complete('obliterate', queue.obliterate({ force: true, count: 20 }))
     for (const { storedKey } of this.store.live()) ledger.fail(`${storedKey} is left after obliterate`)
+    // Clearing the timers also resets the clock.
+    const now = Date.now()
     vi.clearAllTimers()
+    vi.setSystemTime(now)
   }
 }
 
