@@ -1,8 +1,10 @@
 // What the package exports as `ringspun/bentocache`: a bucket as the second layer of a BentoCache store.
 
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
-import { checkedBucket, lifetime } from './checked-bucket.js'
+import type { AdapterBucket } from './awaited-bucket.js'
+import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'
+
+export type { BucketSource }
 
 /** The driver interface that BentoCache calls. */
 export interface BentocacheDriver {
@@ -21,7 +23,7 @@ export interface BentocacheDriver {
  * Creates a second-layer driver: `bentostore().useL2Layer(bentocacheDriver(cluster.bucket('cache')))`. Keys
  * are stored as `prefix:namespace:key`. The cluster stays open when BentoCache disconnects.
  */
-export function bentocacheDriver(of: Bucket<unknown>): {
+export function bentocacheDriver(of: BucketSource): {
   readonly options: Record<string, unknown>
   readonly factory: (config: { readonly prefix?: string | undefined }) => BentocacheDriver
 } {
@@ -29,7 +31,7 @@ export function bentocacheDriver(of: Bucket<unknown>): {
   return { options: {}, factory: ({ prefix }) => driverOf(bucket, prefix ? `${prefix}:` : '') }
 }
 
-function driverOf(bucket: Bucket<string>, prefix: string): BentocacheDriver {
+function driverOf(bucket: AdapterBucket<string>, prefix: string): BentocacheDriver {
   return {
     type: 'l2',
     namespace: (name) => driverOf(bucket, `${prefix}${name}:`),

@@ -6,9 +6,19 @@ import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
+import { type AdapterBucket, awaitedBucket } from './awaited-bucket.js'
 
-/** Returns the bucket, or throws `option-invalid`. */
-export function checkedBucket<T>(bucket: Bucket<unknown>, adapter: string): Bucket<T> {
+/** A bucket, or a promise of one. Calls wait until the promise is settled. */
+export type BucketSource = Bucket<unknown> | PromiseLike<Bucket<unknown>>
+
+/** Throws `option-invalid` for a wrong bucket. If a promise delivers a wrong one, every call fails that way. */
+export function checkedBucket<T>(source: BucketSource, adapter: string): AdapterBucket<T> {
+  const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter)
+  const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
+  return awaitedBucket(isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>))
+}
+
+function checkBucket<T>(bucket: Bucket<unknown>, adapter: string): Bucket<T> {
   if (typeof bucket?.properties !== 'object') {
     throw new RingspunError('option-invalid', `${adapter} takes a bucket: pass cluster.bucket(name)`)
   }

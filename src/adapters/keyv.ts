@@ -2,8 +2,9 @@
 // and cacheable.
 
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
-import { checkedBucket, lifetime } from './checked-bucket.js'
+import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'
+
+export type { BucketSource }
 
 /** The store interface that Keyv calls. Keyv 6 converts its expiry timestamps to the TTLs used here. */
 export interface KeyvStore {
@@ -28,7 +29,7 @@ export interface KeyvStore {
  * instance needs its own store, but the stores can share a bucket. Keys are stored as `namespace::key`, and
  * values as the strings that Keyv serializes.
  */
-export function keyvStore(of: Bucket<unknown>): KeyvStore {
+export function keyvStore(of: BucketSource): KeyvStore {
   const bucket = checkedBucket<unknown>(of, 'keyvStore')
   const prefix = () => (store.namespace ? `${store.namespace}::` : '')
   const full = (key: string) => prefix() + key

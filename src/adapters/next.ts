@@ -2,9 +2,11 @@
 // for rendered routes and fetched data.
 
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
-import { boundedKey, checkedBucket, lifetime, warnOnce } from './checked-bucket.js'
+import type { AdapterBucket } from './awaited-bucket.js'
+import { type BucketSource, boundedKey, checkedBucket, lifetime, warnOnce } from './checked-bucket.js'
 import { nextTime, RevalidatedTags } from './revalidated-tags.js'
+
+export type { BucketSource }
 
 /** How long a revalidated tag may still be served, in seconds. */
 export type Durations = { readonly expire?: number }
@@ -36,7 +38,7 @@ type StoredEntry = Omit<NextCacheEntry, 'value'> & { readonly value: Uint8Array 
  * Creates the handler for 'use cache'. Make it the default export of a file that `cacheHandlers` in
  * next.config lists as `default` or `remote`.
  */
-export function nextCacheHandler(of: Bucket<unknown>): NextCacheHandler {
+export function nextCacheHandler(of: BucketSource): NextCacheHandler {
   const bucket = checkedBucket<StoredEntry>(of, 'nextCacheHandler')
   const tags = new RevalidatedTags(checkedBucket(of, 'nextCacheHandler'))
   /** Entries that Next.js is still making. A get waits for them. */
@@ -95,7 +97,7 @@ export interface NextIncrementalCacheHandler {
  * `cacheHandler` in next.config points to.
  */
 export function nextIncrementalCacheHandler(
-  of: Bucket<unknown>,
+  of: BucketSource,
 ): new (
   context?: Any,
 ) => NextIncrementalCacheHandler {
@@ -169,7 +171,7 @@ function entryKey(key: string): string {
 }
 
 /** Stores an entry. One that cannot be kept takes the earlier one with it, which Next.js would serve for as long as `expire` allows. */
-async function replace<T>(bucket: Bucket<T>, key: string, entry: T, expire = 0): Promise<void> {
+async function replace<T>(bucket: AdapterBucket<T>, key: string, entry: T, expire = 0): Promise<void> {
   try {
     await bucket.put(key, entry, lifetime(expire * 1000))
   } catch (error) {

@@ -5,9 +5,9 @@
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
 import { threadWall } from '../runtime/threads/clock.js'
-import { boundedKey, checkedBucket, expiryAfter } from './checked-bucket.js'
+import type { AdapterBucket } from './awaited-bucket.js'
+import { type BucketSource, boundedKey, checkedBucket, expiryAfter } from './checked-bucket.js'
 
 export interface Count {
   readonly hits: number
@@ -16,10 +16,10 @@ export interface Count {
 }
 
 export class RateCounts {
-  private readonly bucket: Bucket<number>
+  private readonly bucket: AdapterBucket<number>
   private readonly prefix: string
 
-  constructor(bucket: Bucket<unknown>, adapter: string, prefix = '') {
+  constructor(bucket: BucketSource, adapter: string, prefix = '') {
     this.bucket = checkedBucket<number>(bucket, adapter)
     this.prefix = prefix
   }
@@ -28,10 +28,18 @@ export class RateCounts {
     return boundedKey(this.prefix + key)
   }
 
-  /** Only a bucket with a `ttl` takes an endless one. */
-  private until(endsAt: Millis): { readonly ttl?: Millis; readonly expiresAt?: Millis } {
-    if (endsAt !== 0) return { expiresAt: endsAt }
-    return this.bucket.properties.ttl === 0 ? {} : { ttl: Number.POSITIVE_INFINITY }
+  /** Undefined while the bucket is opening. */
+  get bucketName(): string | undefined {
+    return this.bucket.name
+  }
+
+  /** Calls `write` with the expiry for a window. Only a bucket with a `ttl` accepts an infinite one. */
+  private until<R>(
+    endsAt: Millis,
+    write: (expiry: { ttl?: Millis; expiresAt?: Millis }) => Promise<R>,
+  ): Promise<R> {
+    if (endsAt !== 0) return write({ expiresAt: endsAt })
+    return this.bucket.withTtl((ttl) => write(ttl === 0 ? {} : { ttl: Number.POSITIVE_INFINITY }))
   }
 
   async get(key: string): Promise<Count | undefined> {
@@ -50,7 +58,7 @@ export class RateCounts {
   /** Adds hits. The first ones begin a window of `windowMs`; 0: one without an end. */
   async add(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
-    const sum = await this.bucket.counter(this.keyOf(key)).add(hits, this.until(endsAt))
+    const sum = await this.until(endsAt, (expiry) => this.bucket.counter(this.keyOf(key)).add(hits, expiry))
     // The window may have begun earlier, with hits that were taken back. These hits count, whether or not its end can be read.
     const known = await this.get(key).catch(() => undefined)
     if (known === undefined) return { hits: sum, endsAt }
@@ -75,7 +83,7 @@ export class RateCounts {
   /** Begins a window with this count. */
   async set(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
-    await this.bucket.put(this.keyOf(key), hits, this.until(endsAt))
+    await this.until(endsAt, (expiry) => this.bucket.put(this.keyOf(key), hits, expiry))
     return { hits, endsAt }
   }
 }

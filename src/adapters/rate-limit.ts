@@ -2,8 +2,10 @@
 // rate-limiter-flexible. All threads and processes that use the bucket count together.
 
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
+import type { BucketSource } from './checked-bucket.js'
 import { type Count, hit, msLeft, RateCounts } from './rate-counts.js'
+
+export type { BucketSource }
 
 /** Options for a rate limit store. */
 export interface RateLimitOptions {
@@ -46,14 +48,16 @@ function hitsOf({ hits, endsAt }: Count): Hits {
  * expressRateLimitStore(cluster.bucket('limits')) })`. A client's window starts with its first request.
  */
 export function expressRateLimitStore(
-  bucket: Bucket<unknown>,
+  bucket: BucketSource,
   { prefix = '' }: RateLimitOptions = {},
 ): ExpressRateLimitStore {
   const counts = new RateCounts(bucket, 'expressRateLimitStore', prefix)
   let windowMs = windowMsDefault
   return {
     localKeys: false,
-    prefix: `${bucket.name}:${prefix}`,
+    get prefix() {
+      return `${counts.bucketName ?? ''}:${prefix}`
+    },
     init: (options) => {
       windowMs = options.windowMs
     },
@@ -157,7 +161,7 @@ function reply(counted: Promise<Count | undefined>, answer: Answer): void {
  * timeWindow: 60_000, store: fastifyRateLimitStore(bucket) })`.
  */
 export function fastifyRateLimitStore(
-  bucket: Bucket<unknown>,
+  bucket: BucketSource,
   { prefix = '' }: RateLimitOptions = {},
 ): new (
   parameters: Any,
@@ -231,7 +235,7 @@ class Batch implements RateLimiterBatch {
  * Creates a client for rate-limiter-flexible: `new RateLimiterRedis({ storeClient: rateLimiterClient(bucket),
  * points: 5, duration: 1 })`. The counts are stored in the bucket, and no Redis server is involved.
  */
-export function rateLimiterClient(bucket: Bucket<unknown>): RateLimiterClient {
+export function rateLimiterClient(bucket: BucketSource): RateLimiterClient {
   const counts = new RateCounts(bucket, 'rateLimiterClient')
   return {
     status: 'ready',

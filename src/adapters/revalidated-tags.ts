@@ -5,7 +5,7 @@
 // are older than a forgotten one.
 
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
+import type { AdapterBucket } from './awaited-bucket.js'
 
 /** Entries that were made before the instant `before` are stale: still served while a new one is made. From `expiresAt` on they are expired. */
 interface Mark {
@@ -30,13 +30,13 @@ export function nextTime(): Millis {
 }
 
 export class RevalidatedTags {
-  private readonly bucket: Bucket<readonly Mark[] | TagTimes>
+  private readonly bucket: AdapterBucket<readonly Mark[] | TagTimes>
   private readonly tagsMax: number
   private readonly own = new Map<string, readonly Mark[]>()
   private forgottenAt: Millis = 0
 
   /** `tagsMax`: tags whose marks this thread keeps. */
-  constructor(bucket: Bucket<readonly Mark[] | TagTimes>, tagsMax = 100_000) {
+  constructor(bucket: AdapterBucket<readonly Mark[] | TagTimes>, tagsMax = 100_000) {
     this.bucket = bucket
     this.tagsMax = tagsMax
   }

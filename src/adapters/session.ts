@@ -2,10 +2,11 @@
 
 import { EventEmitter } from 'node:events'
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
-import { checkedBucket } from './checked-bucket.js'
+import { type BucketSource, checkedBucket } from './checked-bucket.js'
+
+export type { BucketSource }
 
 // Sessions of express-session that come from a store, with the methods and the cookie that its own store gives them. express-session keeps
 // its classes to itself and to stores that extend its own. These here are the same to an application, and `ringspun/session` needs no
@@ -143,26 +144,28 @@ const browserSessionMs: Millis = 86_400_000
  * is stored as JSON under its id, and expires with its cookie. If the cookie has no expiry date, the session
  * expires after it has been idle for the bucket's `ttl`, or for one day if the bucket has none.
  */
-export function sessionStore(of: Bucket<unknown>): SessionStore {
+export function sessionStore(of: BucketSource): SessionStore {
   const bucket = checkedBucket<string>(of, 'sessionStore')
-  const unusedMs = bucket.properties.ttl || browserSessionMs
+  const withUnusedMs = <R>(use: (unusedMs: Millis) => Promise<R>) =>
+    bucket.withTtl((ttl) => use(ttl || browserSessionMs))
   /** The cookie goes by `Date`, which is not the clock of the bucket while a test moves one of them. */
-  const expiryOf = ({ cookie }: Any): Millis => {
+  const expiryOf = ({ cookie }: Any, unusedMs: Millis): Millis => {
     const ttl = cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : unusedMs
     return Math.min(threadWall() + (Number.isNaN(ttl) ? unusedMs : ttl), expiresMax)
   }
-  const write = (id: string, session: Any, put: (expiry: { expiresAt: Millis }) => Promise<unknown>) => {
-    const expiresAt = expiryOf(session)
-    return expiresAt > threadWall() ? put({ expiresAt }) : bucket.delete(id)
-  }
-  const read = async (id: string) => {
+  const write = (id: string, session: Any, put: (expiry: { expiresAt: Millis }) => Promise<unknown>) =>
+    withUnusedMs((unusedMs) => {
+      const expiresAt = expiryOf(session, unusedMs)
+      return expiresAt > threadWall() ? put({ expiresAt }) : bucket.delete(id)
+    })
+  const read = async (id: string, unusedMs: Millis) => {
     const { value, expiresAt } = await bucket.get(id)
     if (value === undefined) return null
     const session = JSON.parse(value)
     // @fastify/session does not say that a session was used. Half of the time spares most of these writes. The next use makes up for one
     // that fails.
     if (!session.cookie?.expires && expiresAt - threadWall() < unusedMs / 2)
-      await bucket.expire(id, expiryOf(session)).catch(() => {})
+      await bucket.expire(id, expiryOf(session, unusedMs)).catch(() => {})
     return session
   }
   const readAll = async () => {
@@ -172,7 +175,11 @@ export function sessionStore(of: Bucket<unknown>): SessionStore {
     return Object.fromEntries(all)
   }
   const methods: Omit<SessionStore, keyof EventEmitter> & ThisType<SessionStore> = {
-    get: (id, callback) => answer(read(id), callback),
+    get: (id, callback) =>
+      answer(
+        withUnusedMs((unusedMs) => read(id, unusedMs)),
+        callback,
+      ),
     set: (id, session, callback) =>
       answer(
         write(id, session, (expiry) => bucket.put(id, JSON.stringify(session), expiry)),

@@ -9,8 +9,10 @@ import { createHash, randomUUID } from 'node:crypto'
 import { Writable } from 'node:stream'
 import type { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
-import { boundedKey, checkedBucket, expiryAfter, warnOnce } from './checked-bucket.js'
+import type { AdapterBucket } from './awaited-bucket.js'
+import { type BucketSource, boundedKey, checkedBucket, expiryAfter, warnOnce } from './checked-bucket.js'
+
+export type { BucketSource }
 
 /** HTTP headers by name. */
 export type Headers = Record<string, string | string[]>
@@ -81,7 +83,7 @@ export interface UndiciStoreOptions {
  * Creates an HTTP cache store: `interceptors.cache({ store: undiciStore(cluster.bucket('http')) })`.
  * Responses are read synchronously from memory when possible, and expire when undici can no longer use them.
  */
-export function undiciStore(of: Bucket<unknown>, options: UndiciStoreOptions = {}): UndiciStore {
+export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}): UndiciStore {
   const responses = new Responses(of)
   const { bodyBytesMax = 1_000_000 } = options
   return {
@@ -108,11 +110,11 @@ export function undiciStore(of: Bucket<unknown>, options: UndiciStoreOptions = {
 
 class Responses {
   /** An earlier version kept all variants of an address in one value. */
-  private readonly addresses: Bucket<Address | readonly Variant[]>
-  private readonly variants: Bucket<Variant>
+  private readonly addresses: AdapterBucket<Address | readonly Variant[]>
+  private readonly variants: AdapterBucket<Variant>
   private readonly unacknowledged = new Map<string, Unacknowledged>()
 
-  constructor(bucket: Bucket<unknown>) {
+  constructor(bucket: BucketSource) {
     this.addresses = checkedBucket(bucket, 'undiciStore')
     this.variants = checkedBucket(bucket, 'undiciStore')
   }

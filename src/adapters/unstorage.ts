@@ -1,7 +1,9 @@
 // What the package exports as `ringspun/unstorage`: a bucket as a driver of unstorage, and so of the storage and caches of Nitro.
 
-import type { Bucket, PutOptions } from '../client/api.js'
-import { checkedBucket } from './checked-bucket.js'
+import type { PutOptions } from '../client/api.js'
+import { type BucketSource, checkedBucket } from './checked-bucket.js'
+
+export type { BucketSource }
 
 /** Options for storing an item. */
 export interface SetOptions {
@@ -31,7 +33,7 @@ export interface UnstorageDriver {
  * stored as strings, and raw items as bytes or plain data. As with other drivers, the `ttl` option of
  * `setItem` is in seconds.
  */
-export function unstorageDriver(of: Bucket<unknown>): UnstorageDriver {
+export function unstorageDriver(of: BucketSource): UnstorageDriver {
   const bucket = checkedBucket<string | object>(of, 'unstorageDriver')
   const get = async (key: string) => (await bucket.get(key)).value ?? null
   const set = async (key: string, value: string | object, options?: SetOptions) => {
