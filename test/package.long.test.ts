@@ -218,6 +218,15 @@ describe('the manifest', () => {
     expect(loose).toEqual([])
   })
 
+  it('has types for every subpath under the old module resolution, which ignores exports', () => {
+    const { exports, typesVersions } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+    const subpaths = Object.keys(exports).filter((name) => !/^\.$|json$/.test(name))
+    const typesOf = (name: string) => (exports[name].import?.types ?? exports[name].types) as string
+    expect(typesVersions['*']).toEqual(
+      Object.fromEntries(subpaths.map((name) => [name.slice(2), [typesOf(name)]])),
+    )
+  })
+
   it('agrees with the lock file', () => {
     const lock = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
       packages: Record<string, Partial<Manifest>>
