@@ -24,7 +24,10 @@ import { promisify } from 'node:util'
  */
 export function makeDirectory(path: string): void {
   const missing: string[] = []
-  for (let at = resolve(path); !existsSync(at); at = dirname(at)) missing.push(at)
+  // On Windows even the root may be missing, and it is its own parent.
+  for (let at = resolve(path); !existsSync(at) && dirname(at) !== at; at = dirname(at)) missing.push(at)
+  // For a missing root, mkdir supplies the error.
+  if (missing.length === 0 && !existsSync(path)) makeOne(path)
   for (const directory of missing.reverse()) {
     makeOne(directory)
     syncDirectory(dirname(directory))
@@ -86,7 +89,9 @@ export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean>
 // Tells whether an open file still has its name. It loses it when the file, or a folder above it, is deleted, renamed or replaced, and when
 // its disk is taken away. A process that went on writing would acknowledge what no later opening finds.
 
-const isSame = (file: Stats, named: Stats) => file.ino === named.ino && file.dev === named.dev
+/** On Windows 11 24H2, `stat` and `fstat` of libuv 1.49 and 1.50 report different devices for one file. */
+const isSame = (file: Stats, named: Stats) =>
+  file.ino === named.ino && (process.platform === 'win32' || file.dev === named.dev)
 
 export function hasName(file: number, path: string): boolean {
   try {

@@ -9,6 +9,7 @@ import { RingspunError } from '../base/errors.js'
 import { lockBinary } from '../program.js'
 import { libc } from '../system/libc.js'
 import { loadPackage } from '../system/load-package.js'
+import { runtime } from '../system/node-process.js'
 
 /** Locks an open file; true if it was granted. */
 type TryLock = (file: number) => boolean
@@ -35,6 +36,8 @@ export function unlockFile(file: number): void {
 
 function load(): TryLock {
   try {
+    // On Deno it loads, and its first call ends the process.
+    if (runtime === 'deno') throw new Error('fs-native-extensions needs libuv, which Deno does not provide')
     return (loadPackage('fs-native-extensions') as { tryLock: TryLock }).tryLock
   } catch (error) {
     const byLibc = lockByLibc()

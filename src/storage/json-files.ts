@@ -8,20 +8,12 @@
 //     FILE        {"generation": 2}
 //     FILE.new    a5c9e4b3 {"generation": 2}
 
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, existsSync, fsyncSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
+import { renamePatiently } from '../system/rename.js'
 import { syncDirectory } from './directories.js'
 
 interface Found {
@@ -86,7 +78,7 @@ function replace(path: string, bytes: Buffer): void {
     } finally {
       closeSync(handle)
     }
-    renameSync(fresh, path)
+    renamePatiently(fresh, path)
     syncDirectory(dirname(path))
   } catch (error) {
     discard(fresh)
@@ -130,7 +122,7 @@ export async function replaceJson(path: string, value: unknown, isWanted: () => 
     await synced(await open(fresh, 'w', 0o600), (file) => file.writeFile(textOf(value)))
     if (!isWanted()) return await rm(fresh, { force: true })
     // In the same turn: no other value can come between.
-    renameSync(fresh, path)
+    renamePatiently(fresh, path)
     // Windows cannot fsync a directory. Its journal keeps names in order.
     if (process.platform !== 'win32') await synced(await open(dirname(path), 'r'))
   } catch (error) {

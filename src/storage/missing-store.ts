@@ -1,8 +1,9 @@
 // A data directory can serve processes that only share memory, where no store can be opened. Nodes then have none, as in a cluster without
 // a directory.
 
-import { existsSync, readdirSync, readFileSync, renameSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { renamePatiently } from '../system/rename.js'
 import { syncDirectory } from './directories.js'
 import { rocksDB } from './rocksdb/binding.js'
 
@@ -45,7 +46,7 @@ export function setAside(dir: string): string | undefined {
   for (let number = 1; number <= asidesMax; number++) {
     const aside = join(dir, `${objectsFolder}.damaged-${number}`)
     if (existsSync(aside)) continue
-    renameSync(join(dir, objectsFolder), aside)
+    renamePatiently(join(dir, objectsFolder), aside)
     syncDirectory(dir)
     return aside
   }

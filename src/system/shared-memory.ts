@@ -21,7 +21,7 @@ import {
 import { join } from 'node:path'
 import { version } from '../version.js'
 import { createLivesFile, type LivesFile, removeLivesFile } from './lives-file.js'
-import { nodeProcess } from './node-process.js'
+import { nodeProcess, runtime } from './node-process.js'
 import { MemoryFile, type MemoryName, nameOf, replacePages, tryPages } from './shared-pages.js'
 
 /** What a piece of shared memory is for. */
@@ -85,6 +85,7 @@ let offer: Offer | undefined
 /** Why this process cannot share memory with others; undefined when it can. */
 export function canMapMemory(): string | undefined {
   if (process.platform !== 'linux') return 'only Linux can put shared pages under the memory of V8'
+  if (runtime !== 'node') return 'only Node.js can share memory between processes'
   try {
     const file = new MemoryFile()
     try {

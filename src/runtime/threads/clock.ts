@@ -5,6 +5,7 @@
 import * as timers from 'node:timers'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 import type { Millis } from '../../base/units.js'
+import { runtime } from '../../system/node-process.js'
 import { createSharedMemory } from '../../system/shared-memory.js'
 
 const { hrtime } = process
@@ -16,10 +17,15 @@ const { hrtime } = process
 export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
 export const { queueMicrotask } = globalThis
 
-export function now(): Millis {
+function elapsed(): Millis {
   const [seconds, nanoseconds] = hrtime()
   return seconds * 1000 + nanoseconds / 1e6
 }
+
+/** Bun and Deno start `hrtime` at zero in each thread. The wall clock gives their threads a common origin. */
+const origin: Millis = runtime === 'node' ? 0 : Date.now() - elapsed()
+
+export const now: () => Millis = runtime === 'node' ? elapsed : () => origin + elapsed()
 
 /** How far tests have moved the wall clock, in shared memory. */
 let movedMs: Float64Array = new Float64Array(1)

@@ -9,7 +9,7 @@ import type { MessagePort } from 'node:worker_threads'
 import * as workers from 'node:worker_threads'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { nodeProcess } from '../../system/node-process.js'
+import { nodeProcess, runtime } from '../../system/node-process.js'
 import { clearInterval, queueMicrotask, setInterval } from './clock.js'
 
 export type { MessagePort }
@@ -62,6 +62,11 @@ function hear(value: unknown): void {
 
 /** Calls a name on another thread, and answers with the channel to it. Fails with `closed` when the name is not offered there. */
 export async function call(thread: number, name: string, greeting: unknown): Promise<MessagePort> {
+  if (runtime === 'deno') {
+    const reason =
+      'threads cannot attach by a handle on Deno: open the cluster with shared: true in each thread'
+    throw new RingspunError('handle-invalid', reason)
+  }
   if (typeof workers.postMessageToThread !== 'function') {
     throw new RingspunError(
       'handle-invalid',

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
 import { storeBinary } from '../../program.js'
+import { runtime } from '../../system/node-process.js'
 
 export interface WriteBatch {
   tryPut(key: Uint8Array, value: Uint8Array): void
@@ -88,6 +89,11 @@ export function rocksDB(): Binding {
 }
 
 function loadBinding(): Binding {
+  if (runtime !== 'node') {
+    // The binding loads there, and its first call ends the process.
+    const reason = `RocksDB needs libuv, which ${runtime} does not provide. Run on Node.js, or set durability: 'memory'`
+    throw new RingspunError('storage-unavailable', reason)
+  }
   guard?.enter()
   try {
     const load = createRequire(import.meta.url)
