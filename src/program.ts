@@ -36,7 +36,7 @@ export function serveProgram(): URL {
   return new URL('./serve.js', import.meta.url)
 }
 
-// The binaries of two packages, which make their names at run time. Tools know the value of `platform()`, not that of `process.platform`.
+// The binaries of three packages, which make their names at run time. Tools know the value of `platform()`, not that of `process.platform`.
 const host = `${platform()}-${arch()}`
 
 export function storeBinary(): URL {
@@ -45,6 +45,14 @@ export function storeBinary(): URL {
 
 export function lockBinary(): URL {
   return new URL(`../../fs-native-extensions/prebuilds/${host}/fs-native-extensions.node`, import.meta.url)
+}
+
+/** The binaries of koffi on Linux, for glibc and for musl. Processes need one of them to share memory. */
+export function koffiBinaries(): URL[] {
+  return [
+    new URL(`../../@koromix/koffi-${host}/linux_${arch()}/koffi.node`, import.meta.url),
+    new URL(`../../@koromix/koffi-${host}/musl_${arch()}/koffi.node`, import.meta.url),
+  ]
 }
 
 /** Fails in the bundle of an application: it has no such file beside it, or no address at all. */

@@ -15,6 +15,7 @@ Usage: ringspun COMMAND [OPTIONS]
 
 Commands:
   serve     run a cluster and serve it over the Redis protocol
+  stop      shut down the server or holder process that has a data directory open
   status    show the nodes of a running application or server: state, memory, operations per second
   top       show a live view of requests, buckets, caches and nodes
   explain   read a key or a range, and show how each node responded
@@ -51,6 +52,7 @@ interface Command {
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
   serve: async () => ((await import(serveProgram().href)) as typeof import('./serve.js')).serve,
+  stop: async () => (await import('./stop.js')).stop,
   status: async () => (await import('./status.js')).status,
   top: async () => (await import('./top.js')).top,
   explain: async () => (await import('./explain.js')).explain,

@@ -228,7 +228,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const { nodes } = cluster.options
   const also = `${socket === undefined ? '' : ` socket=${socket}`}${monitor === undefined ? '' : ` http=${monitor.host}:${monitor.port}`}`
   print([`ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}`])
-  const reason = await Promise.race([signal, lost])
+  const reason = await Promise.race([signal, served.stopped, lost])
   if (typeof reason === 'string') log('info', `${reason}: closing the cluster`)
   else await new Promise((resolve) => setTimeout(resolve, refusingMs))
   await monitor?.close()

@@ -2,13 +2,15 @@
 // line to its standard output when its cluster is open, or cannot be opened; its log goes to a file.
 
 import { spawn } from 'node:child_process'
-import { closeSync, openSync, readFileSync, renameSync, statSync } from 'node:fs'
+import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError } from '../base/errors.js'
 import type { ClusterOptions } from '../client/api.js'
 import { findProgram, holderProgram } from '../program.js'
+import { resolverFlags } from '../runtime/threads/thread-flags.js'
+import { renamePatiently } from '../system/rename.js'
 
 /** What the program gets as JSON. */
 export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing'>
@@ -26,6 +28,8 @@ export type Report =
 const logBytesMax = 1024 * 1024
 /** Of the log, in an error. */
 const shownBytesMax = 400
+/** How much of the end of the log is searched for the error of a crash. */
+const crashBytesMax = 4_000
 
 /**
  * Resolves when the holder has opened the directory. Fails with the holder's error. False: it has ended without a word, as when it is
@@ -33,7 +37,7 @@ const shownBytesMax = 400
  */
 export async function beginHolder(folder: string, dir: string, options: HolderOptions): Promise<boolean> {
   const program = fileURLToPath(findProgram(holderProgram))
-  const output = await start(logOf(folder), [program, dir, JSON.stringify(options)])
+  const output = await start(logOf(folder), [...resolverFlags(), program, dir, JSON.stringify(options)])
   const line = await firstLine(output)
   output.destroy()
   const report = line === '' ? undefined : (JSON.parse(line) as Report)
@@ -54,13 +58,17 @@ function logOf(folder: string): string {
 }
 
 function openLog(path: string): number {
-  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > logBytesMax) renameSync(path, `${path}.1`)
+  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > logBytesMax) renamePatiently(path, `${path}.1`)
   return openSync(path, 'a', 0o600)
 }
 
+/** The end of a crash is a stack trace, so the last line that names an error says more. */
 function lastWords(log: string): string {
-  const words = readFileSync(log, 'utf8').trimEnd().slice(-shownBytesMax)
-  return words === '' ? 'it produced no output' : words
+  const tail = readFileSync(log, 'utf8').trimEnd().slice(-crashBytesMax)
+  const error = tail.match(/^\w*Error\b.*: .*$/gm)?.at(-1)
+  return (
+    error?.slice(0, shownBytesMax) ?? (tail === '' ? 'it produced no output' : tail.slice(-shownBytesMax))
+  )
 }
 
 /** Returns the standard output of the new process. */

@@ -9,6 +9,7 @@
 import type { Socket } from 'node:net'
 import { RingspunError } from '../base/errors.js'
 import { format } from '../client/attach/handle.js'
+import { runtime } from '../system/node-process.js'
 import type { MemoryName } from '../system/shared-pages.js'
 import { version } from '../version.js'
 
@@ -16,15 +17,17 @@ interface Side {
   readonly ringspun: string
   readonly format: number
   readonly process: number
+  /** Absent for Node.js. Runtimes do not share a monotonic clock, so their deadlines cannot be compared. */
+  readonly runtime?: string
 }
 
 export interface Greeting extends Side {
   /**
    * 'end': `ringspun serve` asks the holder to end, and takes its place. 'unused': the process opens the directory for itself, if the holder has
    * no other process. 'answer': the process asks whether the holder still answers. 'operate': what follows are commands of operators, in the
-   * Redis protocol.
+   * Redis protocol. 'stop': `ringspun stop` asks a holder or a server to shut down gracefully.
    */
-  readonly wants: 'attach' | 'end' | 'unused' | 'answer' | 'operate'
+  readonly wants: 'attach' | 'end' | 'unused' | 'answer' | 'operate' | 'stop'
   /** How long the holder stays when this process was the last to leave. */
   readonly lingerMs?: number
   /** The process cannot have the holder's memory, or does not want it. */
@@ -47,7 +50,12 @@ const lineBytesMax = 64 * 1024
 const newline = 10
 
 export function lineOf(what: Omit<Greeting, keyof Side> | Omit<Answer, keyof Side>): string {
-  const self: Side = { ringspun: version, format, process: process.pid }
+  const self: Side = {
+    ringspun: version,
+    format,
+    process: process.pid,
+    ...(runtime !== 'node' && { runtime }),
+  }
   return `${JSON.stringify({ ...self, ...what })}\n`
 }
 
@@ -85,7 +93,7 @@ function parse<S extends Side>(line: string): S | undefined {
 }
 
 export function isSameVersion(other: Side): boolean {
-  return other.ringspun === version && other.format === format
+  return other.ringspun === version && other.format === format && (other.runtime ?? 'node') === runtime
 }
 
 /** The error of a process that cannot attach to this holder. */
@@ -96,6 +104,11 @@ export function refusedBy(dir: string, answer: Answer): RingspunError {
       dir,
       holder,
     })
+  }
+  const { runtime: theirs = 'node' } = answer
+  if (theirs !== runtime) {
+    const text = `process ${holder} holds the nodes of ${dir} on ${theirs}, and this process runs on ${runtime}`
+    return new RingspunError('holder-version', text, { dir, holder, version: ringspun })
   }
   const which = ringspun === version ? `another build of ringspun ${version}` : `ringspun ${ringspun}`
   const text = `process ${holder} holds the nodes of ${dir} with ${which}, and this process has ringspun ${version}`

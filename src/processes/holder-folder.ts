@@ -1,6 +1,6 @@
 // The folder DIR/processes of a data directory, by which processes find the holder: the process that has the directory open.
 //
-//     socket    the holder listens here
+//     socket    the holder listens here; on Windows, a file with the name of its pipe
 //     pid       its number
 //     begin     locked by the process that begins a holder
 //     log       what holders have logged, with the last words of one that has crashed
@@ -9,8 +9,18 @@
 //
 // Invariant: only the user who owns the folder can enter it.
 
-import { createHash } from 'node:crypto'
-import { lstatSync, mkdirSync, mkdtempSync, rmdirSync, rmSync, symlinkSync, unlinkSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import {
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
@@ -18,6 +28,7 @@ import type { ClusterOptions } from '../client/api.js'
 import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
 import { checkDataDirectory, processesDirectory } from '../storage/data-directory.js'
 import { makeDirectory } from '../storage/directories.js'
+import { renamePatiently } from '../system/rename.js'
 import { version } from '../version.js'
 
 /** The address of a socket has no room for more. */
@@ -84,15 +95,32 @@ export function checkOwner(dir: string): void {
   throw new RingspunError('data-dir-invalid', reason, { dir, owner: uid })
 }
 
-/**
- * In place of the socket, on Windows: named pipes have no place in a folder. The system removes one with the process that listens on it. By
- * default only the user of that process can connect.
- */
-export function pipeOf(folder: string): string {
-  return join(
-    '\\\\.\\pipe',
-    `ringspun-${createHash('sha256').update(folder.toLowerCase()).digest('hex').slice(0, 32)}`,
-  )
+// Windows has named pipes instead of sockets, in one namespace for all users. Each listener takes a random name
+// and writes it into the file `socket`. So no other program can take the name beforehand, and every spelling of
+// the directory's path leads to the same pipe.
+
+const pipePrefix = '\\\\.\\pipe\\ringspun-'
+
+export function newPipe(): string {
+  return pipePrefix + randomBytes(16).toString('hex')
+}
+
+/** Call it when the pipe is listening. */
+export function publishPipe(folder: string, pipe: string): void {
+  const fresh = join(folder, `socket-${process.pid}`)
+  writeFileSync(fresh, pipe.slice(pipePrefix.length))
+  renamePatiently(fresh, join(folder, 'socket'))
+}
+
+/** The pipe of the last process that listened for this folder. Undefined if there was none. */
+export function publishedPipe(folder: string): string | undefined {
+  try {
+    const name = readFileSync(join(folder, 'socket'), 'latin1')
+    return /^[0-9a-f]{32}$/.test(name) ? pipePrefix + name : undefined
+  } catch {
+    // The file is missing, or is being replaced at this moment.
+    return undefined
+  }
 }
 
 /** Calls `use` with a path of a socket in the folder that is short enough. */
@@ -101,7 +129,6 @@ export async function withSocketPath<T>(
   name: string,
   use: (path: string) => Promise<T>,
 ): Promise<T> {
-  if (process.platform === 'win32') return use(pipeOf(folder))
   const path = join(folder, name)
   if (Buffer.byteLength(path) <= socketPathBytesMax) return use(path)
   const link = mkdtempSync(join(tmpdir(), 'ringspun-'))

@@ -16,6 +16,7 @@ import { within } from '../runtime/threads/within.js'
 import { collectSharedMemorySoon } from '../system/shared-memory.js'
 import type { SharedClusterOptions } from './api.js'
 import type { HolderOptions } from './begin-holder.js'
+import { missingMemoryWarning } from './mapped-memories.js'
 import { attachToHolder } from './reach-holder.js'
 import { type HandleOwner, SharedCluster } from './shared-cluster.js'
 
@@ -62,6 +63,10 @@ export class HolderLink implements HandleOwner {
   /** Attaches to the holder and returns the first handle. Call it once, before anything else. */
   async start(): Promise<SharedCluster> {
     this.attachment = await this.attach()
+    const { memory, settings } = this.opening
+    const isRelayed = this.attachment.welcome.relay !== undefined
+    const warning = isRelayed && memory === undefined ? missingMemoryWarning() : undefined
+    if (warning !== undefined) settings.log('warn', warning)
     return this.addHandle(this.opening)
   }
 

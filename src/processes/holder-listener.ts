@@ -10,10 +10,9 @@ import { join } from 'node:path'
 import type { Millis } from '../base/units.js'
 import type { Cluster } from '../client/api.js'
 import type { AttachPort, LogLevel } from '../client/attach/handle.js'
-import { setTimeout } from '../runtime/threads/clock.js'
 import { isDiskFull } from '../storage/store.js'
 import { type Greeting, isSameVersion, lineOf, readLine } from './greeting.js'
-import { withSocketPath } from './holder-folder.js'
+import { newPipe, publishPipe, withSocketPath } from './holder-folder.js'
 import { mappedMemories, type OfferedMemory } from './mapped-memories.js'
 import { Operator } from './operator.js'
 import { SocketPort } from './socket-port.js'
@@ -25,14 +24,14 @@ export interface ListenerEvents {
   readonly left: (lingerMs: Millis) => void
   /** `ringspun serve` or another version of ringspun wants the directory. Undefined refuses it. */
   readonly asked: (() => void) | undefined
+  /** `ringspun stop` asks this process to shut down gracefully. */
+  readonly stop: () => void
 }
 
 /** What the listener uses of a cluster. */
 export interface HeldCluster extends Cluster {
   attachProcess(port: AttachPort, isRelayed: boolean): void
 }
-
-const pipeRetryMs: Millis = 20
 
 /** Lines of the log that wait for a process. */
 const linesMax = 200
@@ -62,32 +61,27 @@ export class HolderListener {
   /** Call it when the directory is locked. Processes that come now wait for `open`. Undefined `memory`: none is offered. */
   async listen(folder: string, memory: OfferedMemory | undefined): Promise<void> {
     this.memory = memory
-    // Renamed, so that the socket of the last holder is replaced at once, and no process finds a socket that does not listen yet.
+    if (process.platform === 'win32') {
+      const pipe = newPipe()
+      await this.listenAt(pipe)
+      writeNumber(join(folder, 'pid'))
+      return publishPipe(folder, pipe)
+    }
+    // The rename replaces the previous holder's socket atomically, with one that is already listening.
     const name = `socket-${process.pid}`
     const path = join(folder, name)
     if (existsSync(path)) unlinkSync(path)
     await withSocketPath(folder, name, (short) => this.listenAt(short))
     writeNumber(join(folder, 'pid'))
-    // A pipe, which has no file.
-    if (process.platform === 'win32') return
     chmodSync(path, 0o600)
     renameSync(path, join(folder, 'socket'))
   }
 
   private listenAt(path: string): Promise<void> {
     return new Promise((resolve, reject) => {
-      const failed = (error: NodeJS.ErrnoException) => {
-        // On Windows the last holder has its pipe until it has ended. Its directory is unlocked already.
-        if (process.platform !== 'win32' || error.code !== 'EADDRINUSE') return reject(error)
-        setTimeout(() => this.server.listen(path), pipeRetryMs)
-      }
-      this.server.on('error', failed)
-      this.server.listen(path, () => {
-        this.server.off('error', failed)
-        // Such as too many open files. It must not end the process.
-        this.server.on('error', () => {})
-        resolve()
-      })
+      // The listener stays: a later error, such as too many open files, must not end the process.
+      this.server.on('error', reject)
+      this.server.listen(path, resolve)
     })
   }
 
@@ -127,7 +121,10 @@ export class HolderListener {
     else if (greeting.wants === 'answer') socket.end(lineOf({ state: this.isClosing ? 'closing' : 'open' }))
     else if (greeting.wants === 'operate' && !this.isClosing) this.operate(socket)
     else if (this.events === undefined) refuse(socket, 'it has the directory for itself')
-    else if (greeting.wants === 'end') this.endFor(socket)
+    else if (greeting.wants === 'stop') {
+      sayClosing(socket)
+      this.events.stop()
+    } else if (greeting.wants === 'end') this.endFor(socket)
     else if (this.isClosing) sayClosing(socket)
     else if (greeting.wants === 'unused') {
       if (this.isIdle) this.endFor(socket)

@@ -42,6 +42,7 @@ export async function holdDirectory(
     came: () => end.cancel(),
     left: (lingerMs) => end.after(Math.min(lingerMs, limits.lingerMsMax), 'the last client process has left'),
     asked: () => end.now('another process takes the directory over'),
+    stop: () => end.now('ringspun stop'),
   })
   process.on('SIGTERM', () => end.whenLeft())
   process.on('SIGHUP', () => end.whenLeft())

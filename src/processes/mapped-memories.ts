@@ -2,7 +2,10 @@
 
 import { statSync } from 'node:fs'
 import { assert } from '../base/assert.js'
+import { koffiBinaries } from '../program.js'
 import { statusTableBytes } from '../runtime/shared/status-table.js'
+import { libc } from '../system/libc.js'
+import { runtime } from '../system/node-process.js'
 import {
   canMapMemory,
   createSharedMemory,
@@ -48,4 +51,14 @@ export function obstacleTo(name: MemoryName): string | undefined {
     return (error as Error).message
   }
   return undefined
+}
+
+/** The warning for a process that reads by messages without having asked for it. Undefined where that is normal. */
+export function missingMemoryWarning(): string | undefined {
+  if (process.platform !== 'linux' || runtime !== 'node') return undefined
+  const elsewhere =
+    'the holder process runs in another container or as another user, or its log has the reason'
+  const binary = () => `; a build that copies files must include ${koffiBinaries().map(String).join(' or ')}`
+  const reason = (canMapMemory() ?? elsewhere) + (libc() === undefined ? binary() : '')
+  return `this process cannot use shared memory, so reads are slower and getSync and peek return undefined: ${reason}. Set shared: { memory: 'socket' } if that is intended`
 }

@@ -14,7 +14,7 @@ import { isDataDirectoryFree, processesDirectory } from '../storage/data-directo
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { beginHolder, type HolderOptions, holderFailed } from './begin-holder.js'
 import { type Answer, type Greeting, lineOf, readLine, refusedBy } from './greeting.js'
-import { aloneFolderOf, checkOwner, directoryOf, withSocketPath } from './holder-folder.js'
+import { aloneFolderOf, checkOwner, directoryOf, publishedPipe, withSocketPath } from './holder-folder.js'
 import { mappedMemories, obstacleTo } from './mapped-memories.js'
 import { SocketPort } from './socket-port.js'
 
@@ -170,6 +170,28 @@ export async function connectToOperator(dir: string): Promise<Socket> {
   throw new RingspunError('server-unreachable', `no process has ${dir} open`, { dir })
 }
 
+/**
+ * Shuts down the holder or server that has the directory open, and resolves with its process ID when it has
+ * released the directory. Undefined: no process has the directory open.
+ */
+export async function stopHolder(dir: string): Promise<number | undefined> {
+  checkOwner(dir)
+  for (const folder of [processesDirectory(dir), aloneFolderOf(dir)]) {
+    const socket = await connectToHolder(folder)
+    if (socket === undefined) continue
+    try {
+      const answer = await ask(folder, socket, { wants: 'stop' })
+      if (answer === undefined) continue
+      if (answer.state !== 'closing') throw refusedBy(dir, answer)
+      await whileHolder(folder, closed(socket))
+      return answer.process
+    } finally {
+      socket.destroy()
+    }
+  }
+  return undefined
+}
+
 /** Ends a holder that no process uses any more. True: the directory is free. */
 export async function endUnusedHolder(dir: string): Promise<boolean> {
   const folder = join(dir, 'processes')
@@ -182,8 +204,10 @@ export async function endUnusedHolder(dir: string): Promise<boolean> {
   return hasEnded
 }
 
-function connectToHolder(folder: string): Promise<Socket | undefined> {
-  return withSocketPath(folder, 'socket', connectTo)
+async function connectToHolder(folder: string): Promise<Socket | undefined> {
+  if (process.platform !== 'win32') return withSocketPath(folder, 'socket', connectTo)
+  const pipe = publishedPipe(folder)
+  return pipe === undefined ? undefined : connectTo(pipe)
 }
 
 function connectTo(path: string): Promise<Socket | undefined> {

@@ -11,6 +11,8 @@ import { findHolder, whileBeginning } from './reach-holder.js'
 
 interface ServedDirectory {
   readonly cluster: LocalCluster
+  /** Resolves, with a reason for the log, when `ringspun stop` has asked for a shutdown. */
+  readonly stopped: Promise<string>
   close(): Promise<void>
 }
 
@@ -19,7 +21,11 @@ export async function serveDirectory(
 ): Promise<ServedDirectory> {
   const { dir, log } = options
   checkOpening(options)
-  const listener = new HolderListener({ came: () => {}, left: () => {}, asked: undefined })
+  let stop = () => {}
+  const stopped = new Promise<string>((resolve) => {
+    stop = () => resolve('ringspun stop')
+  })
+  const listener = new HolderListener({ came: () => {}, left: () => {}, asked: undefined, stop })
   const cannotShare = (error: Error) => log('warn', `other processes cannot share ${dir}: ${error.message}`)
   const open = () =>
     openCluster(options, undefined, (path) => offerCluster(path, listener).catch(cannotShare))
@@ -40,7 +46,7 @@ export async function serveDirectory(
     listener.refuse()
     await cluster.close().finally(() => listener.close())
   }
-  return { cluster, close }
+  return { cluster, stopped, close }
 }
 
 /** While no other process begins a holder, and after the end of one that applications have begun. */

@@ -2,7 +2,7 @@
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
@@ -92,3 +92,55 @@ test.runIf(isLinux)('a library that is missing is named, with the package that h
   for (const line of (await refusals(home)).split('\n'))
     expect(line).toMatch(/^storage-unavailable: .*libatomiX\.so\.1 is missing.*apt-get install libatomic1/)
 })
+
+test.runIf(isLinux)(
+  'a process that cannot load the binary of koffi warns once, and names the file',
+  async () => {
+    const home = copyWith(['koffi'])
+    symlinkSync(
+      join(root, 'node_modules/fs-native-extensions'),
+      join(home, 'node_modules/fs-native-extensions'),
+    )
+    const program = `
+    import { Cluster } from 'ringspun'
+    const log = (level, text) => level === 'warn' && process.stdout.write(text + '\\n')
+    const open = (memory) => Cluster.open({ dir: './data', nodes: 1, durability: 'memory', shared: { lingerMs: 0, memory }, log })
+    for (const cluster of [await open(), await open(), await open('socket')]) await cluster.close()`
+    const warnings = (await run(home, '--input-type=module', '-e', program)).split('\n')
+    expect(warnings).toEqual([expect.stringMatching(/cannot use shared memory.*linux_\w+\/koffi\.node/)])
+  },
+)
+
+test.runIf(isLinux)("the holder process gets the preload of Yarn's Plug'n'Play, and no other", async () => {
+  const home = copyWith(['koffi', '@koromix'])
+  // Like the real file, this one is the only way to find the packages.
+  renameSync(join(home, 'node_modules'), join(home, 'packages'))
+  const resolver = `process.env.NODE_PATH = __dirname + '/packages'; require('node:module')._initPaths()`
+  writeFileSync(join(home, '.pnp.cjs'), resolver)
+  writeFileSync(join(home, 'agent.cjs'), `if (process.argv[1]?.endsWith('holder.cjs')) process.exit(1)`)
+  const program = `
+    const { Cluster } = require('./dist/ringspun.cjs')
+    Cluster.open({ dir: './data', nodes: 1, durability: 'memory', shared: { lingerMs: 0 } }).then(async (cluster) => {
+      process.stdout.write(await cluster.cache('c').getOrSet('k', () => 'loaded'))
+      await cluster.close()
+    })`
+  expect(await run(home, '-r', './.pnp.cjs', '-r', './agent.cjs', '-e', program)).toBe('loaded')
+})
+
+test.each(['bun', 'deno'])(
+  'on %s (simulated) the disk is refused, and threads agree on the time',
+  async (name) => {
+    const program = `
+    const { now } = await import('./dist/runtime/threads/clock.js')
+    const refusal = await import('./dist/storage/missing-store.js').then((it) => it.whyWithoutStores(process.argv[1]))
+    process.stdout.write(JSON.stringify([refusal.code, refusal.message, Math.abs(now() - Date.now()) < 5_000]))`
+    const args = ['-r', './test/native/other-runtime.cjs', '--input-type=module', '-e', program, temporary()]
+    const env = { ...process.env, RUNTIME: name }
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root, env })
+    expect(JSON.parse(stdout)).toEqual([
+      'storage-unavailable',
+      expect.stringContaining(`${name} does not`),
+      true,
+    ])
+  },
+)

@@ -3,7 +3,7 @@
 // preloads anything, node threads get only the flags that Node keeps per thread and that must hold there too. Flags of the
 // whole process, such as V8's, apply to all threads anyway, and a thread refuses them.
 
-import { basename } from 'node:path'
+import { basename, resolve } from 'node:path'
 
 /** Flags that load modules before the program. */
 const preloads: ReadonlySet<string> = new Set([
@@ -72,6 +72,17 @@ export function threadFlags(
   const { NODE_OPTIONS: _, ...rest } = env
   const kept = flags.filter((flag) => !isOfApplication(flag) && isKept(flag))
   return { execArgv: kept.flatMap(({ words }) => words), env: rest }
+}
+
+/** The flags without which a new process would find no packages: the preloads of Yarn's Plug'n'Play. */
+export function resolverFlags(
+  execArgv: readonly string[] = process.execArgv,
+  env: NodeJS.ProcessEnv = process.env,
+): string[] {
+  const flags = [...flagsOf(wordsOf(env['NODE_OPTIONS'] ?? '')), ...flagsOf(execArgv)]
+  return flags
+    .filter((flag) => preloads.has(flag.name) && !isOfApplication(flag))
+    .flatMap(({ name, value = '' }) => [name, value.startsWith('.') ? resolve(value) : value])
 }
 
 function isKept({ name }: Flag): boolean {
