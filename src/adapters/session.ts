@@ -139,6 +139,12 @@ export interface SessionStore extends EventEmitter {
 /** How long a session lives whose cookie ends with the browser, in a bucket without a `ttl`. */
 const browserSessionMs: Millis = 86_400_000
 
+/** The cookie goes by `Date`, which is not the clock of the bucket while a test moves one of them. */
+function expiryOf({ cookie }: Any, unusedMs: Millis): Millis {
+  const ttl = cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : unusedMs
+  return Math.min(threadWall() + (Number.isNaN(ttl) ? unusedMs : ttl), expiresMax)
+}
+
 /**
  * Creates a session store: `session({ store: sessionStore(cluster.bucket('sessions')), secret })`. A session
  * is stored as JSON under its id, and expires with its cookie. If the cookie has no expiry date, the session
@@ -148,11 +154,6 @@ export function sessionStore(of: BucketSource): SessionStore {
   const bucket = checkedBucket<string>(of, 'sessionStore')
   const withUnusedMs = <R>(use: (unusedMs: Millis) => Promise<R>) =>
     bucket.withTtl((ttl) => use(ttl || browserSessionMs))
-  /** The cookie goes by `Date`, which is not the clock of the bucket while a test moves one of them. */
-  const expiryOf = ({ cookie }: Any, unusedMs: Millis): Millis => {
-    const ttl = cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : unusedMs
-    return Math.min(threadWall() + (Number.isNaN(ttl) ? unusedMs : ttl), expiresMax)
-  }
   const write = (id: string, session: Any, put: (expiry: { expiresAt: Millis }) => Promise<unknown>) =>
     withUnusedMs((unusedMs) => {
       const expiresAt = expiryOf(session, unusedMs)
