@@ -120,9 +120,9 @@ export interface BucketProperties {
   readonly memory?: number
   /**
    * Makes the requests for each key linearizable, even while nodes crash, stall or join. Use it for locks,
-   * stock and bookings. An exact bucket needs a cluster with `dir`, keeps the last write, and waits for the
-   * disks of w replicas. `getSync`, `getMany` and listings behave as in other buckets. This property, n and w
-   * are fixed at the bucket's first use.
+   * stock and bookings. An exact bucket keeps the last write, and waits for the disks of w replicas. In a
+   * cluster without `dir`, it is kept in memory but never evicted. `getSync`, `getMany` and listings behave
+   * as in other buckets. This property, n and w are fixed at the bucket's first use.
    * @defaultValue false
    */
   readonly exact?: boolean

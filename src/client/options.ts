@@ -71,7 +71,7 @@ function checkExact(properties: BucketProperties): BucketProperties {
   const { conflicts, durability, n, r, w, dw } = properties
   let needed: string | undefined
   if (conflicts !== 'last-write-wins') needed = "conflicts 'last-write-wins'"
-  else if (durability === 'memory') needed = "durability 'os' or 'disk', and so a cluster with the option dir"
+  else if (durability === 'memory') needed = "durability 'os' or 'disk'"
   else if (dw !== w) needed = `dw = w (${w})`
   else if (r + w <= n) needed = `r + w > n (${n})`
   if (needed === undefined) return { ...properties, exact: true }
@@ -105,8 +105,12 @@ export function checkProperties(
   diskless: Diskless | undefined,
 ): BucketProperties {
   const n = checkQuorum('n', given.n ?? base.n, 1, Math.min(nodes, limits.copiesMax), 'nodes')
-  const durability = checkOneOf('durability', given.durability ?? base.durability, ['memory', 'os', 'disk'])
-  if (durability !== 'memory') checkDisk(`durability '${durability}'`, diskless)
+  const wanted = checkOneOf('durability', given.durability ?? base.durability, ['memory', 'os', 'disk'])
+  // An exact bucket must never evict. Without a directory it uses the nodes' stores, which are in memory then.
+  const isExactInMemory =
+    given.exact === true && diskless?.code === withoutDirectory.code && wanted !== 'disk'
+  const durability = isExactInMemory ? 'os' : wanted
+  if (durability !== 'memory' && !isExactInMemory) checkDisk(`durability '${durability}'`, diskless)
   const conflicts = checkOneOf('conflicts', given.conflicts ?? base.conflicts, [
     'siblings',
     'last-write-wins',

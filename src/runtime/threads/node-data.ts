@@ -26,6 +26,7 @@ import {
 } from '../../storage/rocksdb/rocksdb-store.js'
 import { hintBounds } from '../../storage/row-keys.js'
 import { isDamage, isDiskFull, type Store } from '../../storage/store.js'
+import { modeOf } from '../../versions/encoded-object.js'
 import { endOf } from '../../versions/lifetime.js'
 import type { Stamp } from '../../versions/object.js'
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
@@ -151,6 +152,7 @@ export class NodeData {
    */
   async recover(sequenceSeen: number, latestStamp: Stamp): Promise<BegunLife> {
     const { task, ring, memory } = this
+    const hadAllRows = memory.hasAllRows
     for (;;) {
       if (task.hasPredecessor) this.adopted ??= adoptMemory(memory)
       const { meta, damage, full, adopted, highWaterFound: highWater } = this
@@ -163,7 +165,10 @@ export class NodeData {
           this.highWater.note(incarnation, sequence, true)
           setOwner(this.objects, { node: task.node, incarnation })
         }
-        const isMemoryAlone = task.dir === undefined
+        // Without a directory, the store ends with its thread. It matters only if exact buckets have used it,
+        // and the node then recovers like one whose disk was wiped.
+        const hasLostRows = () => adopted !== undefined && (!hadAllRows || holdsStoredObjects(memory))
+        const isMemoryAlone = task.dir === undefined && !hasLostRows()
         recover({ store, isMemoryAlone, memory, ring, ...found, ...life, begun }, resolve)
       })
       if ('life' in outcome) return this.begin(store, outcome)
@@ -226,6 +231,17 @@ export class NodeData {
     this.highWater.sync()
     this.highWater.close()
   }
+}
+
+function holdsStoredObjects(memory: ObjectBuffer): boolean {
+  let isFound = false
+  let cursor = 0
+  do {
+    cursor = memory.walk(cursor, 1024, (_key, _hash, value) => {
+      isFound ||= !modeOf(value).volatile
+    })
+  } while (cursor !== 0 && !isFound)
+  return isFound
 }
 
 function withFaults(store: Store, faults: readonly Fault[] | undefined): Store {

@@ -1,7 +1,7 @@
 // Exact buckets as an application uses them: compare and set, updates from several threads, and the options that do not fit.
 
 import { expect, it } from 'vitest'
-import { expectRefused } from '../../client/helpers.js'
+import { expectRefused, openSmall } from '../../client/helpers.js'
 import { openCluster, temporary } from '../../threads/cluster-helpers.js'
 import { raceForLocks } from './exact-threads.js'
 
@@ -103,3 +103,23 @@ it('a directory that once kept the last write by default takes exact buckets', a
   await locks.put('k', 2)
   await cluster.close()
 })
+
+it('an exact bucket without a directory evicts nothing, and survives the restart of each node', async () => {
+  const cluster = await openSmall({ memory: 4 * 2 ** 20 })
+  expect(() => cluster.bucket('durable', { exact: true, durability: 'disk' })).toThrow('set the option dir')
+  const bucket = cluster.bucket<string>('stock', { exact: true })
+  const patient = { timeout: 30_000 }
+  const keys = Array.from({ length: 600 }, (_, at) => `key ${at}`)
+  const padded = (key: string) => key.padEnd(10_000, '.')
+  const forEachKey = async (act: (key: string) => Promise<unknown>) => {
+    for (let at = 0; at < keys.length; at += 20) await Promise.all(keys.slice(at, at + 20).map(act))
+  }
+  await forEachKey((key) => bucket.put(key, padded(key), patient))
+  for (const node of [1, 2, 3]) {
+    cluster.faults.kill(node)
+    const restarted = { generation: 2, state: 'up', complete: true }
+    await expect.poll(() => cluster.status().nodes[node - 1]).toMatchObject(restarted)
+  }
+  await forEachKey(async (key) => expect((await bucket.get(key, patient)).value, key).toBe(padded(key)))
+  expect(await bucket.count()).toBe(keys.length)
+}, 180_000)
