@@ -1,5 +1,5 @@
 // Checks the adapters with the lowest and the newest versions of the libraries that package.json names as peers: installs each set and the
-// packed package into an empty folder, and runs there the programs of docs/guides/adapters.md and docs/guides/jobs.md, and scripts/consumer-adapters.mjs.
+// packed package into an empty folder, and runs there the programs of the guides on adapters and jobs, and scripts/consumer-adapters.mjs.
 // scripts/check-package.mjs runs it with the packed file: `node scripts/check-adapters.mjs ringspun-0.1.0.tgz`.
 import { execFile } from 'node:child_process'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ const sets = {
 }
 /** What these libraries need besides, and what only the programs use. */
 const others = ['fastify@5', '@fastify/cookie@11', 'react@19', 'react-dom@19', '@nats-io/transport-node@3']
-const manual = ['adapters', 'jobs']
+const manual = ['adapters', 'jobs', 'jobs-integration']
   .map((page) => readFileSync(join(root, `docs/guides/${page}.md`), 'utf8'))
   .join('\n')
 const programs = [...manual.matchAll(/^```js\n([\s\S]+?)^```$/gm)].map(([, text]) => text)

@@ -113,6 +113,9 @@ if (isPacked) {
   step('adapters with the lowest and newest libraries', () =>
     run('node', ['scripts/check-adapters.mjs', packed], { timeout: 600_000 }).trim(),
   )
+  step('the NestJS recipe', () =>
+    run('node', ['scripts/check-nest.mjs', packed], { timeout: 600_000 }).trim(),
+  )
   if (isInstalled) for (const line of lines) step(`Node ${line}`, () => tryLine(line, home))
 }
 

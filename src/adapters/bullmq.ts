@@ -1,26 +1,35 @@
-// What the package exports as `ringspun/bullmq`: a bucket as the store behind the queues, workers and events of BullMQ 6.
+// The entry point `ringspun/bullmq`: a backend for BullMQ 6 that stores queues in a bucket.
 
 import type { BackendFactory } from 'bullmq'
 import { RingspunError } from '../base/errors.js'
 import type { Cluster } from '../client/api.js'
+import { connectionThatRefusesRedis, markAsGuarded, warnOfDefaultRedis } from './bullmq-connection.js'
 import { RingspunBackend } from './bullmq-queue/backend.js'
 import { SharedQueues } from './bullmq-queue/shared-queue.js'
 import { JobStore } from './bullmq-queue/store.js'
 import { Wire } from './bullmq-queue/wire.js'
+
+/**
+ * The value for the `connection` option that BullMQ requires. ringspun ignores it. If it reaches BullMQ's Redis
+ * backend by mistake, the constructor of the queue or worker throws instead of connecting to Redis.
+ */
+export const connection: { readonly host?: never } = connectionThatRefusesRedis()
 
 export interface BullmqOptions {
   /** The bucket that holds all queues. Default 'bullmq'. */
   readonly bucket?: string
 }
 
-/** BullMQ demands a connection, and there is none: write `connection: {}`. */
+/** BullMQ requires a `connection` option, which ringspun ignores. Pass the exported {@link connection}. */
 export type NoConnection = object
 
 type JobCluster = Pick<Cluster, 'bucket' | 'publish' | 'subscribe' | 'options'>
 
 /**
- * For `withBackend` of BullMQ 6: `const { Queue, Worker, QueueEvents } = withBackend(await bullmq(cluster))`. The cluster needs a `dir`.
- * Call it once in each thread.
+ * Creates a backend factory for `withBackend` or `setDefaultBackendFactory` of BullMQ 6. Call it once in each
+ * thread. If the cluster has no `dir`, the queues are kept in memory and are lost when it closes.
+ *
+ * @example const { Queue, Worker, QueueEvents } = withBackend(await bullmq(cluster))
  */
 export async function bullmq(
   cluster: JobCluster,
@@ -32,11 +41,14 @@ export async function bullmq(
   const wire = new Wire(cluster, store.tag)
   await wire.open()
   const queues = new SharedQueues(store, wire)
-  return (name, options, { blocking = false, withBlockingConnection = false } = {}) => {
-    const hears = withBlockingConnection ? 'work' : blocking ? 'events' : 'nothing'
-    const backend = new RingspunBackend(name, options, queues, hears)
-    const { name: worker } = options as { readonly name?: string }
-    if (withBlockingConnection) backend.setName(backend.clientName(worker ? `:w:${worker}` : ''))
-    return backend
-  }
+  warnOfDefaultRedis()
+  return markAsGuarded<BackendFactory<RingspunBackend, NoConnection>>(
+    (name, options, { blocking = false, withBlockingConnection = false } = {}) => {
+      const hears = withBlockingConnection ? 'work' : blocking ? 'events' : 'nothing'
+      const backend = new RingspunBackend(name, options, queues, hears)
+      const { name: worker } = options as { readonly name?: string }
+      if (withBlockingConnection) backend.setName(backend.clientName(worker ? `:w:${worker}` : ''))
+      return backend
+    },
+  )
 }

@@ -57,6 +57,12 @@ const shapes: Readonly<Record<string, Check>> = {
     home: optional(record('owedKeys oldestOwedMs behindMs clockSkewMs', { lastError: optional(string) })),
     decisions: optional(list(record('times', { at: timestamp, by: string, text: string }))),
   }),
+  'RS.QUEUES': record('', {
+    queues: list(
+      record('waiting active delayed waitingChildren completed failed', { bucket: string, name: string }),
+    ),
+    incomplete: optional(string),
+  }),
   'RS.NODES': list(node),
   'RS.RING': record('epoch partitions copies', {
     hash: string,

@@ -2,6 +2,7 @@
 // rates are those of now, not of the whole uptime.
 
 import { setTimeout as pause } from 'node:timers/promises'
+import type { QueuesStatus } from '../adapters/bullmq-status.js'
 import type { ClusterStatus, HomeStatus } from '../client/api-reports.js'
 import { describeDecision } from '../runtime/shared/decisions.js'
 import { type Option, optionLines, readArguments } from './arguments.js'
@@ -18,7 +19,7 @@ const help = `Usage: ringspun status [OPTIONS]
 
 Shows the nodes of a running application or server: state, number of starts, partitions, whether their data is complete,
 objects and bytes in memory, bytes not yet in the store, hints for other nodes, messages that wait, operations
-during one second, and the longest delay of the event loop.
+during one second, and the longest delay of the event loop. Also shows the BullMQ queues, with their jobs by state.
 
 Options:
 ${optionLines(options)}`
@@ -31,13 +32,55 @@ async function showStatus(args: readonly string[]): Promise<number> {
   const verbose = given['verbose'] === true ? ['VERBOSE'] : []
   const first = (await sendCommand(server, ['RS.STATUS', ...verbose])) as ClusterStatus
   if (given['json'] === true) {
-    printJson(first)
+    printJson({ ...first, ...(await readQueues(server)) })
     return 0
   }
   await pause(sampleMs)
   const second = (await sendCommand(server, ['RS.STATUS'])) as ClusterStatus
-  print([...render(first, second), ...decisionLines(first)])
+  print([...render(first, second), ...queueLines(await readQueues(server)), ...decisionLines(first)])
   return 0
+}
+
+interface Queues {
+  readonly queues?: QueuesStatus['queues']
+  readonly queuesIncomplete?: string | undefined
+}
+
+/** A server of an earlier version does not know the command, and its status is shown without queues. */
+async function readQueues(server: ReturnType<typeof serverOf>): Promise<Queues> {
+  try {
+    const { queues, incomplete } = (await sendCommand(server, ['RS.QUEUES'])) as QueuesStatus
+    return { queues, queuesIncomplete: incomplete }
+  } catch (error) {
+    const { message } = error as Error
+    return message.includes('unknown command') ? {} : { queuesIncomplete: message }
+  }
+}
+
+function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
+  const titles = [
+    'bucket',
+    'queue',
+    'waiting',
+    'active',
+    'delayed',
+    'waiting for children',
+    'completed',
+    'failed',
+  ]
+  const rows = queues.map(
+    ({ bucket, name, waiting, active, delayed, waitingChildren, completed, failed }) => [
+      bucket,
+      name,
+      ...[waiting, active, delayed, waitingChildren, completed, failed].map((count) =>
+        count.toLocaleString('en'),
+      ),
+    ],
+  )
+  return [
+    ...(rows.length === 0 ? [] : ['', ...table(titles, rows)]),
+    ...(queuesIncomplete === undefined ? [] : ['', `the list of queues is incomplete: ${queuesIncomplete}`]),
+  ]
 }
 
 /** Where the cluster shares buckets with other hosts: what the home lacks, and what this host may lack. */

@@ -1,9 +1,13 @@
 // `ringspun status`: a table or JSON for a running server, and one sentence when there is none.
 
+import { execFile } from 'node:child_process'
 import { createServer } from 'node:net'
+import { promisify } from 'node:util'
+import { withBackend } from 'bullmq'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { bullmq, connection as noConnection } from '../../dist/adapters/bullmq.js'
 import { sendCommand } from '../../dist/cli/send-command.js'
-import type { ClusterStatus } from '../../dist/index.js'
+import { Cluster, type ClusterStatus } from '../../dist/index.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 describe('status', () => {
@@ -38,6 +42,25 @@ describe('status', () => {
       [3, 1],
     ])
     await serving.end('SIGTERM')
+  })
+
+  test('of an application with BullMQ queues lists them', async () => {
+    const dir = temporary()
+    const cluster = await Cluster.open({ dir, shared: true, nodes: 3, partitions: 8, log: () => {} })
+    onTestFinished(() => cluster.close())
+    const queue = new (withBackend(await bullmq(cluster)).Queue)('mail', { connection: noConnection })
+    for (const options of [{}, {}, { delay: 600_000 }]) await queue.add('welcome', {}, options)
+    await queue.getJobCounts()
+    await queue.close()
+    const status = async (...more: string[]) =>
+      (await promisify(execFile)(process.execPath, ['dist/cli/main.js', 'status', '--dir', dir, ...more]))
+        .stdout
+    const lines = (await status()).trimEnd().split('\n').slice(-2)
+    expect(lines.map((line) => line.trim().split(/ {2,}/))).toEqual([
+      ['bucket', 'queue', 'waiting', 'active', 'delayed', 'waiting for children', 'completed', 'failed'],
+      ['bullmq', 'bull:mail', '2', '0', '1', '0', '0', '0'],
+    ])
+    expect(JSON.parse(await status('--json')).queues).toMatchObject([{ name: 'bull:mail', waiting: 2 }])
   })
 
   test.each(['+OK', ':1', '$2\r\n42', '$4\r\nnull', '*0', 'HTTP/1.1 400', '$2\r\n{}', '$2\r\n[]'])(

@@ -1,6 +1,7 @@
 // Commands for the operator: `cluster.admin` by the Redis protocol. They reply with JSON in one bulk string, a backup with its bytes. The
 // command line uses them.
 
+import { queuesStatus } from '../../adapters/bullmq-status.js'
 import type { Millis } from '../../base/units.js'
 import type { Cluster } from '../../client/api.js'
 import type { RangeOptions } from '../../client/api-listings.js'
@@ -20,6 +21,11 @@ function status({ server }: Session, args: Arguments): Reply {
   if (args.length > 2 || (args.length === 2 && word(args[1]) !== 'VERBOSE'))
     throw new CommandError(syntaxError)
   return JSON.stringify(server.cluster.status({ verbose: args.length === 2 }))
+}
+
+/** RS.QUEUES: the BullMQ queues, with their jobs by state. */
+async function queues({ server }: Session): Promise<Reply> {
+  return JSON.stringify(await queuesStatus(server.cluster))
 }
 
 const figures = new WeakMap<Session, () => object>()
@@ -205,6 +211,7 @@ async function importEntries({ server }: Session, args: Arguments): Promise<Repl
 
 export const adminCommands: readonly Command[] = [
   { name: 'rs.status', arity: -1, order: 'free', flags: ['admin'], run: status },
+  { name: 'rs.queues', arity: 1, order: 'free', flags: ['admin'], run: queues },
   { name: 'rs.figures', arity: 1, order: 'free', flags: ['admin'], run: showFigures },
   { name: 'rs.explain', arity: 4, order: 'free', flags: ['admin'], run: explain },
   { name: 'rs.ring', arity: 1, order: 'free', flags: ['admin'], run: ring },
