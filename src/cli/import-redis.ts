@@ -12,7 +12,7 @@ import type { Json } from '../exchange/json-values.js'
 import type { ImportSource, SourceLine } from '../exchange/source.js'
 import { nameOf, parseRedisUrl, type RedisAddress } from '../load/targets/redis/address.js'
 import { Pipe } from '../load/targets/redis/pipe.js'
-import { ReplyError } from '../server/resp/reply-reader.js'
+import { ReplyError, replyItemsMaxDefault } from '../server/resp/reply-reader.js'
 import { isMigrating, sendIfAllowed, type Topology, topologyOf } from './redis-primaries.js'
 import { plural } from './table.js'
 
@@ -67,7 +67,9 @@ export class RedisSource implements ImportSource {
 
   async *lines(rules: BucketRules): AsyncGenerator<SourceLine> {
     let current = this.address
-    const seed = await Pipe.open(current, silentMsMax)
+    // HGETALL replies with two items per field.
+    const itemsMax = Math.max(replyItemsMaxDefault, (2 * rules.valueBytesMax) / itemBytesMin)
+    const seed = await Pipe.open(current, silentMsMax, itemsMax)
     const pipes = [seed]
     try {
       const topology = await topologyOf(seed, current)
@@ -76,7 +78,7 @@ export class RedisSource implements ImportSource {
         return yield* this.scan(seed, rules)
       }
       // An unreachable primary fails the import before anything is written.
-      for (const primary of topology.primaries) pipes.push(await Pipe.open(primary, silentMsMax))
+      for (const primary of topology.primaries) pipes.push(await Pipe.open(primary, silentMsMax, itemsMax))
       for (const [at, primary] of topology.primaries.entries()) {
         current = primary
         yield* this.scan(pipes[at + 1] as Pipe, rules)
@@ -205,6 +207,7 @@ const moved = 'the key moved to another node of the cluster: repeat the import'
 const keyErrors = new Map([
   ['NOPERM', 'this user is not allowed to read the key'],
   ['WRONGTYPE', 'the key changed its type while it was read: repeat the import'],
+  ['TOOLARGE', 'the value is too large: it has too many fields or members'],
   ['MOVED', moved],
   ['ASK', moved],
 ])

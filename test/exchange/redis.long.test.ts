@@ -89,7 +89,7 @@ test.skipIf(restricted === undefined)(
     await from.say('SET', 'app:forever', '1', 'PX', String(Number.MAX_SAFE_INTEGER))
     await from.say('SETRANGE', 'app:long', String(2 ** 20), 'x')
     await from.say('EVAL', "for at = 1, 140000 do redis.call('HSET', 'app:wide', at, 1) end", '0')
-    await from.say('ACL', 'SETUSER', 'reader', 'on', '>50%off/#', '~app:*', '+@read', '+ping', '-@dangerous')
+    await from.say('ACL', 'SETUSER', 'reader', 'on', '>50%off/#', '~app:*', '+@read', '-@dangerous')
     await from.say('CONFIG', 'RESETSTAT')
     const { to, importFrom } = await startTarget()
     const { status, stdout, stderr } = importFrom(`valkey://reader:50%off/#@127.0.0.1:${port}`)

@@ -36,6 +36,9 @@ const lineBytesMax = 1024 * 1024
 /** The limit for a bulk string. The largest one that ringspun sends is a frame of a backup. */
 const bulkBytesMax = 2 ** 31 - 1
 
+/** Each item takes about 100 bytes of heap, however short it is. */
+export const replyItemsMaxDefault = 2 ** 19
+
 /** More bytes are needed. */
 const incomplete = Symbol('incomplete')
 /** An array has started, and its items follow. */
@@ -47,18 +50,23 @@ function malformed(): never {
 
 export class ReplyReader {
   private readonly onReply: (reply: Reply) => void
+  private readonly itemsMax: number
   /** The bytes of the item that has not arrived completely. */
   private chunks: Buffer[] = []
   private length = 0
   /** The size of that item if it is a bulk string, or 0 while its first line is incomplete. */
   private wanted = 0
   /** The arrays that are still missing items, outermost first. */
-  private readonly arrays: { readonly items: Reply[]; readonly length: number }[] = []
+  private readonly arrays: { readonly items: Reply[]; missing: number }[] = []
+  /** The declared lengths of all arrays in the current reply. */
+  private itemCount = 0
   private bytes: Buffer = Buffer.alloc(0)
   private at = 0
 
-  constructor(onReply: (reply: Reply) => void) {
+  /** A reply with more than `itemsMax` array items is skipped, and delivered as the error TOOLARGE. */
+  constructor(onReply: (reply: Reply) => void, itemsMax: number = replyItemsMaxDefault) {
     this.onReply = onReply
+    this.itemsMax = itemsMax
   }
 
   /** Throws a `ReplyError` if the bytes are not RESP2. */
@@ -82,13 +90,18 @@ export class ReplyReader {
 
   /** Adds an item to the innermost array, and closes every array that this completes. */
   private deliver(item: Reply): void {
+    const isTooLarge = this.itemCount > this.itemsMax
     let reply = item
     for (let array = this.arrays.at(-1); array !== undefined; array = this.arrays.at(-1)) {
-      if (array.items.push(reply) < array.length) return
+      if (!isTooLarge) array.items.push(reply)
+      if (--array.missing > 0) return
       reply = array.items
       this.arrays.pop()
     }
-    this.onReply(reply)
+    this.itemCount = 0
+    this.onReply(
+      isTooLarge ? new ReplyError(`TOOLARGE the reply has more than ${this.itemsMax} items`) : reply,
+    )
   }
 
   private next(start: number): Reply | typeof incomplete | typeof opened {
@@ -137,7 +150,8 @@ export class ReplyReader {
   private array(length: number): readonly Reply[] | typeof opened {
     if (length === 0) return []
     if (this.arrays.length === limits.nestingMax) malformed()
-    this.arrays.push({ items: [], length })
+    this.itemCount += length
+    this.arrays.push({ items: [], missing: length })
     return opened
   }
 }

@@ -68,6 +68,13 @@ describe('replies', () => {
     expect(() => read([Buffer.from(text)])).toThrow(ReplyError),
   )
 
+  it('with too many items become an error, and later replies are not affected', () => {
+    const replies: unknown[] = []
+    const reader = new ReplyReader((reply) => replies.push(reply), 3)
+    reader.push(Buffer.from('*2\r\n*2\r\n:1\r\n:2\r\n:3\r\n*3\r\n:1\r\n:2\r\n:3\r\n'))
+    expect(replies).toEqual([expect.objectContaining({ code: 'TOOLARGE' }), [1, 2, 3]])
+  })
+
   it('are parsed only once if a long array arrives in many chunks', () => {
     const items = Array.from({ length: 1000 }, () => Buffer.from('$1\r\na\r\n'))
     const [reply] = read([Buffer.from('*1000\r\n'), ...items])

@@ -29,6 +29,11 @@ interface Waiting {
   readonly reject: (error: Error) => void
 }
 
+/** A user that may not run PING has still logged in successfully. */
+function unlessPingIsForbidden(error: unknown): void {
+  if (!(error instanceof ReplyError && error.code === 'NOPERM' && /'ping'/i.test(error.message))) throw error
+}
+
 /** A server that does not know AUTH quotes the arguments in its reply, possibly shortened. */
 function describeRefusal({ message }: ReplyError, password: string): string {
   const text = message.replace(/, with args beginning with.*/s, '')
@@ -42,6 +47,7 @@ const outBytes = 64 * 1024
 export class Pipe {
   private readonly address: RedisAddress
   private readonly silentMsMax: Millis
+  private readonly itemsMax: number | undefined
   private socket: Socket | undefined
   /** A ring would save little: the array is emptied whenever all replies are there. */
   private waiting: Waiting[] = []
@@ -54,14 +60,19 @@ export class Pipe {
   private retry: NodeJS.Timeout | undefined
   private isClosed = false
 
-  private constructor(address: RedisAddress, silentMsMax: Millis) {
+  private constructor(address: RedisAddress, silentMsMax: Millis, itemsMax: number | undefined) {
+    this.itemsMax = itemsMax
     this.address = address
     this.silentMsMax = silentMsMax
   }
 
-  /** `silentMsMax`: the longest wait for any byte of a reply. */
-  static async open(address: RedisAddress, silentMsMax: Millis = silentMsDefault): Promise<Pipe> {
-    const pipe = new Pipe(address, silentMsMax)
+  /** `silentMsMax` limits the wait for the next byte of a reply, and `itemsMax` the array items in one. */
+  static async open(
+    address: RedisAddress,
+    silentMsMax: Millis = silentMsDefault,
+    itemsMax?: number,
+  ): Promise<Pipe> {
+    const pipe = new Pipe(address, silentMsMax, itemsMax)
     await pipe.connect().catch((error: unknown) => {
       pipe.close()
       throw error
@@ -98,7 +109,7 @@ export class Pipe {
       const reason = `cannot connect to ${nameOf(this.address)}: ${failureOf(error)}`
       throw new RingspunError('server-unreachable', reason)
     })
-    const reader = new ReplyReader((reply) => this.take(reply))
+    const reader = new ReplyReader((reply) => this.take(reply), this.itemsMax)
     socket.on('data', (chunk) => {
       this.heardAt = now()
       try {
@@ -116,7 +127,7 @@ export class Pipe {
     if (database !== 0) greeting.unshift(['SELECT', String(database)])
     if (password !== '') greeting.unshift(username === '' ? ['AUTH', password] : ['AUTH', username, password])
     try {
-      await Promise.all(greeting.map((words) => this.send(words)))
+      await Promise.all(greeting.map((words) => this.send(words).catch(unlessPingIsForbidden)))
     } catch (error) {
       socket.destroy()
       const reason =
