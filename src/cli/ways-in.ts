@@ -21,8 +21,9 @@ import {
 import { Pipe } from '../load/targets/redis/pipe.js'
 import { aloneFolderOf } from '../processes/holder-folder.js'
 import { openShared } from '../processes/open.js'
+import { connectToOperator } from '../processes/reach-holder.js'
 import { type Reply, ReplyError } from '../server/resp/reply-reader.js'
-import { isDataDirectoryFree, ringFile } from '../storage/data-directory.js'
+import { ringFile } from '../storage/data-directory.js'
 import { readJson } from '../storage/json-files.js'
 import { type Arguments, choiceOption, integerOption, type Option, UsageError } from './arguments.js'
 import { parseReport, unexpectedReply } from './reply-shapes.js'
@@ -145,7 +146,7 @@ async function openServer(server: Server): Promise<WayIn> {
 async function openDirectory(holder: Server, dir: string, given: Arguments): Promise<WayIn> {
   const stored = readJson(join(dir, ringFile)) as { readonly ring?: { readonly copies?: number } } | undefined
   if (stored === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
-  const isClosed = isDataDirectoryFree(dir)
+  const isClosed = await isUnattended(dir)
   if (!isClosed) refuseClosedOptions(given)
   // An application has the directory open for itself alone.
   if (!isClosed && existsSync(aloneFolderOf(dir))) {
@@ -158,7 +159,8 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   // If this process starts the nodes, they must expect as many copies as the application wrote.
   const { copies } = stored.ring ?? {}
   const cluster = await openShared({
-    ...(isClosed && optionsOfClosed(dir, copies, given)),
+    // A running holder may exit at any moment, so the application's options are always passed.
+    ...applicationOptions(dir, copies, given),
     dir,
     shared: { lingerMs: 0 },
     log: logToStandardError,
@@ -176,7 +178,19 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   }
 }
 
-function optionsOfClosed(dir: string, copies: number | undefined, given: Arguments): ClusterOptions {
+/** The lock would not do: the holder of the previous command may still be shutting down. */
+async function isUnattended(dir: string): Promise<boolean> {
+  try {
+    const socket = await connectToOperator(dir)
+    socket.destroy()
+    return false
+  } catch (error) {
+    if ((error as Partial<RingspunError>).code === 'server-unreachable') return true
+    throw error
+  }
+}
+
+function applicationOptions(dir: string, copies: number | undefined, given: Arguments): ClusterOptions {
   const { memory, ...last } = lastOptionsOf(dir, copies)
   const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
   const valueBytesMax = integerOption(given, 'value-max', 1, limits.valueBytesMaxCeiling)
