@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { Worker } from 'node:worker_threads'
 import fc from 'fast-check'
 import { targets } from './targets.mjs'
 
@@ -22,7 +23,8 @@ const { values: options, positionals } = parseArgs({
 })
 
 const KiB = 1024
-const hangMs = 180_000
+/** One step that takes this much CPU time is a hang. Elapsed time would depend on the machine's load. */
+const hangCpuSeconds = 60
 /** Inputs grow by this factor. With a quadratic parser, the cost per byte would grow by the same factor. */
 const growth = 8
 const costGrowthMax = 3.5
@@ -61,8 +63,21 @@ function mutated({ sample, edits }) {
   }, binary(sample))
 }
 
+/** Returns the function that reports progress. A thread keeps watch, because a loop would block a timer. */
+function startWatchdog() {
+  const program = `
+    const seconds = () => process.cpuUsage().user / 1e6
+    let last = seconds()
+    require('node:worker_threads').parentPort.on('message', () => { last = seconds() })
+    setInterval(() => seconds() - last > ${hangCpuSeconds} && process.kill(process.pid, 'SIGKILL'), 1000)`
+  const worker = new Worker(program, { eval: true })
+  worker.unref()
+  return () => worker.postMessage(null)
+}
+
 /** Runs in the child process. */
 async function fuzz(target, folder) {
+  const reportProgress = startWatchdog()
   const totals = { inputs: 0, refused: 0, grown: 0, costGrowth: 0 }
   const run = async (bytes, chunkBytes, choice) => {
     const startedAt = cpuMs()
@@ -88,7 +103,7 @@ async function fuzz(target, folder) {
     writeFileSync(join(folder, 'input'), large)
     let [smallMs, largeMs, ratio] = [0, Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]
     for (let attempt = 0; attempt < 3 && ratio > costGrowthMax; attempt++) {
-      process.send('alive')
+      reportProgress()
       smallMs = Math.max(smallMs, await run(small, 4 * KiB, choice), measurableMs / growth)
       largeMs = Math.min(largeMs, await run(large, 4 * KiB, choice))
       ratio = largeMs / smallMs / growth
@@ -98,10 +113,6 @@ async function fuzz(target, folder) {
     totals.grown++
     totals.costGrowth = Math.max(totals.costGrowth, ratio)
   }
-  // Some paths are reached only below the size limits, and others only above them.
-  for (const parts of target.expensive)
-    for (const smallBytes of [120 * KiB, 1024 * KiB])
-      for (const choice of [0, 1]) await checkGrowth(parts, smallBytes, choice)
   const until = cpuMs() + 1000 * Number(options.seconds)
   for (let round = 0; cpuMs() < until; round++) {
     const cases = fc.sample(casesOf(target), { seed: Number(options.seed) * 1e6 + round, numRuns: 500 })
@@ -112,6 +123,10 @@ async function fuzz(target, folder) {
     const parts = [bytes.subarray(0, at), bytes.subarray(at, at + last.repeated.length), bytes.subarray(at)]
     await checkGrowth(parts, 32 * KiB, last.choice)
   }
+  // Some paths are reached only below the size limits, and others only above them.
+  for (const parts of target.expensive)
+    for (const smallBytes of [120 * KiB, 1024 * KiB])
+      for (const choice of [0, 1]) await checkGrowth(parts, smallBytes, choice)
   return { ...totals, cpuSeconds: cpuMs() / 1000 }
 }
 
@@ -120,15 +135,12 @@ function supervise(name) {
   const folder = mkdtempSync(join(tmpdir(), 'ringspun-fuzz-'))
   const args = [name, '--seconds', options.seconds, '--seed', options.seed, '--folder', folder]
   const child = fork(fileURLToPath(import.meta.url), args, { execArgv: ['--max-old-space-size=128'] })
-  const watchdog = setTimeout(() => child.kill('SIGKILL'), hangMs)
   let totals
   child.on('message', (message) => {
-    if (message === 'alive') watchdog.refresh()
-    else totals = message
+    totals = message
   })
   return new Promise((resolve) => {
     child.once('close', (code, signal) => {
-      clearTimeout(watchdog)
       if (totals === undefined) {
         console.log(
           `${name}: FAILED (${signal === 'SIGKILL' ? 'hang' : (signal ?? code)}); see ${folder}/input`,

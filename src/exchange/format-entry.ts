@@ -4,6 +4,7 @@
 // stands for bytes. It holds no clocks or contexts, because an import writes new versions.
 
 import { isUtf8 } from 'node:buffer'
+import { Malformed } from '../base/bytes.js'
 import { decodeValue } from '../client/values/codec.js'
 import type { Field } from '../types/map.js'
 import { codecs } from '../types/numbers.js'
@@ -26,6 +27,7 @@ export function lineOf(key: string, siblings: readonly Sibling[]): string {
 
 function versionJson(sibling: Sibling): { readonly [name: string]: Json } {
   const { expires } = sibling
+  if (Number.isNaN(new Date(expires).getTime())) throw new Malformed('the expiry is out of range')
   return { ...valueJson(sibling), ...(expires !== 0 && { expiresAt: new Date(expires).toISOString() }) }
 }
 
