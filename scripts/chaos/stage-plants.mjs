@@ -96,7 +96,7 @@ export const births = [
   at('memory is half taken over', 'buffer/adopt.js', 'recount', next, 1),
   at('before the log is read', 'runtime/restart/recover.js', 'restoreRedo', next, 1),
   at('after memory is taken over', 'runtime/restart/recover.js', 'lossesOf', next, 1),
-  at('the new incarnation is on disk', 'runtime/restart/recover.js', 'treesOf', next, 1),
+  at('the new incarnation is on disk', 'runtime/restart/recover.js', 'summariesOf', next, 1),
   at('before the first turn', thread, 'NodeThread.run', next, 1),
 ]
 
