@@ -29,7 +29,7 @@ async function hurt(name, nodes, cycles, act) {
     await cluster.close()
     tally.written += load.written
     tally.words.push(`puts that failed: ${JSON.stringify(load.errors)}`)
-    tally.strange.push(...lines.filter((line) => line.includes('damaged')))
+    tally.strange.push(...lines.filter((line) => /damaged|corrupt/.test(line)))
   }
   return tally.done()
 }

@@ -65,9 +65,7 @@ function notesOf(report: LoadReport): string[] {
   }
   if (processor.clients !== undefined) {
     const all = report.target.startsWith('cluster') ? `, ${processor.process.toFixed(1)} with the nodes` : ''
-    lines.push(
-      `an operation takes ${processor.clients.toFixed(2)} µs of processor time in client threads${all}`,
-    )
+    lines.push(`an operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
   }
   if (unsent > 0) lines.push(`${unsent.toLocaleString('en-US')} operations were due and never sent`)
   if (lateness !== undefined) {
@@ -82,7 +80,7 @@ function notesOf(report: LoadReport): string[] {
   if (check !== undefined) lines.push(checkLine(check))
   if (check !== undefined && check.crowded > 0) {
     const keys = check.crowded.toLocaleString('en-US')
-    lines.push(`${keys} more keys had too many writes at once: the check is only whether they exist`)
+    lines.push(`${keys} more keys had too many writes at once: only their existence was checked`)
   }
   if (check !== undefined && check.overwritten > 0) {
     const keys = check.overwritten.toLocaleString('en-US')
@@ -172,7 +170,7 @@ export class LoadProgress {
   /** The phases that have no rows. A workload may have fewer initial keys than it was given, or none. */
   showPhase(target: number, phase: Phase, keys: number): void {
     if (phase === 'measure') return
-    const shown = phase === 'write' ? `writes up to ${perSecond(keys)} keys` : 'reads back what was written'
+    const shown = phase === 'write' ? `writes up to ${perSecond(keys)} keys` : 'verifying the written keys'
     this.say(this.targets.length === 1 ? shown : `${this.targets[target]}  ${shown}`)
   }
 

@@ -22,25 +22,30 @@ import { clearProgress, print, printJson, showProgress } from './output.js'
 import { renderReport } from './tune-report.js'
 
 const options: readonly Option[] = [
-  { name: 'p99.9', value: 'TIME', help: '99.9 % of reads, and of writes, take no longer: 5ms' },
+  { name: 'p99.9', value: 'TIME', help: 'target p99.9 latency of reads and of writes, such as 5ms' },
   {
     name: 'stale',
     value: 'SHARE@TIME',
-    help: 'at most this share of reads misses a write that was acknowledged so long before: 0.1%@10ms',
+    help: 'largest share of reads that may miss a write acknowledged TIME earlier, such as 0.1%@10ms',
   },
-  { name: 'survive', value: 'F', help: 'reads and writes go on while F nodes are down', default: '1' },
+  {
+    name: 'survive',
+    value: 'F',
+    help: 'reads and writes must stay available while F nodes are down',
+    default: '1',
+  },
   { name: 'nodes', value: 'K', help: 'nodes of the measured cluster', default: 'cores, 3 to 16' },
   {
     name: 'conflicts',
     value: 'MODE',
-    help: 'what concurrent writes do: siblings or last-write-wins',
+    help: 'conflict resolution: siblings or last-write-wins',
     default: 'last-write-wins',
   },
   {
     name: 'dir',
     value: 'DIR',
     help: 'measure the disk of this directory',
-    default: 'that for temporary files',
+    default: 'the temporary directory',
   },
   { name: 'seconds', value: 'S', help: 'how long to measure, 1 to 600', default: '20' },
   { name: 'json', help: 'print JSON, with every setting' },
@@ -48,9 +53,9 @@ const options: readonly Option[] = [
 
 const help = `Usage: ringspun tune [--p99.9 TIME] [--stale SHARE@TIME] [--survive F] [OPTIONS]
 
-Recommends n, r, w and dw. It measures a cluster of its own on this machine, predicts latency, staleness and
-availability of every setting, and then measures the staleness that it predicted. It makes a directory in DIR for the
-time of the measurement, and reads and writes no other data.
+Recommends n, r, w and dw. It measures a temporary cluster on this machine, predicts latency, staleness and
+availability of every setting, and then measures the staleness that it predicted. It creates a temporary directory in
+DIR and touches no other data.
 
 Options:
 ${optionLines(options)}
@@ -58,7 +63,7 @@ ${optionLines(options)}
 Example:
   ringspun tune --p99.9 5ms --stale 0.1%@10ms --survive 1
 
-Exit codes: 0 a setting meets the wishes; 1 none does, or a read missed a write although r + w > n; 64 wrong options.`
+Exit codes: 0 a setting meets the targets; 1 none does, or a read missed a write although r + w > n; 64 invalid options.`
 
 const secondsDefault = 20
 
@@ -104,7 +109,7 @@ async function makeDirectory(parent: string): Promise<string> {
   if (found?.isDirectory() !== true)
     throw new UsageError(`--dir must be a directory that exists, got ${parent}`)
   if (existsSync(join(parent, 'ringspun.json')) || existsSync(join(parent, 'owner.json')))
-    throw new UsageError(`${parent} holds the data of a cluster: give --dir the directory around it`)
+    throw new UsageError(`${parent} holds the data of a cluster: pass its parent directory as --dir`)
   try {
     return await mkdtemp(join(parent, 'ringspun-tune-'))
   } catch (error) {

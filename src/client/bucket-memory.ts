@@ -34,12 +34,12 @@ export function checkMemories(
   }
   const max = Math.floor(total * shareMax)
   if (sum > max) {
-    const reason = `the buckets with a memory of their own would take ${sum} bytes, and may take ${max}: three quarters of the memory of all nodes. Raise the option memory of Cluster.open, or lower one of theirs`
+    const reason = `the memory limits of all buckets add up to ${sum} bytes, but at most ${max} are allowed (three quarters of the memory of all nodes). Raise the memory option of Cluster.open, or lower a bucket's limit`
     throw new RingspunError('option-invalid', reason, { option: 'memory', max })
   }
   const limit = limits.bucketsWithMemoryMax
   if (count <= limit) return
-  const reason = `${limit} buckets have a memory of their own, and more are not possible: leave it out`
+  const reason = `at most ${limit} buckets can have their own memory limit: omit the memory option`
   throw new RingspunError('option-invalid', reason, { option: 'memory', limit })
 }
 

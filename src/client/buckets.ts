@@ -269,7 +269,7 @@ export class Buckets {
       const wanted = properties[option]
       if (wanted === undefined || wanted === (option === 'exact' ? exact : known[option])) continue
       const how = exact ? 'is exact' : 'was used before, and is not exact'
-      const reason = `bucket ${name} ${how}: ${option} cannot change any more. Use another name`
+      const reason = `bucket ${name} ${how}: ${option} can no longer be changed. Use another bucket name`
       throw new RingspunError('option-invalid', reason, { option })
     }
   }
@@ -281,7 +281,7 @@ export class Buckets {
     if (this.settings.home === undefined)
       reason = `bucket ${name} can have a home only in a cluster that has one: set the option home of Cluster.open`
     else if (homed.length >= limits.homedBucketsMax && !homed.includes(name))
-      reason = `bucket ${name} can have no home: ${homed.length} buckets have one already`
+      reason = `bucket ${name} cannot have a home: the limit of ${homed.length} such buckets is reached`
     if (reason !== undefined) throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 
@@ -362,7 +362,7 @@ function readBuckets(directory: DataDirectory): Readonly<Record<string, StoredBu
   if (stored === undefined) {
     if (!directory.identity.needs.includes(generationsFeature)) return {}
     const { path: dir } = directory
-    const reason = `${dir} has no ${file}, which says what was cleared: restore it from a backup`
+    const reason = `${dir} has no ${file}, which records the cleared buckets: restore it from a backup`
     throw new RingspunError('data-dir-invalid', reason, { dir })
   }
   const isRecord = (value: unknown) => typeof value === 'object' && value !== null && !Array.isArray(value)
@@ -370,7 +370,7 @@ function readBuckets(directory: DataDirectory): Readonly<Record<string, StoredBu
   for (const name of Object.keys(stored as object)) {
     if (isStoredName(name) || name === everyBucket) continue
     if (!isReservedName(name)) throw damaged(directory, '')
-    const reason = `${directory.path}/${file} has the bucket ${name}, which a later version of ringspun made`
+    const reason = `${directory.path}/${file} has the bucket ${name}, which a later version of ringspun created`
     throw new RingspunError('data-dir-format', reason, { bucket: name })
   }
   return stored as Readonly<Record<string, StoredBucket>>

@@ -69,7 +69,7 @@ export function explainPage<R extends { readonly entries: readonly unknown[] }>(
     await notes.begin()
     const page = await run(core)
     notes.remarks.push(
-      'the nodes propose keys from their sorted lists, and each is read as by a get',
+      'the nodes supply candidate keys from their sorted lists, and a get confirms each one',
       `the page has ${page.entries.length} entries: deleted and changed ones are left out`,
     )
     return page
@@ -100,10 +100,10 @@ export async function explainLoad<T>(
   const none =
     'the cache had no value: it was not loaded yet, has expired, or was invalidated, deleted or evicted'
   const had = before && `the cache had a ${before.state} value, ${Math.round(before.ageMs)} ms old`
-  let loading = before?.state === 'fresh' ? 'no loader ran' : 'the loader of another call has made the value'
+  let loading = before?.state === 'fresh' ? 'no loader ran' : 'the loader of another call produced the value'
   const noted: Loader<T> = async (given) => {
     const since = now()
-    loading = 'the loader of this call runs on'
+    loading = 'the loader of this call is still running'
     try {
       return await load(given)
     } finally {
@@ -240,11 +240,11 @@ function inMemory(core: ClusterCore, bucket: string, words: KeyWords): string {
   const found = core.shared.read(words, n, r)
   if (found !== undefined)
     return `an ordinary get reads this from the shared memory of ${r} nodes, without a message`
-  return `an ordinary get goes by messages too: fewer than ${r} nodes have the same in memory and lack no write`
+  return `an ordinary get also sends messages: fewer than ${r} up-to-date nodes have identical copies in memory`
 }
 
 const holderRole = 'should hold the key'
-const fallbackRole = 'takes its writes while one of them is away'
+const fallbackRole = 'is a fallback while a primary is down'
 const rangeRole = 'lists the keys that it holds'
 
 /** Pairs each message with its answer. Both were noted by their sender and by their receiver. */
@@ -305,7 +305,7 @@ function story({
     partition === undefined ? 'all partitions:' : `partition ${partition}, in the order of the ring:`,
     ...nodes.map(
       ({ node, role, state, isSilent }) =>
-        `  node ${node} ${role}, and is ${state}${isSilent ? '; it was silent, so its part of the story is missing' : ''}`,
+        `  node ${node} ${role}, and is ${state}${isSilent ? '; it did not respond, so its part of the trace is missing' : ''}`,
     ),
     '',
     exchanges.length === 0 ? 'no message was sent' : 'messages, in milliseconds since the request was sent:',
@@ -315,7 +315,9 @@ function story({
       ({ nodes: holders, ...version }, index) =>
         `  ${new Date(version.writtenAt).toISOString()} ${stateOf(version)}, write ${version.id}, ${index === 0 ? 'the latest, ' : ''}on ${holders.join(', ')}`,
     ),
-    ...(decisions.length === 0 ? [] : ['', 'decided meanwhile:', ...decisions.map((line) => `  ${line}`)]),
+    ...(decisions.length === 0
+      ? []
+      : ['', 'decisions during the request:', ...decisions.map((line) => `  ${line}`)]),
   ]
     .map(printable)
     .join('\n')

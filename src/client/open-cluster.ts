@@ -83,7 +83,7 @@ export async function openCluster(
     if (directory !== undefined) recordOptions(directory, options)
     if (directory !== undefined)
       watchDirectory(directory, (error) => {
-        asked.log('error', `${error.message}: no request is served any more`)
+        asked.log('error', `${error.message}: all further requests are refused`)
         cluster.loseDirectory(error)
       })
     return cluster

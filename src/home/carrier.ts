@@ -189,7 +189,7 @@ export class Carrier {
       lastError: isRecent
         ? lastError.text
         : large &&
-          `the home does not take objects of this size: ${sending.tooLarge.size} keys, one of them ${shown(large)}`,
+          `the home does not accept objects of this size: ${sending.tooLarge.size} keys, one of them ${shown(large)}`,
     }
   }
 

@@ -1,5 +1,5 @@
 // The contact of this host with its home. It begins by a meeting, and goes on with a watch and a beat every second. When beats do not come
-// back by the watch, the connection was lost, or the home was set back, the contact begins anew: watches are known to die without a word.
+// back by the watch, the connection was lost, or the home was rolled back, the contact begins anew: watches are known to die without a word.
 //
 //     phase:  closed or opening                  open                 caught-up
 //             join --> meet --> open a watch --> beat each second --> own beat comes back --> beat each second
@@ -234,8 +234,8 @@ export class Contact {
     // Beats of other hosts may still be told when the home refuses those of this host. Entries come before a later beat, and may be many.
     const heardAt = this.phase === 'caught-up' ? Math.max(this.heardUntil, this.entryAt) : this.toldAt
     if (now - Math.max(heardAt, this.fullUntil) > silentMsMax)
-      throw new Error('the watch of the home is silent')
-    if (this.refusals > refusalsMax) throw new Error('the home refuses the beats of this host')
+      throw new Error('the watch on the home has stopped delivering changes')
+    if (this.refusals > refusalsMax) throw new Error('the home refuses the heartbeats of this host')
     const { homeTime } = this
     if (homeTime !== undefined && hearing.comparing === undefined && this.isCompareDue(homeTime))
       this.ending ??= 'closed'
@@ -325,7 +325,7 @@ export class Contact {
     else
       log(
         'warn',
-        `the clock of this host is ${Math.abs(this.clockSkewMs)} ms ${skew > 0 ? 'ahead of' : 'behind'} that of the home: set it, because the last write wins by the clock`,
+        `the clock of this host is ${Math.abs(this.clockSkewMs)} ms ${skew > 0 ? 'ahead of' : 'behind'} the home's clock: synchronize it, because last-write-wins compares timestamps`,
       )
   }
 

@@ -75,7 +75,7 @@ export class Hearing {
     const { exchange, pauses, random, failed } = this.parts
     const came = readEntry(entry.bytes)
     if (came === undefined) {
-      failed(new Error(`the home has a damaged entry, with revision ${entry.revision}`))
+      failed(new Error(`the home has a corrupt entry, with revision ${entry.revision}`))
       return merged()
     }
     this.note(name, entry.revision, came.key, deathOf(came.object))

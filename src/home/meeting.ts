@@ -44,7 +44,7 @@ export async function meet(
     const answer = await answered(clock, 'a beat', () => home.beat(text(isLost), expected))
     if (answer !== 'changed') {
       const told = await nextBeat(parts, answer - 1)
-      if (told === undefined) throw new Error('the watch of the home is silent')
+      if (told === undefined) throw new Error('the watch on the home has stopped delivering changes')
       const { revision, at } = told
       return { revision, at, isSetBack: isLost || answer <= latest, isOldDirectory }
     }
@@ -196,7 +196,7 @@ async function meetFirst(parts: CarrierParts): Promise<Identity> {
       const found = await identityOf(parts, proposed, until - clock.now(), patienceMs)
       if (found.set === proposed.set || join || !(await hasKeys(local)) || !(await hasEntries(home, clock)))
         return found
-      throw mismatch('both the data directory and the home have data, and have never met')
+      throw mismatch('both the data directory and the home have data, and they have never been connected')
     } catch (error) {
       if (error instanceof RingspunError) throw error
       await pauses.for(backOff(failures, 50, 1_000, random))

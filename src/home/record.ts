@@ -83,7 +83,7 @@ export function parseHostText(text: string): HostRecord {
   const isLater = isCount(made) && made > format
   const reason = isLater
     ? 'a later version of ringspun has written the record of this host in its home: use that version'
-    : 'the record of this host in its home is damaged: delete the file, and open the cluster once with `join: true` in the settings of the home'
+    : 'the record of this host in its home is corrupt: delete the file, and open the cluster once with `join: true` in the settings of the home'
   throw new RingspunError('data-dir-invalid', reason)
 }
 

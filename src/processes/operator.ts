@@ -40,7 +40,7 @@ export class Operator {
     try {
       this.load().serve(socket)
     } catch (error) {
-      this.log('warn', `the commands of operators are not available: ${(error as Error).message}`)
+      this.log('warn', `operator commands are not available: ${(error as Error).message}`)
       socket.destroy()
     }
   }
@@ -49,7 +49,7 @@ export class Operator {
     try {
       this.load().showPage(port)
     } catch (error) {
-      this.log('warn', `the live page is not available: ${(error as Error).message}`)
+      this.log('warn', `the dashboard is not available: ${(error as Error).message}`)
     }
   }
 

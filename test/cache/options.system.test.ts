@@ -60,7 +60,7 @@ test('a thread without the tier of a cache is refused, and reads', async () => {
       code: 'option-invalid',
     })
   const [{ error }] = (await caller.ask()) as [{ error: { message: string } }]
-  expect(error.message).toContain('give this thread a tier of its own')
+  expect(error.message).toContain('give this thread its own tier')
   // Memory cannot tell in the first moment of a thread.
   let hit: unknown
   while (hit === undefined) hit = await caller.do('peek')

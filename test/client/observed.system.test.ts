@@ -143,6 +143,6 @@ test('the status tells what the nodes have decided, and why', async () => {
   const decisions = () => (cluster.status({ verbose: true }).decisions ?? []).map(({ text }) => text)
   cluster.faults.kill(2)
   await vi.waitFor(() => expect(decisions()).toContain('node 2 is up, start 2'), 10_000)
-  expect(decisions()).toContainEqual(expect.stringMatching(/^node 2 is down, and begins again in \d+ ms: ./))
+  expect(decisions()).toContainEqual(expect.stringMatching(/^node 2 is down, and restarts in \d+ ms: ./))
   expect(cluster.status()).not.toHaveProperty('decisions')
 })

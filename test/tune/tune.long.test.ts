@@ -30,7 +30,7 @@ describe('tune', () => {
     expectRefused(
       ringspun('tune', '--dir', dir),
       64,
-      'holds the data of a cluster: give --dir the directory around it',
+      'holds the data of a cluster: pass its parent directory as --dir',
     )
     expect(readdirSync(dir)).toEqual(['ringspun.json'])
   })

@@ -155,7 +155,7 @@ function changeOwners(state: ClaimantState, message: ChangeOwners, turn: Turn): 
   const { ring } = state
   if (ring === undefined || ring.change !== undefined || state.persisting !== undefined) return
   const next = beginChange(ring, Uint16Array.from(message.owners), message.copies)
-  turn.note(`the ring changes from epoch ${ring.epoch} on: its nodes, weights or copies are others`)
+  turn.note(`the ring changes from epoch ${ring.epoch} on: its nodes, weights or replica count differ`)
   persistRing(state, next, turn)
   arm(state, turn)
 }
@@ -298,7 +298,7 @@ function reasonToWait(
   }
   if (state.nodes[receiver]?.state !== 'up') return `node ${receiver}, the receiver, is not up`
   if (!isLost(state, giver) && state.nodes[giver]?.state !== 'up')
-    return `node ${giver}, the giver, is not up`
+    return `node ${giver}, the source, is not up`
   // As a former giver it still relays requests to its own receiver, which may be the giver of this transfer.
   const isFormerGiver = state.drops.some((drop) => drop.node === receiver && drop.partition === partition)
   if (isFormerGiver) return `node ${receiver} has not dropped its former copy of the partition yet`

@@ -99,7 +99,7 @@ function nodeExited(state: SupervisorState, message: NodeExited, turn: Turn): vo
   } else life.state = 'down'
   // Random, so that nodes which ended for the same reason do not restart together.
   const delay = Math.round(wait * (0.5 + turn.random() / 2))
-  turn.note(`node ${message.node} is ${life.state}, and begins again in ${delay} ms: ${message.reason}`)
+  turn.note(`node ${message.node} is ${life.state}, and restarts in ${delay} ms: ${message.reason}`)
   turn.after(delay, singleAddress('supervisor', supervisorThread), {
     type: 'restart-due',
     node: message.node,

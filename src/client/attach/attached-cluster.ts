@@ -97,7 +97,7 @@ export async function attach(handle: unknown): Promise<AttachedCluster> {
   if (thread === ownThreadId) {
     throw new RingspunError(
       'handle-invalid',
-      'this thread has opened the cluster itself: use what Cluster.open returned',
+      'this thread opened the cluster itself: use the object that Cluster.open returned',
     )
   }
   const port = await call(thread, name, {})

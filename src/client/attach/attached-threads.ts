@@ -100,7 +100,7 @@ export class AttachedThreads {
       const limit = limits.clientsMax
       send(port, {
         type: 'refused',
-        reason: `${limit} threads are attached already, and more are not possible`,
+        reason: `the limit of ${limit} attached threads is reached`,
         limit,
       })
       // The attaching thread closes the port: closed here, the refusal could be lost. A socket notices its end only while it is read.

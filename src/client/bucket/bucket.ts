@@ -68,7 +68,7 @@ export class ClusterBucket<T> implements Bucket<T> {
     this.declared = checkIndexes(options.indexes ?? {})
     this.types = new TypedKeys(core, name, this.codec, isOrdered)
     if (options.merge !== undefined && this.properties.conflicts === 'last-write-wins') {
-      const reason = `merge needs siblings, and bucket ${name} keeps the last write: set conflicts 'siblings' too`
+      const reason = `merge needs siblings, but bucket ${name} uses last-write-wins: also set conflicts: 'siblings'`
       throw new RingspunError('option-invalid', reason, { option: 'merge' })
     }
     this.reads = new BucketReads(this, core)

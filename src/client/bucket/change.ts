@@ -113,6 +113,6 @@ function checkInstant(at: unknown): Millis {
   if (typeof at === 'number' && at >= expiresMin && at <= expiresMax) return Math.ceil(at)
   const isSeconds = typeof at === 'number' && at * 1000 >= expiresMin && at * 1000 <= expiresMax
   const hint = isSeconds ? ', which looks like seconds' : ''
-  const reason = `the expiry must be an instant in milliseconds since 1970, up to the year 9999, got ${describe(at)}${hint}`
+  const reason = `the expiry must be a timestamp in milliseconds since 1970, up to the year 9999, got ${describe(at)}${hint}`
   throw new RingspunError('expiry-invalid', reason)
 }

@@ -79,7 +79,7 @@ function openAt<T>(
       core.requests.check(undefined)
       const link = tables.tiers.get(name) as TierLink<T> | undefined
       if (link !== undefined || !settings.hasTier) return link
-      const reason = `another thread has opened the cache ${name} with a tier, which cannot pass between threads: give this thread a tier of its own, by cluster.cache('${name}', { tier })`
+      const reason = `another thread has opened the cache ${name} with a tier, which cannot be passed between threads: give this thread its own tier with cluster.cache('${name}', { tier })`
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     },
     wholes: [wholeSlot(`${name}\0`)],

@@ -99,7 +99,7 @@ export class HomeWaits {
       throw new RingspunError('option-unknown', reason, { option: 'home' })
     }
     if (core.propertiesOf(bucket).home !== 'all') {
-      const reason = `bucket ${bucket} has no home: give it one by cluster.bucket('${bucket}', { home: 'all' })`
+      const reason = `bucket ${bucket} has no home: give it one with cluster.bucket('${bucket}', { home: 'all' })`
       throw new RingspunError('option-invalid', reason, { option: 'home' })
     }
     this.name = bucket

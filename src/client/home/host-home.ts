@@ -180,7 +180,7 @@ export class HostHome implements HomeLink {
   async close(): Promise<void> {
     clearInterval(this.telling)
     await this.carrier?.close(closeMsMax).catch((error: Error) => {
-      this.log('warn', `the home ${this.settings.name} was not left in order: ${error.message}`)
+      this.log('warn', `the home ${this.settings.name} was not disconnected cleanly: ${error.message}`)
     })
     this.isClosed = true
   }

@@ -141,7 +141,7 @@ export class ClusterCopies implements LocalCopies {
     else if (!this.isHomed(bucket))
       reason = "it has no home on this host. To share it, give it home: 'all' here, too"
     if (reason === undefined) return cluster.core.propertiesOf(bucket)
-    throw new RingspunError('option-invalid', `bucket ${bucket} takes nothing from other hosts: ${reason}`, {
+    throw new RingspunError('option-invalid', `bucket ${bucket} ignores writes from other hosts: ${reason}`, {
       bucket,
     })
   }

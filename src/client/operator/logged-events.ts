@@ -19,13 +19,13 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
         `node ${node} is responsive again: its event loop was blocked for ${Math.round(silentMs)} ms`,
       ),
     setAside: (node, path) => {
-      const what = `the store of node ${node} is damaged and was moved to ${path}`
+      const what = `the store of node ${node} is corrupt and was moved to ${path}`
       log('error', `${what}; the node copies its data from the other nodes`)
     },
     storeKept: (node, reason) =>
-      log('error', `the store of node ${node} is damaged and was left as it is: ${reason}`),
+      log('error', `the store of node ${node} is corrupt and was left as it is: ${reason}`),
     hintsLost: (node, count) => {
-      const what = `node ${node} has refused, dropped or found damaged ${count} hints`
+      const what = `node ${node} has lost ${count} hints (refused, dropped or corrupt)`
       log('warn', `${what}; anti-entropy repairs the replicas that miss these writes`)
     },
   }

@@ -79,8 +79,8 @@ const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refus
 /** Why an operation on a counter, map or set was refused. `number` is the value of the key or field. */
 const refusals: Readonly<Record<string, (number: unknown) => string>> = {
   'wrong-type': () => 'the key holds a different type',
-  'not-a-number': () => 'it holds no whole number',
-  'not-a-decimal': () => 'it holds no number',
+  'not-a-number': () => 'its value is not an integer',
+  'not-a-decimal': () => 'its value is not a number',
   overflow: (number) => `the number is ${String(number)}, and would not fit 64 bits`,
   'too-long': (number) => `the value would have ${String(number)} bytes, more than \`valueBytesMax\``,
   'out-of-bounds': (number) => `the number is ${String(number)}, and would leave its bounds (min, max)`,
@@ -90,7 +90,7 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
   const refusal = refusals[String(refused)]
   if (refusal !== undefined) return refusal(number)
   if (code === 'condition-failed') {
-    if (cleared === true) return 'the bucket was cleared meanwhile'
+    if (cleared === true) return 'the bucket was cleared during the request'
     if (changed === true) return 'the key has changed since the context was read'
     if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
   }

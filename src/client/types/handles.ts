@@ -28,7 +28,7 @@ const addShape = {
   min: integer(-safeMax, safeMax),
   max: integer(-safeMax, safeMax),
   id: such(
-    `text of at most ${idBytesMax} bytes`,
+    `a string of at most ${idBytesMax} bytes`,
     (id) => typeof id === 'string' && Buffer.byteLength(id) <= idBytesMax,
   ),
 }

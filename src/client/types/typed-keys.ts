@@ -99,7 +99,7 @@ export class TypedKeys {
   /** Entries of a counter, map or set are numbered by node, and nodes of two hosts have the same numbers. */
   private checkHome({ action }: Operation): void {
     if (this.properties.home !== 'all' || textActions.includes(action)) return
-    const reason = `bucket ${this.name} has a home, and no counters, maps and sets: use a bucket without a home for them`
+    const reason = `bucket ${this.name} has a home, so it does not support counters, maps or sets: use a bucket without a home`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 

@@ -192,7 +192,8 @@ export class ClientEvents {
     // The news that nodes have begun comes a moment after they have.
     const known = this.follower.runningNodes
     const node = nodeOfChannel(channel, known.length > 0 ? known : (this.ports.aliveNodes?.() ?? known))
-    if (node === undefined) throw new RingspunError('unavailable', 'no node runs that could take the message')
+    if (node === undefined)
+      throw new RingspunError('unavailable', 'no node is running that could accept the message')
     return singleAddress('host', node)
   }
 

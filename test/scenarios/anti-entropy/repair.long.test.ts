@@ -183,7 +183,7 @@ describe('hints, for an operator', () => {
     await until('they are gone', () => cluster.status().nodes.every(({ hints }) => hints === 0))
     expect(cluster.status().nodes.some(({ hintsLost }) => hintsLost > 0)).toBe(true)
     await until('the log says so', () =>
-      lines.some((line) => line.includes('has refused, dropped or found damaged')),
+      lines.some((line) => line.includes('hints (refused, dropped or corrupt)')),
     )
     await cluster.admin.repair()
     expect(await cluster.verify()).toMatchObject({ equal: true })

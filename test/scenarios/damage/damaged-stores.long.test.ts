@@ -50,7 +50,7 @@ test('a table is damaged while the cluster runs: the node gets a new store, and 
   })
   while (!(await cluster.verify()).equal);
   expect(tablesIn(join(dir, 'node-1', 'objects.damaged-1'))).toContain(table)
-  expect(said.join('\n')).toContain('the store of node 1 is damaged and was moved to')
+  expect(said.join('\n')).toContain('the store of node 1 is corrupt and was moved to')
   const found = await cluster.bucket('kept').getMany(keys, { r: 3 })
   expect(found.filter(({ values }) => values.length === 1)).toHaveLength(keys.length)
 })
@@ -62,7 +62,7 @@ test('a damaged store stays where it is when it has objects that are on no other
   const cluster = await openCluster({ dir, log: (level, text) => said.push(`${level}: ${text}`) })
   expect((await cluster.verify()).missing).toBeGreaterThan(0)
   const kept =
-    'error: the store of node 1 is damaged and was left as it is: the node has objects that are on no other node'
+    'error: the store of node 1 is corrupt and was left as it is: the node has objects that are on no other node'
   await until('the log says so', () => said.includes(kept))
   // The damage is found again and again, and logged once.
   await cluster.verify()
