@@ -1,7 +1,7 @@
 // The contents of backup frames (frames.ts): the head, the buckets, and objects in their stored encoding.
 //
-// Invariant: an object's checksum is seeded with the hash of its key. Objects and contexts are therefore valid
-// only in a cluster that uses the hash function and the seed from the head.
+// Invariant: an object's checksum is seeded with the hash of its key. Objects and contexts are therefore
+// valid only in a cluster that uses the hash function and the seed from the head.
 
 import { Malformed, onlyMalformed, Reader, Writer } from '../base/bytes.js'
 import { limits } from '../base/limits.js'

@@ -49,7 +49,7 @@ export function checkDestination(dir: string, ownEntry?: string): void {
   })
 }
 
-/** `dir` is an absolute path. Creating the stage is atomic, so only one of two concurrent restores gets it. */
+/** `dir` is an absolute path. Creating the stage is atomic, so it excludes a concurrent restore. */
 export function createStage(dir: string): Stage {
   const isInside = existsSync(dir)
   const path = isInside ? join(dir, stageName) : `${dir}.part`

@@ -127,7 +127,7 @@ export function concernsLine(error: unknown): error is RingspunError {
   return /^(import|key|value|expiry|number|option)-/.test(code) || code === 'too-many-siblings'
 }
 
-/** Resolves with whether the key had a value. The old value is read through `raw`, which does not decode it. */
+/** Resolves with whether the key had a value. Reading through `raw` avoids decoding the old value. */
 async function replace(
   { decoded, raw }: Readonly<Record<'decoded' | 'raw', ClusterBucket<unknown>>>,
   key: Buffer,

@@ -1,8 +1,8 @@
 // Parses the replies of a Redis server (RESP2), for the load generator and the command line.
 //
-// Invariants: the replies do not depend on how the bytes are divided into chunks. Time is linear in the input,
-// because a partly received array is resumed and not parsed again. A declared length takes no memory before
-// its bytes arrive. After an error, the stream cannot be parsed any further.
+// Invariants: the replies do not depend on how the bytes are divided into chunks. Time is linear in the
+// input, because a partly received array is resumed and not parsed again. A declared length takes no memory
+// before its bytes arrive. After an error, the stream cannot be parsed any further.
 
 import { type ErrorCode, errorTable, isErrorCode, type Outcome } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
