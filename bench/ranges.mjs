@@ -1,7 +1,8 @@
-// What do ranges cost, and what do their lists cost the writers? Fills a bucket with `--objects` keys (default a million) on three nodes with
-// a directory. Then, by turns: a page of a range and one of a scan; puts into buckets without lists, with a list of keys and with an index.
-// Then the latency of puts while lists are full, `--looks` ranges by eight writers that look for their last put (default 100,000), and how long
-// the first range waits after a restart, while gets go on. Processor time is that of all threads of the process.
+// What do ranges cost, and what do indexes cost the writers? Fills a bucket with `--objects` keys (default a
+// million) on three nodes with a directory, and builds its key order. It then alternates pages of ranges and
+// scans, and puts into buckets with no list, a key order and an index, including their flush. It also measures
+// the latency of puts, checks that eight writers find their last put (`--looks` ranges, default 100,000), and
+// times the first range after a restart. `--memory` is in MiB. CPU time covers all threads of the process.
 
 import { Cluster } from '../dist/index.js'
 import { diskDirectory, flushed, median, offer, table } from './tools.mjs'
@@ -21,7 +22,7 @@ export async function run({ seconds, options }) {
   const objects = Number(options.objects ?? 1_000_000)
   const { dir, remove } = diskDirectory(options.dir)
   const settings = { dir, nodes: 3, dw: 0, conflicts: 'last-write-wins', log: () => {} }
-  const memory = Math.min(4095, Math.max(256, Math.ceil(objects / 2000))) * 2 ** 20
+  const memory = Number(options.memory ?? Math.min(4095, Math.max(256, Math.ceil(objects / 2000)))) * 2 ** 20
   const open = async () => {
     const cluster = await Cluster.open({ ...settings, memory })
     return { cluster, orders: cluster.bucket('orders', { indexes }) }
@@ -82,7 +83,7 @@ async function byTurns(contestants, rounds, count) {
     ms: median(ms),
     cpu: median(cpu),
   }))
-  table(results.map(({ name, ms, cpu }) => ({ name, ms: ms.toFixed(4), 'processor ms': cpu.toFixed(4) })))
+  table(results.map(({ name, ms, cpu }) => ({ name, ms: ms.toFixed(4), 'CPU ms': cpu.toFixed(4) })))
   console.log()
   return results
 }
@@ -112,11 +113,11 @@ async function puts(cluster) {
   const plain = cluster.bucket('plain')
   const keyed = cluster.bucket('keyed')
   const indexed = cluster.bucket('indexed', { indexes })
-  const fill = (bucket) => (round, count) =>
-    bucket.putMany(
-      Array.from({ length: count }, (_, i) => [keyOf(round * count + i), orderOf(i)]),
-      { w: 3 },
-    )
+  const fill = (bucket) => async (round, count) => {
+    const entries = Array.from({ length: count }, (_, i) => [keyOf(round * count + i), orderOf(i)])
+    await bucket.putMany(entries, { w: 3, timeout: patientMs })
+    await flushed(cluster)
+  }
   await keyed.range()
   await indexed.range(ofCustomer(1))
   return byTurns(

@@ -47,10 +47,12 @@ export type RareBranch =
   | 'hint-refused'
   /** Hinted handoff delivers one hint at a time. */
   | 'hint-alone'
-  /** A page of catching up or handoff has one row. */
+  /** A page of catching up, of handoff or of a sorted list has one row. */
   | 'page-of-one'
   /** A sync lists the leaves that differ in full, as if they had no recently written keys. */
   | 'recent-keys-unknown'
+  /** A node unloads its sorted lists as if they exceeded their cache. */
+  | 'lists-unloaded'
   /** A replica answers that its copy is unreadable. */
   | 'fetch-unreadable'
   /** A reaper puts off a dead object although all nodes agree. */

@@ -120,10 +120,12 @@ export const limits = {
   /** Length of the string prefix that an index sorts by. Strings with the same prefix are ordered by key. */
   indexedTextBytesMax: KiB,
   /**
-   * Maximum memory for the sorted lists that serve ranges on one node. A range over a list that does not fit
-   * fails, but writes continue.
+   * Maximum heap on one node for index entries that are not on disk: those of memory-only buckets, and of a
+   * cluster without a directory. A range over an index that does not fit fails, but writes continue.
    */
   sortedBytesMax: 512 * MiB,
+  /** Maximum heap on one node for caching the index entries on disk; at most a quarter of `memory`. */
+  listCacheBytesMax: 64 * MiB,
   /** Maximum number of events queued for one watch or subscription until the application consumes them. */
   eventsWaitingMax: 16_384,
   /** Maximum number of attempts of one `update`, unless its `tries` option changes it. */

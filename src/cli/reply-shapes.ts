@@ -31,7 +31,7 @@ function record(numbers: string, others: Readonly<Record<string, Check>> = {}): 
 const node = record(
   `node generation partitions objects bufferBytes dirtyBytes hints hintsLost queued puts gets replications
    fsyncs loopDelayMs compared mended reaped`,
-  { state: string, complete: boolean },
+  { state: string, complete: boolean, listsBuilding: optional(number), listsBuiltPercent: optional(number) },
 )
 const violations = record('nodes hosts zones')
 const plan = record('moved replicaMoves bytes balanceBefore balanceAfter', {

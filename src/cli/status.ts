@@ -153,7 +153,17 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
       `${node.loopDelayMs} ms`,
     ]
   })
-  return [...head, ...table(titles, rows)]
+  return [...head, ...table(titles, rows), ...second.nodes.flatMap(buildLines)]
+}
+
+function buildLines({
+  node,
+  listsBuilding = 0,
+  listsBuiltPercent,
+}: ClusterStatus['nodes'][number]): string[] {
+  if (listsBuilding === 0) return []
+  const indexes = listsBuilding === 1 ? 'an index' : `${listsBuilding} indexes`
+  return [`node ${node} is building ${indexes}: ${listsBuiltPercent}% done`]
 }
 
 export const status = { run: showStatus, help }

@@ -139,9 +139,9 @@ export type RangeResult<T, K extends keyof KeyTypes = 'bytes'> = Promise<RangePa
 
 export interface Ranges<T, Index extends string = string> {
   /**
-   * Keys and values in order. A page has every write that was acknowledged before the call, as a get has. A key that changes its place
-   * between two pages may come twice, or not at all. The first range of a bucket, or over an index, waits until the nodes have made its
-   * list. Fails with `index-too-large` when that does not fit their memory.
+   * Reads keys and values in order. A page includes every write that was acknowledged before the call. A key
+   * that moves between two pages may appear twice or not at all. A range waits while the nodes build its index,
+   * or the key order of the bucket. If that takes too long, it fails with `deadline` and `details.percentBuilt`.
    * @example const { entries, cursor } = await orders.range({ index: 'byCustomer', equals: ['ann'], reverse: true, limit: 20 })
    * @example for await (const { key, value } of orders.range({ from: '2026-12', to: '2027', keyType: 'text' })) console.log(key, value)
    */

@@ -41,9 +41,14 @@ export interface NodeStatus {
   readonly evictions: number
   /** Bytes of the thread's JavaScript heap. */
   readonly heapBytes: number
-  /** Entries of its sorted lists, for ranges, and the part of the heap that they take, about. */
+  /** The entries of indexes and key orders that the node holds in memory. */
   readonly listEntries: number
+  /** The estimated heap size of those entries, in bytes. */
   readonly listBytes: number
+  /** The indexes and key orders that the node is still building. Ranges over them wait. */
+  readonly listsBuilding: number
+  /** The average progress of those builds, from 0 to 100. It is 100 when there are none. */
+  readonly listsBuiltPercent: number
   /** Writes that it keeps for nodes that are down or slow, and their bytes. */
   readonly hints: number
   readonly hintBytes: number

@@ -39,6 +39,7 @@ import { ClusterBase } from './cluster-base.js'
 import type { ClusterCore } from './core.js'
 import type { WithDatabases } from './databases.js'
 import type { HostHome } from './home/host-home.js'
+import { declaredIndexes } from './indexes.js'
 import { checkBucketName } from './keys.js'
 import { LocalAdmin } from './operator/admin.js'
 import { LocalFaults } from './operator/faults.js'
@@ -133,6 +134,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.buckets_.changed = (name, given) => {
       this.attached.tellBucket([name, given])
       if (given.n !== undefined && !name.startsWith(cacheBucketPrefix)) this.tellCopiesWanted()
+      if (given.indexes !== undefined) this.tellIndexes()
       if (given.memory !== undefined) this.tellMemoryLimits()
       home?.bucketChanged(name)
     }
@@ -192,6 +194,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
         this.admin.nodeStarted(node)
         this.tellCopiesWanted([node])
         this.tellMemoryLimits([node])
+        this.tellIndexes([node])
         this.modes.push(...report.modes)
       },
       exited: (node, generation, error) => {
@@ -232,6 +235,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private tellCopiesWanted(nodes = this.ring.nodes): void {
     const wanted = this.buckets_.copiesChanged()
     this.tellNodes(nodes, (control) => control.wantCopies(wanted))
+  }
+
+  private tellIndexes(nodes = this.ring.nodes): void {
+    const declared = declaredIndexes(this.buckets_.allGiven())
+    this.tellNodes(nodes, (control) => control.declareIndexes(declared))
   }
 
   /** How much of a node's memory each bucket may take. */

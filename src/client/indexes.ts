@@ -2,6 +2,7 @@
 
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
+import type { DeclaredIndexes } from '../protocol/range.js'
 import type { BucketProperties } from './api.js'
 import { isPlainObject } from './call-arguments.js'
 import { describe } from './keys.js'
@@ -50,6 +51,15 @@ export function checkIndexed(
 ): Pick<BucketProperties, 'indexes'> {
   if (conflicts === 'last-write-wins' || Object.keys(indexes).length === 0) return { indexes }
   return refuse("indexes need conflicts 'last-write-wins': a merge function can make values that no node has")
+}
+
+/** The fields of every index of these buckets, for the nodes. */
+export function declaredIndexes(
+  buckets: readonly (readonly [string, Partial<BucketProperties>])[],
+): DeclaredIndexes {
+  return buckets.flatMap(([name, { indexes = {} }]) =>
+    Object.values(indexes).map((fields) => [name, fields] as const),
+  )
 }
 
 /** Whether both have the same indexes. */

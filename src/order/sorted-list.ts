@@ -1,208 +1,335 @@
-// Texts in order, in pieces of some hundred: an insertion moves part of one piece.
+// A sorted list of index entries, of which only a part needs to be in memory. The list is divided into pieces
+// that cover all possible entries. A loaded piece holds every entry within its bounds. An unloaded piece holds
+// only some, and a read that reaches it returns a gap, which the owner fills from the store.
 //
-// Invariants: each text stands once. No piece is empty, unless the list is.
+//     pieces:   [ loaded ][ unloaded: recent changes ][ loaded, empty ][ unloaded, tally known ]
+//
+// A piece that is loaded and empty remembers that nothing is there. So the front of a queue is not searched in
+// the store again and again, where it consists of deletion markers.
+//
+// Invariants: every entry in memory belongs to the list. The tally and `lastEnd` of a piece cover all of its
+// entries, whether or not they are in memory.
+
+import type { Millis } from '../base/units.js'
+import { type Bounds, end, type Page } from './pages.js'
+import { addTally, countEntry, emptyTally, type Slots, type Tally, totalOf } from './tally.js'
 
 const pieceMax = 512
+const never = Number.POSITIVE_INFINITY
+/** Estimated heap bytes of an entry without its characters, and of a piece without its entries. */
+export const entryBytes = 40
+const pieceBytes = 256
 
-export interface Page {
-  readonly entries: string[]
-  /** Texts between the bounds are missing behind the last one. */
-  readonly isCut: boolean
+export interface Entry {
+  readonly entry: string
+  /** When the entry expires, or Infinity. */
+  readonly ends: Millis
 }
 
-/** `from` is included, `to` is not. */
-export interface Bounds {
-  readonly from: string
-  readonly to: string
+/** A part of the list that must be loaded before a read can continue. */
+export interface Gap {
+  readonly gap: Bounds
 }
 
-/**
- * How many texts there are, and the exclusive or of their hashes: two numbers for each slot. A text belongs to one slot, which the owner of
- * the list chooses.
- */
-export type Tally = Int32Array
+export interface PageWanted extends Bounds {
+  readonly limit: number
+  readonly isReverse: boolean
+}
 
-interface Piece {
-  readonly texts: string[]
+export interface Piece {
+  /** The piece ends where the next one starts. */
+  from: string
+  entries: string[]
+  ends: Millis[]
+  isLoaded: boolean
+  /** No entry of the piece expires later than this. */
+  lastEnd: Millis
   /** Undefined until a count needs it. */
   tally: Tally | undefined
+  /** The last read that needed the entries of this piece. */
+  usedBy: number
+}
+
+export interface Unloading {
+  /** True for an entry that has no row yet, and so must stay in memory. */
+  readonly isPinned: (entry: string) => boolean
+  /** Pieces that this read or a later one has used stay loaded. */
+  readonly keptFrom: number
+  /** Merges unloaded pieces even if later reads then have to load more. */
+  readonly isForced: boolean
+  readonly wall: Millis
 }
 
 export class SortedList {
-  private pieces: Piece[] = [{ texts: [], tally: undefined }]
+  readonly pieces: Piece[]
+  /** Entries in memory. */
   count = 0
-  /** Characters of all texts. */
-  length = 0
+  /** Numbers the reads of this list. */
+  reads = 0
+  /** The slots of the tallies; undefined before the first count. */
+  slots: Slots | undefined
+  private length = 0
 
-  clear(): void {
-    this.pieces = [{ texts: [], tally: undefined }]
-    this.count = 0
-    this.length = 0
+  constructor(isLoaded: boolean) {
+    this.pieces = [newPiece('', [], [], isLoaded, never)]
   }
 
-  /** False: it was there. */
-  add(text: string): boolean {
-    const at = this.pieceOf(text)
+  /** Estimated heap size. */
+  get bytes(): number {
+    return this.length + this.count * entryBytes + this.pieces.length * pieceBytes
+  }
+
+  /** The entry must be new to the list, or be in memory. */
+  add(entry: string, ends: Millis): void {
+    const at = this.pieceOf(entry)
     const piece = this.pieces[at] as Piece
-    const { texts } = piece
-    const place = placeOf(texts, text)
-    if (texts[place] === text) return false
-    texts.splice(place, 0, text)
-    piece.tally = undefined
+    const { entries, tally } = piece
+    const place = placeOf(entries, entry)
+    if (entries[place] === entry) return
+    entries.splice(place, 0, entry)
+    piece.ends.splice(place, 0, ends)
+    if (ends > piece.lastEnd) piece.lastEnd = ends
+    if (tally !== undefined) countEntry(tally, this.slots as Slots, entry, ends, 1)
     this.count++
-    this.length += text.length
-    if (texts.length <= pieceMax) return true
-    // Texts that come in order leave full pieces behind.
-    const cut = place === pieceMax ? pieceMax : pieceMax >>> 1
-    this.pieces.splice(at + 1, 0, { texts: texts.splice(cut), tally: undefined })
-    return true
+    this.length += entry.length
+    // Entries that arrive in order leave full pieces behind.
+    if (entries.length > pieceMax)
+      this.split(at, entries[place === pieceMax ? place : pieceMax >>> 1] as string)
   }
 
-  /** False: it was not there. */
-  remove(text: string): boolean {
-    const at = this.pieceOf(text)
-    const piece = this.pieces[at] as Piece
-    const { texts } = piece
-    const place = placeOf(texts, text)
-    if (texts[place] !== text) return false
-    texts.splice(place, 1)
-    piece.tally = undefined
+  /** The entry must belong to the list, but need not be in memory. */
+  remove(entry: string, ends: Millis): void {
+    const { pieces } = this
+    const at = this.pieceOf(entry)
+    const piece = pieces[at] as Piece
+    const { entries, tally } = piece
+    if (tally !== undefined) countEntry(tally, this.slots as Slots, entry, ends, -1)
+    const place = placeOf(entries, entry)
+    if (entries[place] !== entry) return
+    entries.splice(place, 1)
+    piece.ends.splice(place, 1)
     this.count--
-    this.length -= text.length
-    if (texts.length === 0 && this.pieces.length > 1) this.pieces.splice(at, 1)
-    return true
+    this.length -= entry.length
+    if (entries.length > 0 || !piece.isLoaded) return
+    const next = pieces[at + 1]
+    if (pieces[at - 1]?.isLoaded !== true) {
+      if (next?.isLoaded !== true) return
+      next.from = piece.from
+    }
+    pieces.splice(at, 1)
   }
 
-  /** The piece that has the text, or would have it. */
-  private pieceOf(text: string): number {
+  private pieceOf(entry: string): number {
     const { pieces } = this
     let low = 0
     let high = pieces.length - 1
     while (low < high) {
       const middle = (low + high + 1) >>> 1
-      if (((pieces[middle] as Piece).texts[0] as string) <= text) low = middle
+      if ((pieces[middle] as Piece).from <= entry) low = middle
       else high = middle - 1
     }
     return low
   }
 
-  /** The first texts between the bounds, or the last ones, the greatest first. At least one, if there is any. */
-  page({ from, to }: Bounds, countMax: number, lengthMax: number, isReverse: boolean): Page {
-    const entries: string[] = []
-    let length = 0
-    const { pieces } = this
+  /** The exclusive upper bound of a piece. */
+  endOf(at: number): string {
+    return this.pieces[at + 1]?.from ?? end
+  }
+
+  /** Makes `from` the start of a piece, and returns the position of that piece. */
+  private split(at: number, from: string): number {
+    const piece = this.pieces[at] as Piece
+    if (from === piece.from) return at
+    if (from === end) return at + 1
+    const { entries, ends, isLoaded, lastEnd, usedBy } = piece
+    const place = placeOf(entries, from)
+    const upper = newPiece(from, entries.splice(place), ends.splice(place), isLoaded, lastEnd)
+    upper.usedBy = usedBy
+    piece.tally = undefined
+    this.pieces.splice(at + 1, 0, upper)
+    return at + 1
+  }
+
+  // -- reads ----------------------------------------------------------------------------------------------
+
+  /** The first entries within the bounds that have not expired, or in reverse the last ones. */
+  page({ from, to, limit, isReverse }: PageWanted, lengthMax: number, wall: Millis): Page | Gap {
+    const found: string[] = []
     const step = isReverse ? -1 : 1
-    let at = this.pieceOf(isReverse ? to : from)
-    let { texts } = pieces[at] as Piece
-    let place = isReverse ? placeOf(texts, to) - 1 : placeOf(texts, from)
-    for (;;) {
-      if (place < 0 || place >= texts.length) {
-        at += step
-        const next = pieces[at]
-        if (next === undefined) return { entries, isCut: false }
-        texts = next.texts
-        place = isReverse ? texts.length - 1 : 0
-        continue
+    let length = 0
+    this.reads++
+    for (let at = this.pieceOf(isReverse ? to : from); from < to; at += step) {
+      const piece = this.pieces[at]
+      if (piece === undefined || (isReverse ? this.endOf(at) <= from : piece.from >= to)) break
+      if (piece.from >= to || piece.lastEnd <= wall) continue
+      if (!piece.isLoaded) return this.gapIn(at, isReverse ? '' : from, isReverse ? to : end)
+      piece.usedBy = this.reads
+      const { entries, ends } = piece
+      const first = placeOf(entries, from)
+      const last = placeOf(entries, to) - 1
+      const foundBefore = found.length
+      for (let place = isReverse ? last : first; place >= first && place <= last; place += step) {
+        if ((ends[place] as Millis) <= wall) continue
+        if (found.length === limit || length > lengthMax) return { entries: found, isCut: true }
+        const entry = entries[place] as string
+        found.push(entry)
+        length += entry.length
       }
-      const text = texts[place] as string
-      if (isReverse ? text < from : text >= to) return { entries, isCut: false }
-      if (entries.length === countMax || length > lengthMax) return { entries, isCut: true }
-      entries.push(text)
-      length += text.length
-      place += step
+      // Later reads skip a piece in which everything has expired.
+      if (found.length === foundBefore && first <= last) piece.lastEnd = Math.max(...ends)
     }
+    return { entries: found, isCut: false }
+  }
+
+  /** A gap extends past the far bound of the read, so that a bound that moves does not need a load each time. */
+  private gapIn(at: number, from: string, to: string): Gap {
+    const first = (this.pieces[at] as Piece).from
+    const last = this.endOf(at)
+    return { gap: { from: from > first ? from : first, to: to < last ? to : last } }
   }
 
   /**
-   * Counts the texts between the bounds. `slotOf` says where a text belongs, -1 for nowhere. Undefined: `piecesMax` pieces were counted, and
-   * more are left. The next call goes on.
+   * Counts the entries within the bounds. Returns undefined after computing the tallies of `piecesMax` pieces;
+   * the next call continues from there.
    */
-  tally(
-    { from, to }: Bounds,
-    slots: number,
-    slotOf: (text: string) => number,
-    piecesMax: number,
-  ): Tally | undefined {
-    const sum: Tally = new Int32Array(2 * slots)
+  tally({ from, to }: Bounds, slots: Slots, piecesMax: number): Tally | Gap | undefined {
     const { pieces } = this
-    let counted = 0
-    for (let at = this.pieceOf(from); at < pieces.length; at++) {
+    if (this.slots?.name !== slots.name) for (const piece of pieces) piece.tally = undefined
+    this.slots = slots
+    this.reads++
+    const sum = emptyTally(slots)
+    let computed = 0
+    for (let at = this.pieceOf(from); from < to && at < pieces.length; at++) {
       const piece = pieces[at] as Piece
-      const { texts } = piece
-      const start = placeOf(texts, from)
-      const end = placeOf(texts, to)
-      if (start > 0 || end < texts.length) addTexts(sum, texts, start, end, slotOf)
-      else {
-        if (piece.tally === undefined && counted++ === piecesMax) return undefined
-        piece.tally ??= addTexts(new Int32Array(2 * slots), texts, 0, end, slotOf)
+      if (piece.from >= to) break
+      const isWithin = piece.from >= from && this.endOf(at) <= to
+      if (!piece.isLoaded && !(isWithin && piece.tally !== undefined)) return this.gapIn(at, from, end)
+      if (isWithin) {
+        if (piece.tally === undefined && computed++ === piecesMax) return undefined
+        piece.tally ??= tallyOf(piece, slots)
         addTally(sum, piece.tally)
+      } else {
+        piece.usedBy = this.reads
+        addTally(sum, tallyOf(piece, slots, placeOf(piece.entries, from), placeOf(piece.entries, to)))
       }
-      if (end < texts.length) break
     }
     return sum
   }
 
-  /** Texts may belong to other slots now. */
-  forgetTallies(): void {
-    for (const piece of this.pieces) piece.tally = undefined
+  // -- loading and unloading ------------------------------------------------------------------------------
+
+  /** `stored` is sorted, and holds every entry within the bounds that is not in memory. */
+  fill({ from, to }: Bounds, stored: readonly Entry[]): void {
+    const { pieces } = this
+    const first = this.split(this.pieceOf(from), from)
+    const last = this.split(this.pieceOf(to), to)
+    const entries: string[] = []
+    const ends: Millis[] = []
+    let next = 0
+    const takeStoredBefore = (bound: string) => {
+      for (let row = stored[next]; row !== undefined && row.entry <= bound; row = stored[++next]) {
+        if (row.entry === bound) continue
+        entries.push(row.entry)
+        ends.push(row.ends)
+        this.count++
+        this.length += row.entry.length
+      }
+    }
+    for (const piece of pieces.slice(first, last)) {
+      for (const [place, entry] of piece.entries.entries()) {
+        takeStoredBefore(entry)
+        entries.push(entry)
+        ends.push(piece.ends[place] as Millis)
+      }
+    }
+    takeStoredBefore(end)
+    const filled: Piece[] = []
+    for (let at = 0; at === 0 || at < entries.length; at += pieceMax) {
+      const own = entries.slice(at, at + pieceMax)
+      filled.push(
+        newPiece(at === 0 ? from : (own[0] as string), own, ends.slice(at, at + pieceMax), true, never),
+      )
+    }
+    pieces.splice(first, last - first, ...filled)
+  }
+
+  /**
+   * Frees the memory of the pieces from position `first` on, until about `entriesMax` entries were visited.
+   * Returns the position at which to continue, or 0 at the end of the list.
+   */
+  unload(first: number, entriesMax: number, how: Unloading): number {
+    const { pieces } = this
+    let at = first
+    for (let visited = 0; at < pieces.length && visited < entriesMax; at++) {
+      const piece = pieces[at] as Piece
+      visited += 16 + piece.entries.length
+      if (piece.isLoaded && piece.usedBy >= how.keptFrom) continue
+      this.unloadPiece(piece, how)
+      const previous = pieces[at - 1]
+      if (previous !== undefined && merge(previous, piece, how)) pieces.splice(at--, 1)
+    }
+    return at < pieces.length ? at : 0
+  }
+
+  private unloadPiece(piece: Piece, { isPinned }: Unloading): void {
+    const pinned = piece.entries.map(isPinned)
+    if (pinned.length > 0 && !pinned.includes(false)) return
+    if (piece.isLoaded) {
+      piece.lastEnd = Math.max(...piece.ends)
+      if (this.slots !== undefined) piece.tally ??= tallyOf(piece, this.slots)
+      piece.isLoaded = false
+    }
+    for (const [place, entry] of piece.entries.entries()) {
+      if (pinned[place]) continue
+      this.count--
+      this.length -= entry.length
+    }
+    piece.entries = piece.entries.filter((_, place) => pinned[place])
+    piece.ends = piece.ends.filter((_, place) => pinned[place])
   }
 }
 
-function addTexts(
-  sum: Tally,
-  texts: readonly string[],
-  start: number,
-  end: number,
-  slotOf: (text: string) => number,
-): Tally {
-  for (let place = start; place < end; place++) {
-    const text = texts[place] as string
-    const slot = slotOf(text)
-    if (slot < 0) continue
-    sum[2 * slot]! += 1
-    sum[2 * slot + 1]! ^= hashOfText(text)
-  }
+function newPiece(
+  from: string,
+  entries: string[],
+  ends: Millis[],
+  isLoaded: boolean,
+  lastEnd: Millis,
+): Piece {
+  return { from, entries, ends, isLoaded, lastEnd, tally: undefined, usedBy: 0 }
+}
+
+function tallyOf({ entries, ends }: Piece, slots: Slots, first = 0, last = entries.length): Tally {
+  const sum = emptyTally(slots)
+  for (let at = first; at < last; at++) countEntry(sum, slots, entries[at] as string, ends[at] as Millis, 1)
   return sum
 }
 
-/** Adds the tally of further texts. */
-export function addTally(sum: Tally, more: Tally): void {
-  for (let at = 0; at < more.length; at += 2) {
-    sum[at]! += more[at] as number
-    sum[at + 1]! ^= more[at + 1] as number
-  }
+/** Appends one unloaded piece to another, unless a later read would then have to load more than before. */
+function merge(lower: Piece, upper: Piece, { isForced, wall }: Unloading): boolean {
+  if (lower.isLoaded || upper.isLoaded || lower.entries.length + upper.entries.length > pieceMax) return false
+  const lastEnd = Math.max(lower.lastEnd, upper.lastEnd)
+  const isSameEnd = lastEnd <= wall || lower.lastEnd === upper.lastEnd
+  const isSameTally =
+    lower.tally === undefined || upper.tally === undefined
+      ? lower.tally === upper.tally
+      : isForced || totalOf(lower.tally) + totalOf(upper.tally) <= pieceMax
+  if (!isSameTally || !(isSameEnd || isForced)) return false
+  lower.entries.push(...upper.entries)
+  lower.ends.push(...upper.ends)
+  lower.lastEnd = lastEnd
+  if (lower.tally !== undefined) addTally(lower.tally, upper.tally as Tally)
+  return true
 }
 
-/** FNV-1a, and a last mixing, since neighbours differ in one character. */
-function hashOfText(text: string): number {
-  let hash = 0x811c9dc5
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
-  hash = Math.imul(hash ^ (hash >>> 15), 0x85ebca6b)
-  return hash ^ (hash >>> 13)
-}
-
-/** Where the text is in a piece, or would be. */
-function placeOf(piece: readonly string[], text: string): number {
+/** The position of the first entry that is not less than `entry`. */
+function placeOf(entries: readonly string[], entry: string): number {
   let low = 0
-  let high = piece.length
+  let high = entries.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    if ((piece[middle] as string) < text) low = middle + 1
+    if ((entries[middle] as string) < entry) low = middle + 1
     else high = middle
   }
   return low
-}
-
-/** Unites pages of several lists between the same bounds. Behind the first place where one of them is cut, nothing is known. */
-export function unitePages(pages: readonly Page[], countMax: number, isReverse: boolean): Page {
-  const isBefore = isReverse ? (a: string, b: string) => a > b : (a: string, b: string) => a < b
-  let bound: string | undefined
-  for (const { entries, isCut } of pages) {
-    const last = entries.at(-1)
-    if (isCut && last !== undefined && (bound === undefined || isBefore(last, bound))) bound = last
-  }
-  const all = [...new Set(pages.flatMap(({ entries }) => entries))].sort()
-  if (isReverse) all.reverse()
-  const known = bound === undefined ? all : all.slice(0, all.indexOf(bound) + 1)
-  return { entries: known.slice(0, countMax), isCut: bound !== undefined || known.length > countMax }
 }

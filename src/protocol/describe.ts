@@ -50,7 +50,7 @@ export function describeMessage(message: Message): string {
     case 'entries-fetched':
       return `${message.type} ${textsIn(message.entries).length} entries${message.isCut ? ', and more follow' : ''}`
     case 'entries-failed':
-      return `entries-failed ${message.code === 'recovering' ? 'because the node still makes its list' : message.code}`
+      return `entries-failed ${message.percent === undefined ? message.code : `because the index is ${message.percent}% built`}`
     case 'nodes-changed':
       return `nodes-changed ${message.version} ${message.nodes.map((view) => `${view.node}:${view.state}:${view.generation}`).join(' ')}`
     default:

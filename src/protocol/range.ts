@@ -54,7 +54,7 @@ export interface EntriesFetched {
   readonly entries: Uint8Array
   readonly isCut: boolean
   /**
-   * For a `limit` of 0: two numbers for each slot (order/sorted-list.ts), of the entries whose keys have the node in this slot. One slot for
+   * For a `limit` of 0: two numbers for each slot (order/tally.ts), of the entries whose keys have the node in this slot. One slot for
    * all where each node has a copy of each key. None: the list does not know, because some of its keys expire.
    */
   readonly tally: readonly number[]
@@ -63,8 +63,13 @@ export interface EntriesFetched {
   readonly lacking: readonly Partition[]
 }
 
-/** `index-too-large`: the node has no room for the list. Any other code: it can answer later, when it has made the list. */
+/** `index-too-large` means that the list does not fit into memory. After any other code, the gateway retries. */
 export interface EntriesFailed {
   readonly type: 'entries-failed'
   readonly code: ErrorCode
+  /** Set while the node builds the list: its progress, from 0 to 100. */
+  readonly percent?: number
 }
+
+/** The indexes that nodes maintain whether or not a range asks for them. */
+export type DeclaredIndexes = readonly (readonly [bucket: string, fields: readonly string[]])[]

@@ -43,7 +43,9 @@ import { Warming } from './background/warming.js'
 import { Journal } from './commit/journal.js'
 import { RowCensus } from './derived/row-census.js'
 import { ListMaker } from './lists/list-maker.js'
-import { fetchEntries, Lists } from './lists/lists.js'
+import { ListMemory } from './lists/list-memory.js'
+import { ListReader } from './lists/list-reader.js'
+import { Lists } from './lists/lists.js'
 import { type KeptHints, NodeActors, Vnodes } from './node-actors.js'
 import { PendingReads } from './pending-reads.js'
 import type { HostCounters, HostPorts, HostStorage } from './ports.js'
@@ -74,6 +76,7 @@ export class Host {
   private readonly pendingReads: PendingReads | undefined
   private readonly prefetch: TurnPrefetch | undefined
   private readonly walks: Walks | undefined
+  private readonly listReader: ListReader | undefined
   /** They wait for the ring. */
   private readonly tasks: readonly Task[] = []
   private readonly inbox = new Inbox()
@@ -111,17 +114,18 @@ export class Host {
       const { derived } = storage
       const parts = { walks, admission: this.admission, hashOf: this.hashOf, isDeleted, deliver }
       const listings = new Listings(ports, storage, parts)
-      const lists = new Lists(ports)
+      const lists = new Lists(ports, storage, journal, accounts)
       const turn = new HostTurn(ports, this.timers, journal, walks, listings, accounts)
       turn.lists = lists
       turn.deadObjects = derived && new DeadObjects(ports, storage, { ...parts, derived })
       const { incarnation } = ports.life
       journal.lastRows = (sequence) => accounts.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys)
       accounts.onVanish = (entry) => lists.evicted(entry)
-      accounts.onExpire = (entry) => {
-        turn.changes?.expired(entry)
-        lists.expired(entry)
-      }
+      accounts.onExpire = (entry) => turn.changes?.expired(entry)
+      this.listReader = new ListReader(ports, storage, lists, () => ({
+        ring: this.knownRing(),
+        lacking: this.vnodes.lacking,
+      }))
       this.journal = journal
       this.accounts = accounts
       this.walks = walks
@@ -157,11 +161,19 @@ export class Host {
     const drops =
       generations && new Drops(ports, storage, { journal, turn, admission, accounts, hashOf, generations })
     const census = new Census(ports, accounts, walks, hashOf, warming)
-    const listMaker = new ListMaker(ports, storage, lists, walks, accounts, hashOf)
+    const listMaker = new ListMaker(ports, storage, { lists, journal, admission, hashOf })
+    journal.follower = listMaker
+    const listMemory = new ListMemory(ports, storage, {
+      lists,
+      journal,
+      reader: this.listReader as ListReader,
+    })
     const { store, derived } = storage
     const mayRun = () => warming.isOver && !journal.isEnding
     const rowCensus = derived && new RowCensus(ports, { store, derived, admission, hashOf, mayRun })
-    return [warming, drops, census, rowCensus, listMaker].filter((task) => task !== undefined)
+    return [warming, drops, census, rowCensus, lists, listMaker, listMemory].filter(
+      (task) => task !== undefined,
+    )
   }
 
   private readonly hashOf = (key: Key): number => hashOf(this.knownRing(), key)
@@ -388,11 +400,10 @@ export class Host {
   }
 
   private fetchEntries(envelope: Envelope<FetchEntries>): void {
-    const { lists, ring } = this
-    if (lists === undefined || ring === undefined) return void this.refuse(envelope, 'unavailable')
-    const fetched = fetchEntries(lists, envelope.message, ring.ring, this.ports.thread, this.vnodes.lacking)
-    if (typeof fetched === 'string') return void this.refuse(envelope, fetched)
-    this.answer(envelope, fetched)
+    if (this.listReader === undefined || this.ring === undefined)
+      return void this.refuse(envelope, 'unavailable')
+    const { message: wanted, deadline } = envelope
+    this.listReader.fetch({ wanted, deadline, answer: (message) => this.answer(envelope, message) })
   }
 
   private nodesChanged(envelope: Envelope<NodesChanged>): void {

@@ -17,6 +17,7 @@ import type { RowAccounts, StoredAccounts } from './accounts/account.js'
 import type { Lateness } from './background/admission.js'
 import type { Trees } from './commit/trees.js'
 import type { DerivedRows } from './derived/derived-rows.js'
+import type { List } from './lists/list.js'
 import type { Generations, Homes } from './shared/generations.js'
 import type { ServingEntries, ServingTable } from './shared/serving-table.js'
 
@@ -48,6 +49,8 @@ export interface HostStorage {
   readonly rowAccounts?: RowAccounts | undefined
   /** The totals, the expiry index and the recent keys. */
   readonly derived?: DerivedRows
+  /** The sorted lists that the store holds. Undefined if the node has no disk. */
+  readonly lists?: readonly List[] | undefined
   /** All unflushed objects in memory are in the redo log of the store. */
   readonly logged: boolean
   /** Why the store takes no writes in this life: the disk was full when it began. */

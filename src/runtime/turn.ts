@@ -296,7 +296,7 @@ export class HostTurn implements Turn {
     if (!isHint) {
       stored = trees.update(hash, before, encoded, this.now)
       this.accounts?.update(partition, key, hash, before, encoded, stored, trees.signatureAfter)
-      this.lists?.update(key, before, encoded)
+      this.lists?.update(key, hash, before, encoded)
       if (before !== undefined) storage.derived?.replacing(key, hash, before)
       if (!volatile) storage.derived?.written(partition, encoded)
     }
@@ -341,6 +341,7 @@ export class HostTurn implements Turn {
       const { trees } = this.ports.storage as HostStorage
       trees.markUnsound(trees.partitionOf(hash))
       this.accounts?.markUnknown(trees.partitionOf(hash))
+      this.lists?.replacesCorrupt(key)
     }
     // The bytes of a corrupt row do not say how the derived rows have counted it.
     if (read.found === 'unreadable' || (read.found === 'fetched' && !hasValidChecksum(read.bytes, hash))) {
@@ -362,7 +363,7 @@ export class HostTurn implements Turn {
       const isEvicted = found === undefined && known !== undefined && modeOf(known).volatile
       if (!isEvicted) {
         this.accounts?.update(partition, key, hash, was, undefined, stored, trees.signatureAfter)
-        this.lists?.update(key, was, undefined)
+        this.lists?.update(key, hash, was, undefined)
         if (was !== undefined) storage.derived?.replacing(key, hash, was)
         if (found === undefined && known !== undefined && !hasValidChecksum(known, hash))
           storage.derived?.markUnknown(partition)

@@ -17,10 +17,11 @@ import { decodeObject } from '../versions/object-codec.js'
 import type { CheckName } from './check-name.js'
 import type { SimRequest } from './client.js'
 import { InvariantChecker } from './invariant-checker.js'
+import { wrongList } from './list-check.js'
 import type { Nemesis } from './nemesis.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 import type { SimOperation } from './plan.js'
-import { describe, heldBy, Judge, wrongAccount, wrongList } from './recount.js'
+import { describe, heldBy, Judge, wrongAccount } from './recount.js'
 import type { World } from './world.js'
 
 export interface Violation {
@@ -194,7 +195,7 @@ export class Checks {
       const held = heldBy(life, world.ring)
       const wrong = wrongAccount(life, world.ring, held)
       if (wrong !== undefined) this.fail('an account is wrong', wrong)
-      const list = wrongList(life, world.ring, world.wall(), this.nemesis.clockIsTrue, held)
+      const list = wrongList(life, world.ring, held)
       if (list !== undefined) this.fail('a list is wrong', list)
       const seconds = alive ? 0 : (this.away.get(node) ?? 0) + 1
       this.away.set(node, seconds)

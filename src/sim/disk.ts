@@ -109,9 +109,10 @@ export class FaultyDisk implements Store {
     before: RowKey,
     limit: number,
     done: (error: Error | undefined, rows: readonly Row[]) => void,
+    backwards?: boolean,
   ): void {
     const answer = this.late(done, after.startsWith(objectRows) ? this.ports.pageMs : 0)
-    this.inner.walk(after, before, limit, (error, rows) => {
+    const read: typeof done = (error, rows) => {
       if (!this.isRotten) return answer(error, rows)
       const seen: Row[] = []
       for (const { row, value } of rows) {
@@ -120,7 +121,8 @@ export class FaultyDisk implements Store {
         seen.push({ row, value: damaged })
       }
       answer(error, seen)
-    })
+    }
+    this.inner.walk(after, before, limit, read, backwards)
   }
 
   close(done: Done): void {

@@ -4,16 +4,13 @@
 import { limits } from '../base/limits.js'
 import type { Key, Millis } from '../base/units.js'
 import { sign } from '../merkle/tree.js'
-import { keyEntry, objectEntry } from '../order/terms.js'
 import { isHintKey } from '../protocol/hint.js'
 import { hashOf, partitionOf, type Ring } from '../ring/ring.js'
 import { Account, BucketAccounts } from '../runtime/accounts/account.js'
 import { keyOfRow, partitionBounds } from '../storage/row-keys.js'
 import { endOf } from '../versions/lifetime.js'
 import type { StoredObject } from '../versions/object.js'
-import { hasValidChecksum } from '../versions/object-codec.js'
 import type { CheckName } from './check-name.js'
-import { keyOf } from './client.js'
 import { wrongDerivedRow } from './derived-check.js'
 import type { SimNode } from './node.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
@@ -37,7 +34,7 @@ export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Ui
   return objects
 }
 
-interface Held {
+export interface Held {
   readonly key: Key
   readonly hash: number
   readonly object: Uint8Array
@@ -85,47 +82,6 @@ export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring
     }
   }
   return wrongDerivedRow(node, ring)
-}
-
-/** The first list of the node that does not fit its objects. `isClockTrue`: no fault has moved a wall clock. */
-export function wrongList(
-  node: SimNode,
-  ring: Ring,
-  wall: Millis,
-  isClockTrue: boolean,
-  held = heldBy(node, ring),
-): string | undefined {
-  const { lists, accounts } = node.host ?? {}
-  if (lists === undefined || accounts === undefined || lists.buckets.length === 0) return undefined
-  accounts.advance(accounts.asOf)
-  const placeOf = (key: Key) => `node ${node.node}, ${keyOf(key)}`
-  for (const { prefix, lists: own } of lists.buckets) {
-    const whole = held.filter(
-      ({ key, hash, object }) => key.startsWith(prefix) && hasValidChecksum(object, hash),
-    )
-    for (const { fields, sorted, state, expiredUntil } of own) {
-      if (state !== 'ready') continue
-      const { entries } = sorted.page({ from: '', to: '\u0100' }, sorted.count, Number.MAX_VALUE, false)
-      const left = new Set(entries)
-      for (const { key, hash, object, ends } of whole) {
-        const entry =
-          fields.length === 0
-            ? keyEntry(key, prefix.length)
-            : objectEntry(object, 0, object.length, fields, key, prefix.length)
-        if (entry === undefined) continue
-        // After the clock was set back, the list is made again when a range asks for it.
-        if (ends > wall && wall >= expiredUntil && !left.has(entry)) return `${placeOf(key)} is missing`
-        // Nothing tells the list of a second expiry, or of one in the store alone. The accounts do not know the latter either.
-        const isTold = isClockTrue && accounts.of(prefix, partitionOf(ring, hash)) !== undefined
-        if (isTold && ends <= accounts.asOf && left.has(entry))
-          return `${placeOf(key)} is dead, and still there`
-        left.delete(entry)
-      }
-      const [strange] = left
-      if (strange !== undefined) return `node ${node.node}: ${JSON.stringify(strange)} is from nowhere`
-    }
-  }
-  return undefined
 }
 
 // Judges what a read has found, or what is left in the end, by the oracle's history of writes.

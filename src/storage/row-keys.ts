@@ -6,6 +6,7 @@
 //     'o' partition (2 bytes, big-endian) key     an object; the key is bucket, NUL, key
 //     'r' sequence (7 bytes)                      a record of the redo log (redo-log/redo-record.ts)
 //     't' ...                                     hash trees (tree-rows.ts)
+//     'x' ...                                     indexes and key orders (list-rows.ts)
 //
 // Bounds are for Store.walk, which leaves out both ends. No row equals a bound, because no key is empty.
 

@@ -17,6 +17,7 @@ const format = 1
 const writer = new Writer(16 * 1024)
 
 export const treeBounds = { after: 't', before: 'u' } as const
+export const unsoundBounds = { after: 'tu', before: 'tv' } as const
 export const treeMarkerRow: RowKey = 'tv'
 
 export interface LeafChange {

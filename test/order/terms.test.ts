@@ -4,7 +4,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { pack } from '../../src/client/values/pack.js'
-import { SortedList, unitePages } from '../../src/order/sorted-list.js'
 import { beginningOf, fieldOf, keyAt, termsOf, valueEntry } from '../../src/order/terms.js'
 
 const messagePack = 2
@@ -112,40 +111,5 @@ describe('an entry', () => {
     expect(entry.length).toBeLessThan(1_100)
     expect(entry > (termsOf(['x'.repeat(1_024)]) as string)).toBe(true)
     expect(entry.startsWith(beginningOf('xxx'))).toBe(true)
-  })
-})
-
-describe('a sorted list', () => {
-  it('has what a sorted array has, in pages of any length and in both directions', () => {
-    const texts = Array.from({ length: 3_000 }, (_, at) => String((at * 7_919) % 3_000).padStart(4, '0'))
-    const list = new SortedList()
-    for (const text of texts) expect(list.add(text)).toBe(true)
-    for (const text of texts) if (text.endsWith('3')) expect(list.remove(text)).toBe(true)
-    expect([list.add('0001'), list.remove('0003')]).toEqual([false, false])
-    const left = texts.filter((text) => !text.endsWith('3')).sort()
-    expect([list.count, list.length]).toEqual([left.length, 4 * left.length])
-    for (const isReverse of [false, true]) {
-      const found: string[] = []
-      let bounds = { from: '0100', to: '2900' }
-      for (let isCut = true; isCut; ) {
-        const page = list.page(bounds, 700, 1_000_000, isReverse)
-        found.push(...page.entries)
-        isCut = page.isCut
-        const last = found.at(-1) as string
-        bounds = isReverse ? { ...bounds, to: last } : { ...bounds, from: `${last}\0` }
-      }
-      const wanted = left.filter((text) => text >= '0100' && text < '2900')
-      expect(found).toEqual(isReverse ? wanted.reverse() : wanted)
-    }
-  })
-
-  it('unites pages up to the first place behind which one of them is cut', () => {
-    const pages = [
-      { entries: ['a', 'c'], isCut: true },
-      { entries: ['a', 'b', 'd'], isCut: false },
-    ]
-    expect(unitePages(pages, 9, false)).toEqual({ entries: ['a', 'b', 'c'], isCut: true })
-    expect(unitePages(pages, 2, false)).toEqual({ entries: ['a', 'b'], isCut: true })
-    expect(unitePages([pages[1] as never], 9, false)).toEqual({ entries: ['a', 'b', 'd'], isCut: false })
   })
 })

@@ -254,7 +254,7 @@ export const generators = {
     epoch: whole,
     lacking: numbers,
   }),
-  'entries-failed': fc.record({ type: fc.constant('entries-failed'), code }),
+  'entries-failed': fc.record({ type: fc.constant('entries-failed'), code, percent: fc.nat(100) }),
   'page-failed': fc.record({ type: fc.constant('page-failed'), code }),
   sync: fc.record({
     type: fc.constant('sync'),

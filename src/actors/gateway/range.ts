@@ -1,12 +1,13 @@
 // A page of a range. Nodes are asked for their entries until r replicas of each partition have answered that lack nothing, as for a count
 // (tally.ts). The union of their pages has the entry of each acknowledged write. The client reads the keys, and drops what is older.
 //
-// A node that still makes its list has no answer, nor has one for which others keep hints: the gateway goes on with other nodes, or begins
+// A node that is still building its list has no answer, nor has one for which others keep hints: the gateway goes on with other nodes, or begins
 // again after a pause, until the deadline.
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
-import { addTally, type Page, type Tally, unitePages } from '../../order/sorted-list.js'
+import { type Page, unitePages } from '../../order/pages.js'
+import { addTally, type Tally } from '../../order/tally.js'
 import { type Address, singleAddress } from '../../protocol/address.js'
 import type { Envelope } from '../../protocol/envelope.js'
 import { listOf, textsIn } from '../../protocol/key-list.js'
@@ -22,13 +23,18 @@ import { hintedReplicas } from './tally.js'
 /** Until nodes are asked again that had no answer. */
 const pauseMs: Millis = 50
 
-export function range(state: GatewayState, envelope: Envelope<Range>, turn: Turn): void {
+export function range(
+  state: GatewayState,
+  envelope: Envelope<Range>,
+  turn: Turn,
+  building = new Map<NodeId, number>(),
+): void {
   const { ring } = state
   if (ring === undefined) return fail({ envelope }, 'unavailable', {}, turn)
   const partitions = Array.from({ length: ring.partitions }, (_, partition) => partition)
   const hinted = hintedReplicas(ring, { partitions, n: envelope.message.n }, turn)
   const resumesAt = Number.POSITIVE_INFINITY
-  const pending = { type: 'range', envelope, ring, hinted, resumesAt } as const
+  const pending = { type: 'range', envelope, ring, hinted, resumesAt, building } as const
   const request = nextRequest(state)
   const asked: PendingRange = { ...pending, waiting: new Map(), answers: new Map() }
   open(state, request, asked, turn)
@@ -47,10 +53,10 @@ export function entriesFetched(
 export function entriesFailed(
   state: GatewayState,
   envelope: Envelope,
-  { code }: EntriesFailed,
+  { code, percent }: EntriesFailed,
   turn: Turn,
 ): void {
-  noteAnswer(state, envelope, code, turn)
+  noteAnswer(state, envelope, code, turn, percent)
 }
 
 function noteAnswer(
@@ -58,10 +64,13 @@ function noteAnswer(
   { request, from }: Envelope,
   answer: EntriesFetched | ErrorCode,
   turn: Turn,
+  percent?: number,
 ): void {
   const pending = state.pending.get(request)
   if (pending?.type !== 'range' || !pending.waiting.delete(from.node)) return
   pending.answers.set(from.node, answer)
+  if (percent === undefined) pending.building.delete(from.node)
+  else pending.building.set(from.node, percent)
   settleRange(state, request, pending, turn)
 }
 
@@ -82,13 +91,16 @@ export const rangeKind: RequestKind<PendingRange> = {
   due(state, request, pending, turn) {
     if (turn.now < pending.resumesAt || isOver(pending, turn)) return false
     state.pending.delete(request)
-    range(state, pending.envelope, turn)
+    range(state, pending.envelope, turn, pending.building)
     return true
   },
 
-  details({ answers }) {
-    const making = [...answers].flatMap(([node, answer]) => (answer === 'recovering' ? node : []))
-    return making.length === 0 ? {} : { making: making.join(' ') }
+  details({ building }) {
+    if (building.size === 0) return {}
+    return {
+      making: [...building.keys()].sort((a, b) => a - b).join(' '),
+      percentBuilt: Math.min(...building.values()),
+    }
   },
 }
 

@@ -272,6 +272,8 @@ export interface PendingRange {
   readonly waiting: Map<NodeId, number>
   /** What the others have answered: a page, or why they have none. */
   readonly answers: Map<NodeId, EntriesFetched | ErrorCode>
+  /** The progress of each node that is building the list, in percent. It is kept across retries. */
+  readonly building: Map<NodeId, number>
   /** When the gateway begins again, because too few replicas lack nothing. Infinity while it waits for answers. */
   resumesAt: Millis
 }

@@ -5,10 +5,10 @@
 // entry has its type, and the entries hold a type that it is easily mistaken for.
 
 import { RingspunError } from '../../base/errors.js'
-import type { Bounds } from '../../order/sorted-list.js'
+import { type Bounds, end } from '../../order/pages.js'
 import { firstOrdered, keyAt, type TermType, termsOfType, typeOfTerm } from '../../order/terms.js'
 import type { ClusterCore } from '../core.js'
-import { end, type GivenTerm, type Query } from './range-query.js'
+import type { GivenTerm, Query } from './range-query.js'
 import { isPassing } from './tally.js'
 
 /** Returns the first entry within the bounds. */

@@ -4,7 +4,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
-import type { Bounds } from '../../order/sorted-list.js'
+import { type Bounds, end } from '../../order/pages.js'
 import { beginningOf, type Field, fieldOf, firstOrdered, termsOf } from '../../order/terms.js'
 import type { KeyInput, KeyTypes, RequestOptions } from '../api.js'
 import type { RangeBounds, RangeOptions } from '../api-listings.js'
@@ -33,8 +33,6 @@ const rangeShape = {
   explain: checkFlag,
 }
 const limitDefault = 128
-/** Greater than every character of an entry. */
-export const end = '\u0100'
 const cursorForm = /^r\.([\w-]+)$/
 
 export interface Indexed extends Scanned {

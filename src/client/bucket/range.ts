@@ -6,7 +6,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
-import type { Bounds } from '../../order/sorted-list.js'
+import type { Bounds } from '../../order/pages.js'
 import { keyAt, siblingsEntry } from '../../order/terms.js'
 import { textsIn } from '../../protocol/key-list.js'
 import type { RangeAnswered } from '../../protocol/range.js'
@@ -92,15 +92,20 @@ function checkTypes(bucket: Scanned, core: ClusterCore, query: Query): Promise<v
   })
 }
 
-/** Returns the bounds after the first `offset` entries, or undefined if the range has no more. */
-async function skip<T>(bucket: Ranged<T>, core: ClusterCore, query: FirstQuery): Promise<Bounds | undefined> {
+/**
+ * Returns the bounds after the first `offset` entries, or undefined if the range has no more. The keys are not
+ * read: nodes do not propose deleted or expired ones.
+ */
+async function skip(bucket: Scanned, core: ClusterCore, query: FirstQuery): Promise<Bounds | undefined> {
+  const { isReverse, waits } = query
   let bounds: Bounds = query
   for (let left = query.offset; left > 0; ) {
-    const limit = Math.min(left, limits.listedKeysMax)
-    const { entries, cursor } = await readPage(bucket, core, { ...query, ...bounds, limit, hasValues: false })
-    if (cursor === undefined) return undefined
-    left -= entries.length
-    bounds = behind(query, cursor)
+    const most = Math.min(left, limits.listedKeysMax)
+    const { proposed, isCut } = await ask(bucket, core, { ...query, ...bounds }, most, isReverse, waits)
+    const last = proposed.at(-1)
+    if (last === undefined || !isCut) return undefined
+    left -= proposed.length
+    bounds = boundsBehind(bounds, last, isReverse)
   }
   return bounds
 }
@@ -205,17 +210,9 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
   const { timeout = countMsDefault } = options
   const query = queryOf(bucket, { ...options, timeout })
   const until = now() + timeout
-  const isKnown = await ask(bucket, core, query, 0, false, {
-    ...query.waits,
-    timeout: Math.min(timeout, tallyMsMax),
-  })
-    .then(({ count }) => count)
-    .catch((error: unknown) => {
-      if (!isPassing(error)) throw error
-      return -1
-    })
+  const tallied = await tally(bucket, core, query, until - timeout / 2)
   await checkTypes(bucket, core, query)
-  if (isKnown >= 0) return isKnown
+  if (tallied >= 0) return tallied
   let count = 0
   const page = { isReverse: false, limit: limits.listedKeysMax, hasValues: false, isText: false }
   for (let bounds: Bounds = query; ; ) {
@@ -224,6 +221,21 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
     count += entries.length
     if (cursor === undefined) return count
     bounds = behind({ ...query, ...page }, cursor)
+  }
+}
+
+/** Returns the count that the nodes agree on, or -1. */
+async function tally(bucket: Scanned, core: ClusterCore, query: Query, retryUntil: Millis): Promise<number> {
+  const waits = { ...query.waits, timeout: Math.min(timeoutOf(query.waits), tallyMsMax) }
+  for (;;) {
+    try {
+      return (await ask(bucket, core, query, 0, false, waits)).count
+    } catch (error) {
+      if (!isPassing(error)) throw error
+      // Nodes that read a large index from disk keep their progress. A node that builds one is not waited for.
+      const { code, details } = error as RingspunError
+      if (code !== 'deadline' || 'making' in details || now() >= retryUntil) return -1
+    }
   }
 }
 

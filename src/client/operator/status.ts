@@ -88,6 +88,8 @@ function nodeStatuses(status: StatusTable, ring: Ring, n: number): NodeStatus[] 
       heapBytes: counter('heapBytes'),
       listEntries: counter('listEntries'),
       listBytes: counter('listBytes'),
+      listsBuilding: counter('listsBuilding'),
+      listsBuiltPercent: counter('listsBuiltPercent'),
       hints: counter('hints'),
       hintBytes: counter('hintBytes'),
       hintsLost: counter('hintsLost'),

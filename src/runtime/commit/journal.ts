@@ -67,6 +67,20 @@ class Batch {
   endsFlush = false
 }
 
+/** Keeps rows of its own in step with the rows of objects (runtime/lists). */
+export interface JournalFollower {
+  /** True if it has rows to write even though no object has. */
+  readonly wantsBatch: boolean
+  /** Adds its rows to a batch that deletes and then writes the rows of these keys. */
+  addWrites(
+    deleted: ReadonlyMap<Key, RowKey>,
+    written: readonly { readonly key: Key }[],
+    writes: Write[],
+  ): void
+  /** Called after each commit, before the next batch is composed. */
+  committed(): void
+}
+
 interface JournalCounters {
   commits: number
   syncs: number
@@ -107,6 +121,7 @@ export class Journal {
   failed: Error | undefined
   /** Rows for the last batch of an orderly end, which has this number. */
   lastRows: (sequence: number) => readonly Write[] = () => []
+  follower: JournalFollower | undefined
   readonly counters: JournalCounters = { commits: 0, syncs: 0, flushed: 0 }
 
   constructor(
@@ -221,6 +236,11 @@ export class Journal {
     return this.failed !== undefined || this.onDrained !== undefined
   }
 
+  /** A batch is in flight. */
+  get isBusy(): boolean {
+    return this.isCommitting
+  }
+
   get idle(): boolean {
     return !this.isCommitting && this.next.gates.length === 0 && this.redo.bytes === 0
   }
@@ -238,6 +258,7 @@ export class Journal {
   }
 
   private isBatchDue(now: Millis): boolean {
+    if (this.follower?.wantsBatch) return true
     if (this.redo.bytes === 0) return this.storage.derived?.hasWrites === true
     return this.redo.bytes >= batchBytesMin || now >= this.next.due || this.onDrained !== undefined
   }
@@ -291,6 +312,7 @@ export class Journal {
     this.takeObjects(batch, now)
     for (const { key, hash, value } of batch.taken)
       writes.push({ row: objectRow(this.partitionOf(hash), key), value })
+    this.follower?.addWrites(batch.deletions, batch.taken, writes)
     for (const [row, value] of batch.otherRows) writes.push({ row, value })
     const logged = this.redo.take()
     if (logged !== undefined) {
@@ -397,6 +419,7 @@ export class Journal {
     highWater.note(this.ports.life.incarnation, this.sequence, level === 'disk')
     for (const gate of gates) this.release(gate.envelope)
     if (endsFlush) this.flushDone(this.ports.now())
+    this.follower?.committed()
     this.pump()
     this.ports.wake()
   }

@@ -1,190 +1,266 @@
-// Makes the lists of a node (lists.ts) from the objects that it has: from memory, where that holds all of the bucket, else from rows, one
-// partition after the other. Clients wait for it, so each turn does a step, between its requests.
+// Builds the lists that are not ready, one bucket at a time and in the background. A build first records the
+// objects in memory that have no row yet as pending changes. It then reads the object rows, partition by
+// partition, and has the journal write their entries. After a restart it resumes at the same partition.
 //
-// Invariant: changes count from the first step on. So a list that is ready lacks nothing, whatever was written while it was made.
+// Invariant: a step starts only while no batch is in flight, and a page is applied without the keys that a
+// batch has written since it was requested. So an entry is never written for a row that was replaced.
 
 import { latin1Slice, viewOf } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
-import type { Key, Millis, Partition } from '../../base/units.js'
-import { vnodeAddress } from '../../protocol/address.js'
-import type { RowsRead } from '../../protocol/pages.js'
-import type { Located } from '../../versions/encoded-object.js'
+import type { Key, Millis } from '../../base/units.js'
+import type { VisitEntry } from '../../buffer/live-entries.js'
+import { keyOfRow, objectRow } from '../../storage/row-keys.js'
+import { isDamage, type Row, type RowKey, type Write } from '../../storage/store.js'
+import { modeAt } from '../../versions/encoded-object.js'
 import { hasValidChecksum } from '../../versions/object-codec.js'
-import type { Accounts } from '../accounts/accounts.js'
-import type { Walks } from '../background/walks.js'
+import type { Admission } from '../background/admission.js'
+import type { Journal, JournalFollower } from '../commit/journal.js'
 import type { HostPorts, HostStorage } from '../ports.js'
-import { ClearedKeys } from '../shared/generations.js'
-import type { BucketLists, List, Lists } from './lists.js'
+import { type List, locate } from './list.js'
+import type { Lists } from './lists.js'
 
-/** Slots of the object buffer's index that one step visits: a millisecond. */
-const placesMax = 1024
-/** Pause after an object that cannot be read. Meanwhile other nodes answer, and repair it. */
+/** Slots of the object buffer's index that one step visits. */
+const placesMax = 4096
+const pageRowsFirst = 16
+const pageRowsMax = 1024
+/** The pause after an object that cannot be read. Meanwhile other nodes serve ranges, and repair the object. */
 const retryMs: Millis = 10_000
+/** A build does not yield to requests for this long after a range has asked for its list. */
+const awaitedMs: Millis = 1_000
 
-/** One pass over a bucket, for all its lists that are not ready. */
+/** One pass over a bucket, for all of its lists that are equally far. */
 interface Pass {
-  readonly bucket: BucketLists
-  readonly lists: readonly List[]
-  /** In memory; undefined: rows are read. */
+  readonly prefix: string
+  readonly isStored: boolean
+  lists: readonly List[]
+  /** The position in memory; undefined once rows are read. */
   cursor: number | undefined
-  partition: Partition
+  partition: number
+  /** The last row of the partition that is done. */
+  after: RowKey | undefined
+  pageRows: number
+  /** The keys that batches have written or deleted since the present page was requested. */
+  rewritten: Set<Key> | undefined
+  /** A page that waits for the next batch. */
+  page: readonly Row[] | undefined
 }
 
-export class ListMaker {
+export interface ListMakerParts {
+  readonly lists: Lists
+  readonly journal: Journal
+  readonly admission: Admission
+  readonly hashOf: (key: Key) => number
+}
+
+export class ListMaker implements JournalFollower {
   private readonly ports: HostPorts
   private readonly storage: HostStorage
-  private readonly lists: Lists
-  private readonly walks: Walks
-  private readonly accounts: Accounts
-  private readonly hashOf: (key: Key) => number
-  private readonly cleared: ClearedKeys | undefined
+  private readonly parts: ListMakerParts
   private pass: Pass | undefined
-  /** Waits for the store. */
-  private isWaiting = false
+  /** Whether admission control has allowed the next step. */
+  private slice: 'none' | 'requested' | 'granted' = 'none'
   private due: Millis = 0
 
-  constructor(
-    ports: HostPorts,
-    storage: HostStorage,
-    lists: Lists,
-    walks: Walks,
-    accounts: Accounts,
-    hashOf: (key: Key) => number,
-  ) {
+  constructor(ports: HostPorts, storage: HostStorage, parts: ListMakerParts) {
     this.ports = ports
     this.storage = storage
-    this.lists = lists
-    this.walks = walks
-    this.accounts = accounts
-    this.hashOf = hashOf
-    this.cleared = ports.generations && new ClearedKeys(ports.generations)
+    this.parts = parts
   }
 
-  /** When `pump` has something to do; Infinity: never. */
-  nextDue(): Millis {
-    const { lists } = this
-    if (lists.buckets.length === 0) return Number.POSITIVE_INFINITY
-    const hasWork = !this.isWaiting && (this.pass !== undefined || this.nextBucket() !== undefined)
-    return hasWork ? this.due : lists.idleAt
+  /** A journal that has failed is ending too, but its node may go on serving reads. */
+  private get isClosing(): boolean {
+    const { journal } = this.parts
+    return journal.isEnding && journal.failed === undefined
   }
 
-  private nextBucket(): BucketLists | undefined {
-    return this.lists.buckets.find(({ lists }) => lists.some(({ state }) => state === 'making'))
+  nextDue(): Millis | undefined {
+    const { lists, journal } = this.parts
+    if (this.wantsBatch && !journal.isBusy && !journal.isEnding) return 0
+    const isWaiting = this.pass?.rewritten !== undefined || (this.slice === 'requested' && !this.isAwaited())
+    return lists.building.size === 0 || isWaiting || journal.isBusy || this.isClosing ? undefined : this.due
   }
 
-  pump(now: Millis): void {
-    const { lists } = this
-    if (lists.buckets.length === 0) return
-    const isCleared = (prefix: Key) => this.cleared?.has(prefix) === true
-    if (now >= lists.idleAt || lists.buckets.some(({ prefix }) => isCleared(prefix as Key)))
-      lists.drop(now, isCleared)
-    if (this.isWaiting || now < this.due) return
-    const pass = this.pass ?? this.begin()
-    if (pass === undefined) return
-    if (this.accounts.isEmpty(pass.bucket.prefix)) return this.complete(pass)
-    if (!lists.buckets.includes(pass.bucket)) this.end(pass)
-    else if (pass.cursor !== undefined) this.visitMemory(pass, pass.cursor)
-    else this.readRows(pass)
+  pump(): void {
+    if (!this.parts.journal.isBusy) this.committed()
   }
 
-  private begin(): Pass | undefined {
-    const bucket = this.nextBucket()
-    if (bucket === undefined) return undefined
-    const lists = bucket.lists.filter(({ state }) => state === 'making')
-    this.pass = { bucket, lists, cursor: this.isInMemory(bucket) ? 0 : undefined, partition: 0 }
-    return this.pass
+  // -- the journal ----------------------------------------------------------------------------------------
+
+  get wantsBatch(): boolean {
+    return this.pass?.page !== undefined || this.parts.lists.hasUnsaved
   }
 
-  private end({ bucket }: Pass): void {
-    bucket.changed = undefined
-    this.pass = undefined
+  addWrites(
+    deleted: ReadonlyMap<Key, RowKey>,
+    written: readonly { readonly key: Key }[],
+    writes: Write[],
+  ): void {
+    const { pass } = this
+    if (pass?.page !== undefined) this.applyPage(pass, pass.page, writes)
+    this.parts.lists.addWrites(deleted.keys(), written, writes)
+    if (pass?.rewritten === undefined) return
+    for (const key of deleted.keys()) pass.rewritten.add(key)
+    for (const { key } of written) pass.rewritten.add(key)
   }
 
-  private complete(pass: Pass): void {
-    for (const list of pass.lists) if (list.state === 'making') list.state = 'ready'
-    this.end(pass)
+  committed(): void {
+    const { lists, journal } = this.parts
+    if (journal.failed === undefined) lists.commit()
+    if (lists.building.size === 0 || this.isClosing) return
+    if (journal.failed !== undefined) this.buildInMemory()
+    if (this.pass?.rewritten === undefined && this.ports.now() >= this.due && this.mayStep()) this.step()
   }
 
-  /** An object could not be read, and may belong to the lists. */
-  private retry(pass: Pass): void {
-    this.end(pass)
-    this.due = this.ports.now() + retryMs
+  /** A node with a full disk still serves ranges. */
+  private buildInMemory(): void {
+    const { lists } = this.parts
+    for (const list of [...lists.building]) if (list.isStored) lists.rebuild(list, 'the disk takes no writes')
+    if (this.pass?.isStored) this.pass = undefined
   }
 
-  private isInMemory({ prefix }: BucketLists): boolean {
-    const { memory } = this.storage
-    return memory.hasAllRows || memory.hasRowsOf(prefix as Key)
+  // -- steps ----------------------------------------------------------------------------------------------
+
+  private isAwaited(): boolean {
+    const since = this.ports.now() - awaitedMs
+    for (const { usedAt } of this.parts.lists.building) if (usedAt > since) return true
+    return false
   }
 
-  private visitMemory(pass: Pass, from: number): void {
-    const { bucket } = pass
-    const wanted = Buffer.from(bucket.prefix, 'latin1')
-    let isDamaged = false
-    pass.cursor = this.storage.memory.eachEntry(
-      ({ bytes, hash, keyAt, valueAt, end }) => {
-        for (let at = 0; at < wanted.length; at++) if (bytes[keyAt + at] !== wanted[at]) return
-        const key = latin1Slice(bytes, keyAt, valueAt) as Key
-        if (!this.add(pass, key, hash, { bytes, start: valueAt, end })) isDamaged = true
-      },
-      from,
-      placesMax,
-    )
-    if (isDamaged) return this.retry(pass)
-    // The next turn follows at once.
-    if (pass.cursor !== 0) return this.ports.wake()
-    // Meanwhile memory may have evicted objects that have rows.
-    if (this.isInMemory(bucket)) this.complete(pass)
-    else pass.cursor = undefined
-  }
-
-  /** False: the object is damaged. */
-  private add({ bucket, lists }: Pass, key: Key, hash: number, object: Located): boolean {
-    if (!hasValidChecksum(viewOf(object.bytes, object.start, object.end), hash)) return false
-    for (const list of lists) this.lists.addFound(bucket, list, key, object)
+  private mayStep(): boolean {
+    if (this.isAwaited()) return true
+    if (this.slice === 'none') {
+      this.slice = 'requested'
+      this.parts.admission.schedule(() => {
+        this.slice = 'granted'
+      })
+    }
+    if (this.slice === 'requested') return false
+    this.slice = 'none'
     return true
   }
 
-  private readRows(pass: Pass): void {
-    const { trees } = this.storage
-    while (pass.partition < trees.partitions && trees.isEmpty(pass.partition)) pass.partition++
-    if (pass.partition === trees.partitions) return this.complete(pass)
-    pass.bucket.changed = new Set()
-    // Not the turn's time: a walk of this turn may have listed the unflushed objects before the turn's last writes.
-    this.readPage(pass, '', this.ports.now())
+  private step(): void {
+    const pass = this.choosePass()
+    if (pass === undefined) return
+    if (pass.cursor !== undefined) this.visitMemory(pass, pass.cursor)
+    else if (pass.partition < this.storage.trees.partitions) this.readPage(pass)
+    else this.complete(pass)
+    this.ports.wake()
   }
 
-  private readPage(pass: Pass, after: string, begunAt: Millis): void {
-    const { bucket, partition } = pass
-    const wanted = {
-      asker: vnodeAddress(this.ports.thread, partition),
-      partition,
-      owner: 0,
-      request: 0,
-      prefix: bucket.prefix,
-      after,
-      limit: limits.repairRowsMax,
-      begunAt,
-      since: 0,
-      priority: 'shared-reads',
-    } as const
-    this.isWaiting = true
-    this.walks.readPage(wanted, (page) => {
-      this.isWaiting = false
-      if (this.pass === pass) this.take(pass, page, begunAt)
+  /** Continues the present pass, unless a range waits for a list of another one. */
+  private choosePass(): Pass | undefined {
+    const building = [...this.parts.lists.building]
+    const since = this.ports.now() - awaitedMs
+    const awaited = building.filter(({ usedAt }) => usedAt > since)
+    const candidates = awaited.length > 0 ? awaited : building
+    const { pass } = this
+    if (pass !== undefined) {
+      pass.lists = pass.lists.filter((list) => building.includes(list))
+      if (pass.lists.some((list) => candidates.includes(list))) return pass
+    }
+    const [first] = candidates
+    if (first === undefined) return undefined
+    const { prefix, isStored, built } = first
+    const lists = building.filter(
+      (list) => list.prefix === prefix && list.isStored === isStored && list.built === built,
+    )
+    const start = {
+      cursor: 0,
+      after: undefined,
+      pageRows: pageRowsFirst,
+      rewritten: undefined,
+      page: undefined,
+    }
+    this.pass = { prefix, isStored, lists, partition: built, ...start }
+    return this.pass
+  }
+
+  private complete({ lists }: Pass): void {
+    for (const list of lists) {
+      list.isReady = true
+      list.built = this.storage.trees.partitions
+      this.parts.lists.building.delete(list)
+      this.parts.lists.save(list)
+    }
+    this.pass = undefined
+  }
+
+  /** An object cannot be read, and it may belong to the lists. They are built after those of other buckets. */
+  private postpone({ lists }: Pass): void {
+    const { building } = this.parts.lists
+    for (const list of lists) if (building.delete(list)) building.add(list)
+    this.pass = undefined
+    this.due = this.ports.now() + retryMs
+  }
+
+  private visitMemory(pass: Pass, from: number): void {
+    const { memory, trees } = this.storage
+    const wanted = Buffer.from(pass.prefix, 'latin1')
+    let isCorrupt = false
+    const visit: VisitEntry = ({ bytes, hash, keyAt, valueAt, end }, isUnflushed) => {
+      for (let at = 0; at < wanted.length; at++) if (bytes[keyAt + at] !== wanted[at]) return
+      if (pass.isStored && !isUnflushed && !modeAt(bytes, valueAt, end).volatile) return
+      isCorrupt ||= !hasValidChecksum(viewOf(bytes, valueAt, end), hash)
+      if (isCorrupt) return
+      const key = latin1Slice(bytes, keyAt, valueAt) as Key
+      for (const list of pass.lists) list.change(key, undefined, { bytes, start: valueAt, end })
+      this.parts.lists.changes++
+    }
+    pass.cursor = memory.eachEntry(visit, from, placesMax) || undefined
+    if (isCorrupt) this.postpone(pass)
+    else if (!pass.isStored && memory.hasAllRows && pass.cursor === undefined)
+      pass.partition = trees.partitions
+  }
+
+  private readPage(pass: Pass): void {
+    const { trees, store } = this.storage
+    while (pass.partition < trees.partitions && trees.isEmpty(pass.partition)) this.nextPartition(pass)
+    if (pass.partition === trees.partitions) return
+    const first = objectRow(pass.partition, pass.prefix as Key)
+    if (this.ports.rarely?.('page-of-one')) pass.pageRows = 1
+    pass.rewritten = new Set()
+    // A prefix ends in NUL.
+    store.walk(pass.after ?? first, `${first.slice(0, -1)}\u0001`, pass.pageRows, (error, rows) => {
+      if (this.pass !== pass) return
+      if (error !== undefined && isDamage(error)) this.ports.damaged?.(error)
+      const isIntact = ({ row, value }: Row) => hasValidChecksum(value, this.parts.hashOf(keyOfRow(row)))
+      if (error !== undefined || !rows.every(isIntact)) this.postpone(pass)
+      else if (pass.isStored && rows.length > 0) pass.page = rows
+      else this.applyPage(pass, rows, [])
+      this.ports.wake()
     })
   }
 
-  private take(pass: Pass, { rows, next, failed }: RowsRead, begunAt: Millis): void {
-    const { bucket } = pass
-    if (failed) return this.retry(pass)
-    for (const { key, object } of rows) {
-      // The list has its present entry already.
-      if (bucket.changed?.has(key)) continue
-      const located = { bytes: object, start: 0, end: object.length }
-      if (!this.add(pass, key, this.hashOf(key), located)) return this.retry(pass)
+  private applyPage(pass: Pass, rows: readonly Row[], writes: Write[]): void {
+    const lists = pass.lists.filter((list) => this.parts.lists.has(list))
+    let largest = 1
+    for (const { row, value } of rows) {
+      const key = keyOfRow(row)
+      largest = Math.max(largest, key.length + value.length)
+      if (!pass.isStored) this.addToMemory(lists, key, value)
+      else if (!pass.rewritten?.has(key)) for (const list of lists) list.addRow(key, locate(value), writes)
     }
-    if (next !== undefined) return this.readPage(pass, next, begunAt)
-    bucket.changed = undefined
+    pass.lists = lists
+    pass.page = undefined
+    pass.rewritten = undefined
+    if (rows.length < pass.pageRows) this.nextPartition(pass)
+    else pass.after = rows.at(-1)?.row
+    if (rows.length > 0)
+      pass.pageRows = Math.max(1, Math.min(pageRowsMax, Math.floor(limits.walkBytesMax / largest)))
+    if (writes.length > 0) for (const list of lists) this.parts.lists.save(list)
+  }
+
+  private addToMemory(lists: readonly List[], key: Key, row: Uint8Array): void {
+    const newer = this.storage.memory.peek(key, this.parts.hashOf(key))
+    if (newer === undefined && this.parts.journal.isDeleted(key)) return
+    for (const list of lists) list.change(key, undefined, locate(newer ?? row))
+    this.parts.lists.changes++
+  }
+
+  private nextPartition(pass: Pass): void {
     pass.partition++
+    pass.after = undefined
+    for (const list of pass.lists) list.built = pass.partition
   }
 }

@@ -1,297 +1,278 @@
-// Sorted lists of a node's own objects, for ranges (order/terms.ts): one for each bucket and fields that a client has asked for, made when
-// it does first. A list is a function of the objects, as accounts and trees are. It proposes keys, and the client's gets decide.
+// The sorted lists of a node, which serve ranges. There is one list per declared index, and one for the keys of
+// each bucket that a range has read in key order. This file decides which lists exist, and passes each change
+// of an object and each batch of the journal on to them.
 //
-// Invariant: a list that is ready has the entry of each live object of its bucket. It may have others: of objects that have expired in the
-// store alone, or were unreadable when they were replaced.
+// Invariant: a list that is ready holds exactly the entries of the node's objects. If the old entry of an
+// object cannot be determined, because the object is corrupt, the lists of its bucket are rebuilt.
 
-import { latin1Slice } from '../../base/bytes.js'
-import type { ErrorCode } from '../../base/errors.js'
-import { limits } from '../../base/limits.js'
-import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
+import { latin1Slice, viewOf } from '../../base/bytes.js'
+import { bucketPrefix } from '../../base/internal-key.js'
+import type { Key, Millis } from '../../base/units.js'
 import type { EntryPlace } from '../../buffer/live-entries.js'
-import { type Page, SortedList } from '../../order/sorted-list.js'
-import { type Field, fieldOf, keyAt, keyEntry, objectEntry } from '../../order/terms.js'
-import { listOf } from '../../protocol/key-list.js'
-import type { EntriesFetched, EntriesWanted } from '../../protocol/range.js'
-import { preferenceList } from '../../ring/preference.js'
-import { hashOf, partitionOf, type Ring } from '../../ring/ring.js'
-import { isMortalAt, type Located } from '../../versions/encoded-object.js'
-import { endOf } from '../../versions/lifetime.js'
-import type { HostPorts } from '../ports.js'
+import { end } from '../../order/pages.js'
+import type { DeclaredIndexes } from '../../protocol/range.js'
+import { headerWrite, listRow, ownerWrite } from '../../storage/list-rows.js'
+import type { Write } from '../../storage/store.js'
+import type { Located } from '../../versions/encoded-object.js'
+import { hasValidChecksum } from '../../versions/object-codec.js'
+import type { Accounts } from '../accounts/accounts.js'
+import type { Journal } from '../commit/journal.js'
+import type { HostPorts, HostStorage } from '../ports.js'
+import { ClearedKeys } from '../shared/generations.js'
+import { List, locate, nameOf } from './list.js'
 
-/** Given to `endOf`, it makes tombstones end before everything. */
-const gone: Millis = Number.NEGATIVE_INFINITY
-/** A list that no range has used for so long is dropped. */
-const idleMs: Millis = 600_000
-/** After so long, a list that did not fit is made again when a client asks for it. */
-const fullMs: Millis = 60_000
-/** Pieces of a list that one call counts: some milliseconds. Fewer where the keys must be hashed. */
-const piecesMax = 256
-const piecesMaxHashed = 32
-/** What V8 and the list need for an entry, beside its characters. */
-const entryBytes = 32
+const never = Number.POSITIVE_INFINITY
+/** An index that is not declared is dropped when no range has used it for this long. */
+const undeclaredMs: Millis = 600_000
+/** A list that did not fit into memory is not built again for this long. */
+const tooLargeMs: Millis = 60_000
+const none: readonly List[] = []
 
-export class List {
-  readonly name: string
-  readonly fields: readonly Field[]
-  readonly sorted = new SortedList()
-  state: 'making' | 'ready' | 'full' = 'making'
-  usedAt: Millis = 0
-  fullAt: Millis = 0
-  /** The latest expiry of the objects that the list leaves out for it. If the clock is set back behind it, the list must be made again. */
-  expiredUntil: Millis = 0
-  /** Some of its objects expire. The list may hear of that late, so it cannot be counted. */
-  isMortal = false
-  /** The ring and the n for which its tallies hold. */
-  talliedFor = ''
-
-  constructor(fields: readonly string[]) {
-    this.name = fields.join('\0')
-    this.fields = fields.map(fieldOf)
-  }
-
-  get bytes(): number {
-    return this.sorted.length + this.sorted.count * entryBytes
-  }
-}
-
-/** By which slot of its preference list a node has a key. */
-export interface Slots {
-  /** Changes with the ring and the n. */
-  readonly name: string
-  readonly slots: number
-  /** -1: the node has no copy. */
-  readonly slotOf: (key: Key) => number
-}
-
-/** The clocks of the host. */
-type Clocks = Pick<HostPorts, 'now' | 'wall'>
-
-/** The lists of one bucket, in one of its generations. */
-export interface BucketLists {
-  readonly prefix: string
-  lists: readonly List[]
-  /** Keys that have changed since the rows were asked for that are being read; undefined while none are. */
-  changed: Set<Key> | undefined
+export interface ListsReport {
+  readonly listEntries: number
+  readonly listBytes: number
+  readonly listsBuilding: number
+  readonly listsBuiltPercent: number
 }
 
 export class Lists {
-  buckets: readonly BucketLists[] = []
-  private readonly clocks: Clocks
-  private readonly bytesMax: number
+  /** Counts the changes of lists and of their entries. */
+  changes = 0
+  /** The lists that are not ready. */
+  readonly building = new Set<List>()
+  private readonly ports: HostPorts
+  private readonly storage: HostStorage
+  private readonly journal: Journal
+  private readonly accounts: Accounts
+  private readonly cleared: ClearedKeys | undefined
+  private readonly byPrefix = new Map<string, readonly List[]>()
+  /** The last lookup by key. Consecutive keys usually belong to the same bucket. */
+  private lastPrefix = '\0'
+  private lastLists = none
+  private lastId = 0
+  private declared: DeclaredIndexes = []
+  /** When each list that is not declared was first seen to be so. */
+  private readonly undeclaredSince = new WeakMap<List, Millis>()
+  /** By prefix and name: until when a list is refused. */
+  private readonly tooLargeUntil = new Map<string, Millis>()
+  private clears = 0
+  private reviewAt: Millis = never
+  /** Lists whose header the next batch writes. */
+  private readonly unsaved = new Set<List>()
+  /** Lists with changes that are forgotten after the next commit. */
+  private readonly settling = new Set<List>()
 
-  constructor(clocks: Clocks, bytesMax: number = limits.sortedBytesMax) {
-    this.clocks = clocks
-    this.bytesMax = bytesMax
+  constructor(ports: HostPorts, storage: HostStorage, journal: Journal, accounts: Accounts) {
+    this.ports = ports
+    this.storage = storage
+    this.journal = journal
+    this.accounts = accounts
+    this.cleared = ports.generations && new ClearedKeys(ports.generations)
+    for (const list of storage.lists ?? none) this.add(list)
   }
 
-  /** Memory of all lists, about. */
-  get bytes(): number {
-    let bytes = 0
-    for (const { lists } of this.buckets) for (const list of lists) bytes += list.bytes
-    return bytes
+  get all(): List[] {
+    return [...this.byPrefix.values()].flat()
   }
 
-  /** Entries of all lists. */
-  get entries(): number {
-    let entries = 0
-    for (const { lists } of this.buckets) for (const { sorted } of lists) entries += sorted.count
-    return entries
-  }
-
-  /** The object of a key changes. Undefined: it does not exist. Called before any answer to the write leaves. */
-  update(key: Key, before: Located | undefined, after: Uint8Array | undefined): void {
-    for (const bucket of this.buckets)
-      if (key.startsWith(bucket.prefix)) this.change(bucket, key, before, after)
-  }
-
-  private change(
-    bucket: BucketLists,
-    key: Key,
-    before: Located | undefined,
-    after: Uint8Array | undefined,
-  ): void {
-    bucket.changed?.add(key)
-    const ends = after === undefined ? gone : endOf(after, 0, after.length, gone)
-    const isLive = ends === Number.POSITIVE_INFINITY || ends > this.clocks.wall()
-    // Then the list has had its entry all the time, unless it is still being made.
-    const wasLive = before !== undefined && !isMortalAt(before.bytes, before.start, before.end)
-    for (const list of bucket.lists) {
-      if (list.state === 'full') continue
-      const isSure = wasLive && list.state === 'ready'
-      if (list.fields.length === 0 && isSure && isLive) continue
-      const old = before && entryOf(list, before.bytes, before.start, before.end, key, bucket.prefix)
-      const fresh = isLive && after ? entryOf(list, after, 0, after.length, key, bucket.prefix) : undefined
-      if (!isLive && ends > list.expiredUntil) list.expiredUntil = ends
-      if (old === fresh && isSure) continue
-      if (old !== undefined && old !== fresh) list.sorted.remove(old)
-      if (fresh === undefined) continue
-      if (ends !== Number.POSITIVE_INFINITY) list.isMortal = true
-      this.add(list, fresh)
+  /** The counters of `status()`. */
+  report(): ListsReport {
+    const { all, building } = this
+    return {
+      listEntries: all.reduce((sum, { sorted }) => sum + sorted.count, 0),
+      listBytes: all.reduce((sum, list) => sum + list.pinnedBytes + list.cachedBytes, 0),
+      listsBuilding: building.size,
+      listsBuiltPercent: percentBuilt(building, this.storage.trees.partitions),
     }
   }
 
-  /** An object that existed before the list. */
-  addFound(bucket: BucketLists, list: List, key: Key, { bytes, start, end }: Located): void {
-    if (list.state !== 'making') return
-    const ends = endOf(bytes, start, end, gone)
-    if (ends <= this.clocks.wall()) {
-      if (ends > list.expiredUntil) list.expiredUntil = ends
-      return
+  /** False after the list was dropped. */
+  has(list: List): boolean {
+    return this.byPrefix.get(list.prefix)?.includes(list) === true
+  }
+
+  // -- which lists exist ----------------------------------------------------------------------------------
+
+  /** Replaces the declared indexes of all buckets. */
+  declare(declared: DeclaredIndexes): void {
+    this.declared = declared
+    this.reviewAt = 0
+    this.ports.wake()
+  }
+
+  isCleared(prefix: string): boolean {
+    return this.cleared?.has(prefix as Key) === true
+  }
+
+  /** Returns the list, and creates it if necessary. Returns undefined if it does not fit into memory. */
+  open(prefix: string, fields: readonly string[]): List | undefined {
+    const name = nameOf(fields)
+    const known = this.byPrefix.get(prefix)?.find((list) => list.name === name)
+    if (known !== undefined) return known
+    if (this.ports.now() < (this.tooLargeUntil.get(prefix + name) ?? 0)) return undefined
+    this.tooLargeUntil.delete(prefix + name)
+    const isStored = this.storage.lists !== undefined && this.journal.failed === undefined
+    const isEmpty = this.accounts.isEmpty(prefix)
+    const built = isEmpty ? this.storage.trees.partitions : 0
+    const list = new List({ id: this.lastId + 1, prefix, fields, built }, isStored)
+    list.isReady = isEmpty
+    if (isEmpty) list.sorted.fill({ from: '', to: end }, [])
+    this.add(list)
+    this.save(list)
+    return list
+  }
+
+  private add(list: List): void {
+    this.lastId = Math.max(this.lastId, list.id)
+    this.setLists(list.prefix, [...(this.byPrefix.get(list.prefix) ?? none), list])
+    if (!list.isReady) this.building.add(list)
+    this.reviewAt = 0
+  }
+
+  private setLists(prefix: string, lists: readonly List[]): void {
+    if (lists.length === 0) this.byPrefix.delete(prefix)
+    else this.byPrefix.set(prefix, lists)
+    this.lastPrefix = '\0'
+    this.lastLists = none
+    this.changes++
+  }
+
+  /** Has the next batch write the header of a list. */
+  save(list: List): void {
+    if (list.isStored) this.unsaved.add(list)
+  }
+
+  private drop(list: List): void {
+    this.setLists(
+      list.prefix,
+      (this.byPrefix.get(list.prefix) ?? none).filter((each) => each !== list),
+    )
+    this.building.delete(list)
+    this.unsaved.delete(list)
+    // The store applies writes in order and accepts none after a failure. So no later batch can change an
+    // object while the rows of this list remain, and the journal reports the failure.
+    if (list.isStored) this.storage.store.deleteRange(listRow(list.id), listRow(list.id + 1), () => {})
+  }
+
+  rebuild(list: List, reason: string): void {
+    this.ports.note?.(`rebuilds an index: ${reason}`)
+    this.drop(list)
+    const fresh = this.open(list.prefix, list.fields)
+    if (fresh !== undefined) fresh.usedAt = list.usedAt
+  }
+
+  /** Drops a list that does not fit into memory. */
+  refuse(list: List): void {
+    this.drop(list)
+    this.tooLargeUntil.set(list.prefix + list.name, this.ports.now() + tooLargeMs)
+  }
+
+  nextDue(): Millis | undefined {
+    return this.journal.isEnding ? undefined : this.reviewAt
+  }
+
+  pump(now: Millis): void {
+    const clears = this.ports.generations?.changes ?? 0
+    if ((now < this.reviewAt && clears === this.clears) || this.journal.isEnding) return
+    this.clears = clears
+    const declared = new Set<List | undefined>()
+    for (const [bucket, fields] of this.declared)
+      declared.add(this.open(bucketPrefix(bucket, this.ports.generations?.of(bucket)), fields))
+    this.reviewAt = never
+    for (const list of this.all) {
+      const dropAt = this.dropTime(list, declared.has(list), now)
+      if (dropAt <= now) this.drop(list)
+      else this.reviewAt = Math.min(this.reviewAt, dropAt)
     }
-    const entry = entryOf(list, bytes, start, end, key, bucket.prefix)
-    if (entry === undefined) return
-    if (ends !== Number.POSITIVE_INFINITY) list.isMortal = true
-    this.add(list, entry)
   }
 
-  private add(list: List, entry: string): void {
-    if (list.sorted.add(entry) && this.bytes > this.bytesMax) this.shed()
+  private dropTime(list: List, isDeclared: boolean, now: Millis): Millis {
+    if (this.isCleared(list.prefix)) return now
+    if (isDeclared || list.fields.length === 0) {
+      this.undeclaredSince.delete(list)
+      return never
+    }
+    const since = this.undeclaredSince.get(list) ?? now
+    this.undeclaredSince.set(list, since)
+    return Math.max(since, list.usedAt) + undeclaredMs
   }
 
-  /** The largest list gives way, so that the node's heap does not fill up. */
-  private shed(): void {
-    let largest: List | undefined
-    for (const { lists } of this.buckets)
-      for (const list of lists) if (largest === undefined || list.bytes > largest.bytes) largest = list
-    if (largest === undefined) return
-    largest.sorted.clear()
-    largest.isMortal = false
-    largest.state = 'full'
-    largest.fullAt = this.clocks.now()
+  // -- changes of objects ---------------------------------------------------------------------------------
+
+  private listsOf(key: Key): readonly List[] {
+    if (this.byPrefix.size === 0) return none
+    if (!key.startsWith(this.lastPrefix)) {
+      this.lastPrefix = key.slice(0, key.indexOf('\0') + 1) || '\0'
+      this.lastLists = this.byPrefix.get(this.lastPrefix) ?? none
+    }
+    return this.lastLists
   }
 
-  /** An object in memory has expired. */
-  expired(entry: EntryPlace): void {
-    this.left(entry, (list) => {
-      const ends = endOf(entry.bytes, entry.valueAt, entry.end, gone)
-      if (ends > list.expiredUntil) list.expiredUntil = ends
-    })
+  /** The object of a key changes. Undefined stands for no object. Called before the write is acknowledged. */
+  update(key: Key, hash: number, before: Located | undefined, after: Uint8Array | undefined): void {
+    if (this.listsOf(key).length === 0) return
+    const isIntact =
+      before === undefined || hasValidChecksum(viewOf(before.bytes, before.start, before.end), hash)
+    if (!isIntact) this.replacesCorrupt(key)
+    const object = after && locate(after)
+    for (const list of this.listsOf(key)) list.change(key, isIntact ? before : undefined, object)
+    this.changes++
   }
 
-  /** An object has left memory, and is not in the store. */
-  evicted(entry: EntryPlace): void {
-    this.left(entry, () => {})
+  /** An object is about to be replaced or deleted, and its old value cannot be read. */
+  replacesCorrupt(key: Key): void {
+    for (const list of this.listsOf(key))
+      if (!list.isPending(key)) this.rebuild(list, 'a corrupt object was replaced')
   }
 
-  private left({ bytes, keyAt, valueAt, end }: EntryPlace, note: (list: List) => void): void {
-    if (this.buckets.length === 0) return
+  /** A volatile object has left memory. */
+  evicted(place: EntryPlace): void {
+    if (this.byPrefix.size === 0) return
+    const { bytes, keyAt, valueAt } = place
     const key = latin1Slice(bytes, keyAt, valueAt) as Key
-    for (const bucket of this.buckets) {
-      if (!key.startsWith(bucket.prefix)) continue
-      bucket.changed?.add(key)
-      for (const list of bucket.lists) {
-        const entry = entryOf(list, bytes, valueAt, end, key, bucket.prefix)
-        if (entry !== undefined) list.sorted.remove(entry)
-        note(list)
+    for (const list of this.listsOf(key)) {
+      if (list.evict(key, { bytes, start: valueAt, end: place.end })) this.settling.add(list)
+      else if (!this.journal.isDeleted(key)) this.rebuild(list, 'an evicted object has left an older row')
+    }
+  }
+
+  // -- batches --------------------------------------------------------------------------------------------
+
+  get hasUnsaved(): boolean {
+    return this.unsaved.size > 0
+  }
+
+  /** Adds the rows of lists to a batch that deletes and writes the rows of these keys, in that order. */
+  addWrites(deleted: Iterable<Key>, written: readonly { readonly key: Key }[], writes: Write[]): void {
+    if (this.byPrefix.size === 0) return
+    const { incarnation } = this.ports.life
+    if (this.hasUnsaved) writes.push(ownerWrite(incarnation, incarnation))
+    for (const list of this.unsaved) writes.push(headerWrite(list))
+    this.unsaved.clear()
+    for (const key of deleted) {
+      for (const list of this.listsOf(key)) {
+        list.deleteRow(key, writes)
+        this.settling.add(list)
+      }
+    }
+    for (const { key } of written) {
+      for (const list of this.listsOf(key)) {
+        list.writeRow(key, writes)
+        this.settling.add(list)
       }
     }
   }
 
-  /** A page of a list, or why the node has none. */
-  page(wanted: EntriesWanted): Page | ErrorCode {
-    const list = this.ready(wanted)
-    if (typeof list === 'string') return list
-    return list.sorted.page(wanted, wanted.limit, limits.walkBytesMax, wanted.isReverse)
-  }
-
-  /** Counts the entries of a range. The first count of many takes several calls, which answer 'recovering' but for the last. */
-  tally(wanted: EntriesWanted, { name, slots, slotOf }: Slots): readonly number[] | ErrorCode {
-    const list = this.ready(wanted)
-    if (typeof list === 'string') return list
-    if (list.isMortal) return []
-    if (list.talliedFor !== name) list.sorted.forgetTallies()
-    list.talliedFor = name
-    const terms = wanted.fields.length
-    const slotOfEntry =
-      slots === 1
-        ? () => 0
-        : (entry: string) => slotOf((wanted.prefix + entry.slice(keyAt(entry, terms))) as Key)
-    const sum = list.sorted.tally(wanted, slots, slotOfEntry, slots === 1 ? piecesMax : piecesMaxHashed)
-    return sum === undefined ? 'recovering' : [...sum]
-  }
-
-  /** The list that is asked for, or why it cannot be read now. */
-  private ready(wanted: EntriesWanted): List | ErrorCode {
-    const now = this.clocks.now()
-    const list = this.find(wanted)
-    list.usedAt = now
-    if (list.state === 'full') {
-      if (now < list.fullAt + fullMs) return 'index-too-large'
-      // A new one: the node may still be making the old one, and take it for whole.
-      for (const bucket of this.buckets) bucket.lists = bucket.lists.filter((each) => each !== list)
-      return this.ready(wanted)
-    }
-    if (list.state === 'ready' && this.clocks.wall() < list.expiredUntil) {
-      list.expiredUntil = 0
-      list.state = 'making'
-    }
-    return list.state === 'making' ? 'recovering' : list
-  }
-
-  private find({ prefix, fields }: EntriesWanted): List {
-    let bucket = this.buckets.find((each) => each.prefix === prefix)
-    if (bucket === undefined) {
-      bucket = { prefix, lists: [], changed: undefined }
-      this.buckets = [...this.buckets, bucket]
-    }
-    const name = fields.join('\0')
-    let list = bucket.lists.find((each) => each.name === name)
-    if (list === undefined) {
-      list = new List(fields)
-      bucket.lists = [...bucket.lists, list]
-    }
-    return list
-  }
-
-  /** When the next list will have been idle for too long; Infinity without lists. */
-  get idleAt(): Millis {
-    let idleAt = Number.POSITIVE_INFINITY
-    for (const { lists } of this.buckets)
-      for (const { usedAt } of lists) idleAt = Math.min(idleAt, usedAt + idleMs)
-    return idleAt
-  }
-
-  /** Drops idle lists, and those of buckets that were cleared. */
-  drop(now: Millis, isCleared: (prefix: Key) => boolean): void {
-    for (const bucket of this.buckets)
-      bucket.lists = bucket.lists.filter(({ usedAt }) => now < usedAt + idleMs)
-    this.buckets = this.buckets.filter(({ prefix, lists }) => lists.length > 0 && !isCleared(prefix as Key))
+  /** No batch is in flight. */
+  commit(): void {
+    if (this.settling.size === 0) return
+    for (const list of this.settling) list.commit()
+    this.settling.clear()
   }
 }
 
-function entryOf(
-  { fields }: List,
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  key: Key,
-  prefix: string,
-): string | undefined {
-  if (fields.length > 0) return objectEntry(bytes, start, end, fields, key, prefix.length)
-  return endOf(bytes, start, end, gone) === gone ? undefined : keyEntry(key, prefix.length)
-}
-
-// Answers a gateway that asks for a range (protocol/range.ts).
-
-/** `lackingWrites`: partitions of which this node may lack writes. */
-export function fetchEntries(
-  lists: Lists,
-  wanted: EntriesWanted,
-  ring: Ring,
-  node: NodeId,
-  lackingWrites: readonly Partition[],
-): EntriesFetched | ErrorCode {
-  const { limit, n } = wanted
-  const { epoch } = ring
-  const slotAt = (partition: Partition) => preferenceList(ring, partition).slice(0, n).indexOf(node)
-  const slotOf = (key: Key) => slotAt(partitionOf(ring, hashOf(ring, key)))
-  const slots = ring.nodes.length <= n ? 1 : n
-  const tally = limit > 0 ? [] : lists.tally(wanted, { name: `${epoch} ${n}`, slots, slotOf })
-  if (typeof tally === 'string') return tally
-  const page = limit > 0 ? lists.page(wanted) : { entries: [], isCut: false }
-  if (typeof page === 'string') return page
-  const lacking = lackingWrites.filter((partition) => slotAt(partition) >= 0)
-  const { entries, isCut } = page
-  return { type: 'entries-fetched', entries: listOf(entries), isCut, tally, epoch, lacking }
+/** How far these lists are built, from 0 to 100. */
+export function percentBuilt(lists: Iterable<List>, partitions: number): number {
+  const built = Array.from(lists, (list) => list.built / partitions)
+  return built.length === 0 ? 100 : Math.floor((100 * built.reduce((sum, part) => sum + part)) / built.length)
 }

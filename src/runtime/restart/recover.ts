@@ -1,6 +1,6 @@
 // What a life does between the opening of its store and its first turn, on threads and in the simulated world alike:
 //
-//     redo log -> verdict -> rows that the store lost -> meta row, high-water file -> hash trees, derived rows
+//     redo log -> verdict -> lists -> lost rows -> meta row, high-water file -> hash trees, derived rows
 //
 // Invariant: the incarnation of a life is on disk before the life issues its first dot.
 
@@ -20,8 +20,9 @@ import { hasValidChecksum } from '../../versions/object-codec.js'
 import { accountsRow, decodeAccounts, type RowAccounts, type StoredAccounts } from '../accounts/account.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
-import type { Life } from '../ports.js'
+import type { HostStorage, Life } from '../ports.js'
 import { DerivedRestore } from './restore-derived.js'
+import { restoreLists } from './restore-lists.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
 
 export interface RecoverySources {
@@ -65,6 +66,7 @@ export interface Recovered extends Summaries {
   readonly life: Life
   readonly sequence: number
   readonly accounts: StoredAccounts | undefined
+  readonly lists?: HostStorage['lists']
 }
 
 /** The store could not be read, or not be written. `damage`: what of it is lost, by now. */
@@ -82,7 +84,14 @@ export function recover(sources: RecoverySources, done: Recovery): void {
   restoreRedo({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, (error, lost) => {
     const damage = sources.damage ?? lost
     if (error !== undefined) done({ failed: 'to read', error, damage })
-    else beginLife({ ...sources, damage }, done)
+    else withLists({ ...sources, damage }, done)
+  })
+}
+
+function withLists(sources: RecoverySources, done: Recovery): void {
+  restoreLists(sources, lossesOf(sources).amnesia, (error, lists) => {
+    if (error !== undefined) done({ failed: 'to write', error, damage: sources.damage })
+    else beginLife(sources, (outcome) => done('life' in outcome ? { ...outcome, lists } : outcome))
   })
 }
 

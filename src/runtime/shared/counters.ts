@@ -96,6 +96,8 @@ const counterNames = [
   'transferBytes',
   'listEntries',
   'listBytes',
+  'listsBuilding',
+  'listsBuiltPercent',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]

@@ -10,6 +10,7 @@ import { type Endpoint, expose, type Remote, releaseProxy, transferHandlers, wra
 import { type ErrorDetails, isErrorCode, RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { CopiesChanged } from '../../protocol/raise-copies.js'
+import type { DeclaredIndexes } from '../../protocol/range.js'
 import type { Meta } from '../../storage/meta.js'
 import type { Stamp } from '../../versions/object.js'
 import type { BucketMode } from '../background/bucket-modes.js'
@@ -62,6 +63,8 @@ export interface NodeControl {
   operateHints(owner: NodeId, what: 'pause' | 'resume' | 'drop'): Promise<void>
   /** Tells the n of each bucket: anti-entropy raises objects that were written with a smaller n. */
   wantCopies(wanted: CopiesChanged): Promise<void>
+  /** Replaces the declared indexes of all buckets, which the node builds and maintains. */
+  declareIndexes(declared: DeclaredIndexes): Promise<void>
   /** Gives these buckets limits in bytes on this node, and all others none. */
   limitMemory(limits: readonly (readonly [bucket: string, bytes: number])[]): Promise<void>
   /** Notes from now on when the node stores a put (node-thread.ts). `times`: the memory of a `PutTimes`. */

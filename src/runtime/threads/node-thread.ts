@@ -22,6 +22,7 @@ import type { Stamp } from '../../versions/object.js'
 import { type Lateness, sliceReasons } from '../background/admission.js'
 import { Host } from '../host.js'
 import type { HostPorts } from '../ports.js'
+import type { CounterName } from '../shared/counters.js'
 import { DeciderTable } from '../shared/decider-table.js'
 import { Decisions, withDecisions } from '../shared/decisions.js'
 import { Generations, Homes } from '../shared/generations.js'
@@ -95,6 +96,7 @@ class NodeThread {
       hints: async () => this.host?.hints ?? [],
       operateHints: async (owner, what) => this.operateHints(owner, what),
       limitMemory: (limits) => this.limitMemory(limits),
+      declareIndexes: async (declared) => this.host?.lists?.declare(declared),
       wantCopies: async (wanted) => this.send('anti-entropy', wanted),
       timePuts: async (times) =>
         notePutTimes(this.data.memory, new Float64Array(times, 0, times.byteLength / 8)),
@@ -402,8 +404,8 @@ function startReporting(
     status.setCounter(node, 'bufferBytes', memory.liveBytes)
     status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
     status.setCounter(node, 'evictions', memory.evictions)
-    status.setCounter(node, 'listEntries', host.lists?.entries ?? 0)
-    status.setCounter(node, 'listBytes', host.lists?.bytes ?? 0)
+    for (const [name, value] of Object.entries(host.lists?.report() ?? {}))
+      status.setCounter(node, name as CounterName, value)
     reportHints(status, node, host)
     if (at > syncDue) {
       syncDue = at + syncEveryMs

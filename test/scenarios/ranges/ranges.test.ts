@@ -1,57 +1,17 @@
-// Ranges propose each key that a get would find: while nodes are away, begin anew or lack writes, after expiries, evictions and clears, and
-// while lists are made from memory or from rows. The lists of all nodes are compared with what the nodes hold.
+// Ranges propose each key that a get would find: while nodes are down, restart or are missing writes, after
+// expiries, evictions and clears, and while lists are built. The lists of all nodes are compared with their objects.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
-import type { Key, NodeId } from '../../../src/base/units.js'
-import { keyAt, termsOf } from '../../../src/order/terms.js'
-import { textsIn } from '../../../src/protocol/key-list.js'
+import type { NodeId } from '../../../src/base/units.js'
+import { termsOf } from '../../../src/order/terms.js'
 import type { Range } from '../../../src/protocol/range.js'
-import { Lists } from '../../../src/runtime/lists/lists.js'
-import { internalKey, keyIn, type SimWrite, simBucket } from '../../../src/sim/client.js'
-import { placedValue, placeField } from '../../../src/sim/oracle.js'
-import { wrongList } from '../../../src/sim/recount.js'
+import { internalKey, keyIn, simBucket } from '../../../src/sim/client.js'
+import { placedValue } from '../../../src/sim/oracle.js'
 import { World } from '../../../src/sim/world.js'
-import { withMode } from '../../../src/versions/mode.js'
-import { encodeFresh } from '../../../src/versions/object-codec.js'
 import { runs } from '../../runs.js'
-import {
-  answerOf,
-  keyLedBy,
-  mustPut,
-  preference,
-  sendAway,
-  separate,
-  settle,
-  startWorld,
-} from '../../sim/helpers.js'
-
-const latest: SimWrite = { conflicts: 'last-write-wins' }
-
-function place(world: World, key: string, at: number, options: SimWrite = {}): void {
-  mustPut(world, key, placedValue(at, `${key} `), { ...latest, encoding: 2, ...options })
-}
-
-function ask(world: World, asked: Partial<Range> = {}, timeoutMs?: number) {
-  const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
-  const bounds = { from: '', to: '\u0100', limit: 1_000, isReverse: false }
-  const question: Range = { type: 'range', prefix, fields: [], ...bounds, n: world.copies, r: 2, ...asked }
-  return answerOf(world, world.client.send(question, timeoutMs))
-}
-
-/** The keys of a range, or the code of its failure. */
-function keys(world: World, asked: Partial<Range> = {}, timeoutMs?: number): string[] | string {
-  const answer = ask(world, asked, timeoutMs)
-  if (answer.type !== 'range-answered') return (answer as { readonly code: string }).code
-  return textsIn(answer.entries).map((entry) => entry.slice(keyAt(entry, asked.fields?.length ?? 0)))
-}
-
-const byPlace = { fields: [placeField] }
-
-function expectRight(world: World): void {
-  for (const node of world.nodes.values())
-    expect(wrongList(node, world.ring, world.wall(), true)).toBeUndefined()
-}
+import { keyLedBy, mustPut, preference, sendAway, separate, settle, startWorld } from '../../sim/helpers.js'
+import { ask, byPlace, expectRight, keys, latest, limitLists, place } from './helpers.js'
 
 describe('a range', () => {
   it('has keys in order, by key or by a field, between bounds and in both directions', () => {
@@ -131,7 +91,7 @@ describe('a range', () => {
     place(world, keyIn(world.generations.of(simBucket), 'key-7'), 7)
     expect(keys(world, byPlace)).toEqual(['key-7'])
     world.pass(1_000)
-    for (const { host } of world.nodes.values()) expect(host?.lists?.buckets.length).toBeLessThanOrEqual(1)
+    for (const { host } of world.nodes.values()) expect(host?.lists?.all.length).toBeLessThanOrEqual(1)
   })
 })
 
@@ -163,16 +123,16 @@ describe('a count', () => {
 })
 
 describe('a list', () => {
-  it('that no range uses is dropped after ten minutes, and made again', () => {
+  it('that is not declared is dropped after ten minutes without a range, and built again', () => {
     const world = startWorld({ seed: 6, nodes: 3 })
     place(world, 'a', 1)
     expect(keys(world, byPlace)).toEqual(['a'])
-    const entries = () =>
-      [...world.nodes.values()].reduce((sum, { host }) => sum + (host?.lists?.entries ?? 0), 0)
+    const lists = () =>
+      [...world.nodes.values()].reduce((sum, { host }) => sum + (host?.lists?.all.length ?? 0), 0)
     world.pass(590_000)
-    expect(entries()).toBeGreaterThan(1)
+    expect(lists()).toBeGreaterThan(1)
     world.pass(20_000)
-    expect(entries()).toBe(0)
+    expect(lists()).toBe(0)
     expect(keys(world, byPlace)).toEqual(['a'])
   })
 
@@ -241,25 +201,15 @@ describe('a list', () => {
   )
 })
 
-it('lists that would fill the heap of a node give way, the largest first, and writes go on', () => {
-  let now = 0
-  const lists = new Lists({ now: () => now, wall: () => now }, 10_000)
-  const wanted = (fields: readonly string[]) =>
-    ({ prefix: 'b\0', fields, from: '', to: '\u0100', limit: 9, isReverse: false, n: 3 }) as const
-  const readAll = () => {
-    for (const { lists: own } of lists.buckets)
-      for (const list of own) if (list.state === 'making') list.state = 'ready'
-  }
-  for (const fields of [[], [placeField]]) expect(lists.page(wanted(fields))).toBe('recovering')
-  readAll()
-  for (let i = 0; i < 500; i++) {
-    const value = placedValue(1, 'text')
-    const sibling = { dot: { actor: 1, counter: 1 }, stamp: 1, expires: 0, deleted: false, value }
-    const encoding = withMode(2, 'last-write-wins', false, 3)
-    lists.update(`b\0${i}` as Key, undefined, encodeFresh({ ...sibling, encoding }, 0, 1))
-    expect(lists.bytes).toBeLessThanOrEqual(10_000)
-  }
-  expect(lists.page(wanted([placeField]))).toBe('index-too-large')
-  now += 60_000
-  expect(lists.page(wanted([placeField]))).toBe('recovering')
+it('lists without rows that would fill the heap are dropped, the largest first, and writes go on', () => {
+  const world = startWorld({ seed: 10, nodes: 1 })
+  limitLists(world, { pinnedBytesMax: 90_000 })
+  const alone = { r: 1, limit: 1 }
+  for (const fields of [{}, byPlace]) expect(keys(world, { ...fields, ...alone })).toEqual([])
+  for (let i = 0; i < 350; i++) place(world, `key-${i}`, i, { level: 'memory', w: 1, dw: 0 })
+  expect(keys(world, { ...byPlace, ...alone })).toBe('index-too-large')
+  expect(keys(world, alone)).toEqual(['key-0'])
+  limitLists(world, { pinnedBytesMax: 1_000_000 })
+  world.pass(60_000)
+  expect(keys(world, { ...byPlace, ...alone })).toEqual(['key-0'])
 })

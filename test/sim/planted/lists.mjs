@@ -5,10 +5,46 @@ const focus = { style: 'ranging' }
 
 export const listBugs = [
   {
-    name: 'expired keys stay in the lists',
-    file: 'runtime/lists/lists.js',
-    of: 'Lists.expired',
-    plant: () => () => {},
+    name: 'a flush leaves the old entry of a key in the store',
+    file: 'runtime/lists/list.js',
+    of: 'List.writeRow',
+    plant: (writeRow) =>
+      function (key, writes) {
+        const own = []
+        writeRow.call(this, key, own)
+        writes.push(...own.filter(({ value }) => value !== undefined))
+      },
+    found,
+    focus,
+  },
+  {
+    name: 'a start does not apply the redo log to the lists',
+    file: 'runtime/restart/restore-lists.js',
+    of: 'restorePending',
+    plant: () => (_sources, lists, done) => done(lists),
+    found,
+    focus: { ...focus, kinds: ['process', 'process', 'kill'] },
+  },
+  {
+    name: 'a load takes the rows of keys that have changed since',
+    file: 'runtime/lists/list.js',
+    of: 'List.endLoad',
+    plant: (endLoad) =>
+      function (bounds, rows) {
+        this.isPending = () => false
+        endLoad.call(this, bounds, rows)
+        delete this.isPending
+      },
+    found,
+    focus: { ...focus, kinds: ['process', 'process', 'kill'] },
+  },
+  {
+    name: 'a build overlooks the objects that have no rows yet',
+    file: 'runtime/lists/list-maker.js',
+    of: 'ListMaker.visitMemory',
+    plant: () => (pass) => {
+      pass.cursor = undefined
+    },
     found,
     focus,
   },
@@ -32,11 +68,11 @@ export const listBugs = [
     of: 'Lists',
     plant: (Lists) =>
       class extends Lists {
-        drop(now) {
-          super.drop(now, () => false)
+        isCleared() {
+          return false
         }
-        find(wanted) {
-          return super.find({ ...wanted, prefix: wanted.prefix.replace(/#.*\0/, '\0') })
+        open(prefix, fields) {
+          return super.open(prefix.replace(/#.*\0/, '\0'), fields)
         }
       },
     found,
@@ -44,9 +80,8 @@ export const listBugs = [
   },
   {
     name: 'a list is ready before all rows were read',
-    near: 28,
     file: 'runtime/lists/list-maker.js',
-    of: 'ListMaker.readRows',
+    of: 'ListMaker.readPage',
     plant: () =>
       function (pass) {
         this.complete(pass)
@@ -56,11 +91,11 @@ export const listBugs = [
   },
   {
     name: 'a replica that lacks writes counts for a range',
-    near: 66,
+    near: 33,
     file: 'actors/gateway/range.js',
     of: 'isWhole',
     plant: () => (answer) => typeof answer !== 'string',
     found,
-    focus: { ...focus, kinds: ['wipe', 'wipe', 'process', 'away'] },
+    focus: { ...focus, kinds: ['wipe'], bucket: { r: 1, w: 3 } },
   },
 ]

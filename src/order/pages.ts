@@ -1,0 +1,30 @@
+// Pages of index entries, and how the pages of several replicas are combined.
+
+export interface Page {
+  readonly entries: string[]
+  /** More entries within the bounds follow the last one. */
+  readonly isCut: boolean
+}
+
+/** `from` is included, `to` is not. */
+export interface Bounds {
+  readonly from: string
+  readonly to: string
+}
+
+/** Greater than every character of an entry. */
+export const end = '\u0100'
+
+/** Merges pages with the same bounds. Nothing is known beyond the first place where one of them is cut. */
+export function unitePages(pages: readonly Page[], countMax: number, isReverse: boolean): Page {
+  const isBefore = isReverse ? (a: string, b: string) => a > b : (a: string, b: string) => a < b
+  let bound: string | undefined
+  for (const { entries, isCut } of pages) {
+    const last = entries.at(-1)
+    if (isCut && last !== undefined && (bound === undefined || isBefore(last, bound))) bound = last
+  }
+  const all = [...new Set(pages.flatMap(({ entries }) => entries))].sort()
+  if (isReverse) all.reverse()
+  const known = bound === undefined ? all : all.slice(0, all.indexOf(bound) + 1)
+  return { entries: known.slice(0, countMax), isCut: bound !== undefined || known.length > countMax }
+}

@@ -1,0 +1,117 @@
+// Limits the heap that the lists of a node take. Entries that have rows are only a cache: when they exceed their
+// share, a sweep unloads the pieces that no read has used since the previous sweep (the CLOCK algorithm).
+// Entries without rows cannot be unloaded. Many of them cause a flush, and if they still exceed their limit,
+// the largest list is dropped.
+
+import { limits } from '../../base/limits.js'
+import type { Millis } from '../../base/units.js'
+import type { Journal } from '../commit/journal.js'
+import type { HostPorts, HostStorage } from '../ports.js'
+import type { List } from './list.js'
+import type { ListReader } from './list-reader.js'
+import type { Lists } from './lists.js'
+
+/** The cache may take this share of the node's `memory`, in addition to it. */
+const cacheShare = 1 / 4
+/** The sizes are measured again after this many changes. */
+const measuredEvery = 64
+/** Entries that one turn visits. */
+const sweptMax = 4096
+/** The pause between two sweeps. */
+const pauseMs: Millis = 20
+/** After this many sweeps in a row that freed too little, a sweep also merges pieces with tallies. */
+const gentleSweeps = 3
+
+export interface ListMemoryParts {
+  readonly lists: Lists
+  readonly reader: ListReader
+  readonly journal: Journal
+}
+
+export class ListMemory {
+  private readonly ports: HostPorts
+  private readonly lists: Lists
+  private readonly reader: ListReader
+  private readonly journal: Journal
+  private readonly cacheBytesMax: number
+  private readonly pinnedBytesMax: number = limits.sortedBytesMax
+  /** This many bytes of pending changes start a flush. */
+  private readonly pendingBytesMax: number = limits.listCacheBytesMax
+  /** The pending bytes that a flush does not free, because they belong to volatile objects. */
+  private lastingBytes = 0
+  private isFlushing = false
+  private measuredAt = 0
+  /** The lists that the present sweep has yet to finish, and the position in the last of them. */
+  private left: List[] = []
+  private position = 0
+  /** The last read of each list when a sweep last finished it. */
+  private readonly sweptAt = new WeakMap<List, number>()
+  private sweeps = 0
+  private due: Millis | undefined
+
+  constructor(ports: HostPorts, { memory }: HostStorage, { lists, reader, journal }: ListMemoryParts) {
+    this.ports = ports
+    this.lists = lists
+    this.reader = reader
+    this.cacheBytesMax = Math.min(limits.listCacheBytesMax, memory.capacityBytes * cacheShare)
+    this.journal = journal
+  }
+
+  nextDue(): Millis | undefined {
+    return this.due
+  }
+
+  pump(now: Millis): void {
+    const { lists } = this
+    if (this.due !== undefined && now < this.due) return
+    if (this.left.length > 0) return this.sweep(now)
+    const changes = lists.changes - this.measuredAt
+    const isForced = changes > 0 && this.ports.rarely?.('lists-unloaded') === true
+    if (this.due === undefined && changes < measuredEvery && !isForced) return
+    this.measuredAt = lists.changes
+    const { all } = lists
+    this.limitPinned(all, now)
+    const isOver = sumOf(all, ({ cachedBytes }) => cachedBytes) > this.cacheBytesMax
+    // An idle node does not keep sweeping if even a forced sweep has freed too little.
+    const isFutile = changes === 0 && this.sweeps > gentleSweeps
+    if ((isOver && !isFutile) || isForced) this.left = all.filter(({ isStored }) => isStored)
+    this.sweeps = isOver ? this.sweeps + 1 : 0
+    this.due = this.left.length > 0 ? now : undefined
+  }
+
+  private limitPinned(all: readonly List[], now: Millis): void {
+    if (sumOf(all, ({ pinnedBytes }) => pinnedBytes) > this.pinnedBytesMax)
+      this.lists.refuse(all.reduce((most, list) => (list.pinnedBytes > most.pinnedBytes ? list : most)))
+    const pending = pendingBytesOf(all)
+    this.lastingBytes = Math.min(this.lastingBytes, pending)
+    if (this.isFlushing || pending - this.lastingBytes < this.pendingBytesMax) return
+    this.isFlushing = true
+    const flushed = () => {
+      this.isFlushing = false
+      this.lastingBytes = pendingBytesOf(this.lists.all)
+    }
+    this.journal.barrier(now, flushed, true)
+  }
+
+  private sweep(now: Millis): void {
+    const list = this.left.at(-1) as List
+    this.position = list.sorted.unload(this.position, sweptMax, {
+      isPinned: (entry) => list.isPending(list.keyOf(entry)),
+      keptFrom: Math.min((this.sweptAt.get(list) ?? 0) + 1, this.reader.firstWaiting(list)),
+      isForced: this.sweeps > gentleSweeps,
+      wall: this.ports.wall(),
+    })
+    if (this.position > 0) return
+    this.sweptAt.set(list, list.sorted.reads)
+    this.left.pop()
+    if (this.left.length === 0) this.due = now + pauseMs
+  }
+}
+
+function pendingBytesOf(lists: readonly List[]): number {
+  return sumOf(lists, ({ isStored, pinnedBytes }) => (isStored ? pinnedBytes : 0))
+}
+
+function sumOf(lists: readonly List[], sizeOf: (list: List) => number): number {
+  return lists.reduce((sum, list) => sum + sizeOf(list), 0)
+}

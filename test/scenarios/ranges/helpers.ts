@@ -1,0 +1,52 @@
+// Writes and ranges in the simulated world.
+
+import { expect } from 'vitest'
+import { pack } from '../../../src/client/values/pack.js'
+import { keyAt } from '../../../src/order/terms.js'
+import { textsIn } from '../../../src/protocol/key-list.js'
+import type { Range } from '../../../src/protocol/range.js'
+import { ListMemory } from '../../../src/runtime/lists/list-memory.js'
+import { internalKey, keyIn, type SimWrite, simBucket } from '../../../src/sim/client.js'
+import { wrongList } from '../../../src/sim/list-check.js'
+import { placeField } from '../../../src/sim/oracle.js'
+import type { World } from '../../../src/sim/world.js'
+import { answerOf, mustPut } from '../../sim/helpers.js'
+
+export const latest: SimWrite = { conflicts: 'last-write-wins' }
+
+export function valueAt(at: number): Uint8Array {
+  return pack({ [placeField]: at }, 100)
+}
+
+export function place(world: World, key: string, at: number, options: SimWrite = {}): void {
+  mustPut(world, key, valueAt(at), { ...latest, encoding: 2, ...options })
+}
+
+export function ask(world: World, asked: Partial<Range> = {}, timeoutMs?: number) {
+  const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
+  const bounds = { from: '', to: '\u0100', limit: 1_000, isReverse: false }
+  const question: Range = { type: 'range', prefix, fields: [], ...bounds, n: world.copies, r: 2, ...asked }
+  return answerOf(world, world.client.send(question, timeoutMs))
+}
+
+/** The keys of a range, or the code of its failure. */
+export function keys(world: World, asked: Partial<Range> = {}, timeoutMs?: number): string[] | string {
+  const answer = ask(world, asked, timeoutMs)
+  if (answer.type !== 'range-answered') return (answer as { readonly code: string }).code
+  return textsIn(answer.entries).map((entry) => entry.slice(keyAt(entry, asked.fields?.length ?? 0)))
+}
+
+export const byPlace = { fields: [placeField] }
+
+export function expectRight(world: World): void {
+  for (const node of world.nodes.values()) expect(wrongList(node, world.ring)).toBeUndefined()
+}
+
+/** Replaces limits of the lists on all running nodes. */
+export function limitLists(
+  world: World,
+  limits: { pinnedBytesMax?: number; pendingBytesMax?: number },
+): void {
+  for (const { host } of world.nodes.values())
+    Object.assign(host?.['tasks'].find((task) => task instanceof ListMemory) as object, limits)
+}
