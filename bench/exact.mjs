@@ -72,15 +72,22 @@ async function fill(put) {
     await Promise.all(Array.from({ length: 256 }, (_, at) => put(anyKey(first + at))))
 }
 
+/** On a busy machine a decider can be replaced during a write. The time of the failed attempt is counted. */
+function retrying(write) {
+  return write().catch((error) =>
+    error.code === 'coordinator-lost' ? retrying(write) : Promise.reject(error),
+  )
+}
+
 function ringspunStore(cluster) {
   const bucket = cluster.bucket('exact', { exact: true })
   const patient = { timeout: 60_000 }
   return {
     pids: [],
-    put: (key) => bucket.put(key, { count: 0 }, patient),
+    put: (key) => retrying(() => bucket.put(key, { count: 0 }, patient)),
     get: async (key) => (await bucket.get(key)).value,
-    update: (key) => bucket.update(key, ({ count }) => ({ count: count + 1 }), patient),
-    count: (key) => bucket.counter(`counter ${key}`).add(1, patient),
+    update: (key) => retrying(() => bucket.update(key, ({ count }) => ({ count: count + 1 }), patient)),
+    count: (key) => retrying(() => bucket.counter(`counter ${key}`).add(1, patient)),
   }
 }
 
