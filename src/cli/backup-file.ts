@@ -4,7 +4,7 @@
 // Invariant: a file with the requested name is complete. A killed process leaves FILE.part behind, which the
 // next backup replaces.
 
-import { closeSync, createReadStream, fsync, openSync, renameSync, rmSync, statSync, write } from 'node:fs'
+import { closeSync, createReadStream, fsync, openSync, rmSync, statSync, write } from 'node:fs'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { inflateSync } from 'node:zlib'
@@ -22,6 +22,7 @@ import { isStoredName } from '../client/keys.js'
 import type { BucketSurvey } from '../client/operator/restore.js'
 import { hashOf } from '../ring/ring.js'
 import { hasName, syncDirectory } from '../storage/directories.js'
+import { renamePatiently } from '../system/rename.js'
 import type { StoredObject } from '../versions/object.js'
 import { decodeObject } from '../versions/object-codec.js'
 import { UsageError } from './arguments.js'
@@ -48,7 +49,7 @@ export async function writeWhole(path: string, pieces: AsyncIterable<Uint8Array>
     await sync(file)
     // A later backup to the same path may have replaced the temporary file with its own.
     if (!hasName(file, part)) throw notWritten(path, new Error(`${part} was replaced by another process`))
-    renameSync(part, path)
+    renamePatiently(part, path)
     syncDirectory(dirname(path))
   } catch (error) {
     if (hasName(file, part)) rmSync(part, { force: true })

@@ -6,10 +6,11 @@
 // Invariant: DIR cannot be opened as a cluster until all data is in it and on disk. The identity file is what
 // makes a directory a cluster, so it moves last; before that, `Cluster.open` refuses the non-empty directory.
 
-import { existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
 import { makeDirectory, removeDirectory, syncDirectory } from '../storage/directories.js'
+import { renamePatiently } from '../system/rename.js'
 
 const stageName = 'restore.part'
 /** A newly formatted volume contains this directory. */
@@ -66,7 +67,7 @@ export function createStage(dir: string): Stage {
   const publish = () => {
     checkDestination(dir, isInside ? stageName : undefined)
     if (isInside) return moveUp(path, dir)
-    renameSync(path, dir)
+    renamePatiently(path, dir)
     syncDirectory(dirname(dir))
   }
   return { path, publish: () => withTypedError(dir, publish), discard: () => removeDirectory(path) }
@@ -75,7 +76,7 @@ export function createStage(dir: string): Stage {
 function moveUp(stage: string, dir: string): void {
   const names = readdirSync(stage)
   for (const group of [names.filter((name) => !isIdentity(name)), names.filter(isIdentity).sort()]) {
-    for (const name of group) renameSync(join(stage, name), join(dir, name))
+    for (const name of group) renamePatiently(join(stage, name), join(dir, name))
     syncDirectory(dir)
   }
   removeDirectory(stage)

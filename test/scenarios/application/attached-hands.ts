@@ -1,5 +1,6 @@
 // Threads of the application that carry out commands of a test on an attached cluster.
 
+import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { expect, onTestFinished } from 'vitest'
 import type { ClusterHandle, ClusterOptions } from '../../../dist/index.js'
@@ -25,10 +26,7 @@ export class Hand {
   }
 
   async say(order: string, what: object = {}): Promise<Said> {
-    const answer = new Promise<Said>((resolve, reject) => {
-      this.worker.once('message', resolve)
-      this.worker.once('error', reject)
-    })
+    const answer = once(this.worker, 'message').then(([said]) => said as Said)
     this.worker.postMessage({ order, ...what })
     return answer
   }
