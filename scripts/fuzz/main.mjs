@@ -27,7 +27,8 @@ const KiB = 1024
 const hangCpuSeconds = 60
 /** Inputs grow by this factor. With a quadratic parser, the cost per byte would grow by the same factor. */
 const growth = 8
-const costGrowthMax = 3.5
+/** Garbage collection alone can almost quadruple the cost per byte when an input nearly fills the heap. */
+const costGrowthMax = 5
 /** Shorter runs are dominated by noise. */
 const measurableMs = 100
 
