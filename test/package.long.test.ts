@@ -52,7 +52,7 @@ describe('the packed files', () => {
       )
       .sort()
     const papers = ['ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'README.md']
-    expect(others).toEqual([...papers, 'package.json', 'src/client/api-listings.ts', 'src/client/api.ts'])
+    expect(others).toEqual([...papers, 'package.json'])
   })
 
   it('include every file to which the README links', () => {

@@ -3,8 +3,10 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { apiReference } from './readme/api-page.js'
+import { unexportedTypes } from './readme/declarations.js'
 import { pages, root, textOf } from './readme/pages.js'
-import { errorsTable, limitsTable } from './readme/tables.js'
+import { commandReference, errorsTable, limitsTable, metricsTable } from './readme/tables.js'
 import { layers } from './tidy/rules.js'
 
 const linksOf = (page: string) =>
@@ -39,17 +41,28 @@ describe('the tables', () => {
   const tables = [
     { page: 'docs/reference/limits.md', name: 'limits', table: limitsTable },
     { page: 'docs/reference/errors.md', name: 'errors', table: errorsTable },
+    { page: 'docs/reference/metrics.md', name: 'metrics', table: metricsTable },
+    { page: 'docs/reference/cli.md', name: 'commands', table: commandReference },
+    { page: 'docs/reference/api.md', name: 'api', table: apiReference },
   ]
 
-  it.each(tables)('$page equals the source (UPDATE_README=1 writes it)', ({ page, name, table }) => {
-    const [open, close] = [`<!-- ${name} -->`, `<!-- /${name} -->`]
-    const [before, rest] = textOf(page).split(open)
-    const [present, after] = (rest as string).split(close)
-    if (process.env['UPDATE_README'] !== undefined) {
-      writeFileSync(join(root, page), `${before}${open}\n${table()}\n${close}${after}`)
-    } else {
-      expect((present as string).trim()).toBe(table())
-    }
+  it.each(tables)(
+    '$page equals the source (UPDATE_README=1 writes it)',
+    async ({ page, name, table }) => {
+      const [open, close] = [`<!-- ${name} -->`, `<!-- /${name} -->`]
+      const [before, rest] = textOf(page).split(open)
+      const [present, after] = (rest as string).split(close)
+      if (process.env['UPDATE_README'] !== undefined) {
+        writeFileSync(join(root, page), `${before}${open}\n${await table()}\n${close}${after}`)
+      } else {
+        expect((present as string).trim()).toBe(await table())
+      }
+    },
+    60_000,
+  )
+
+  it('cover every type that appears in a public signature', () => {
+    expect(unexportedTypes()).toEqual([])
   })
 
   it('say of every limit what it is of', () => {

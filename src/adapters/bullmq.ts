@@ -23,7 +23,8 @@ export interface BullmqOptions {
 /** BullMQ requires a `connection` option, which ringspun ignores. Pass the exported {@link connection}. */
 export type NoConnection = object
 
-type JobCluster = Pick<Cluster, 'bucket' | 'publish' | 'subscribe' | 'options'>
+/** The part of a cluster that the queues use. Any open, attached or shared cluster fits. */
+export type JobCluster = Pick<Cluster, 'bucket' | 'publish' | 'subscribe' | 'options'>
 
 /**
  * Creates a backend factory for `withBackend` or `setDefaultBackendFactory` of BullMQ 6. Call it once in each

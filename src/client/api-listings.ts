@@ -1,69 +1,89 @@
-// The public interface of reads of many keys: listings in no order, and ranges in the order of keys or of fields of the values. Types only.
+// The public types for reading many keys: unordered listings, and ranges ordered by key or by indexed fields.
 
 import type { Millis } from '../base/units.js'
 import type { Explanation } from './api-reports.js'
 
-/** A key: text (stored as its UTF-8 bytes) or bytes. 1 to 65,536 bytes. */
+/** A key of 1 to 65,536 bytes, given as bytes or as a string, which is stored as UTF-8. */
 export type KeyInput = string | Uint8Array
 
+/** Options that every request accepts. */
 export interface RequestOptions {
   /**
-   * The longest wait, in milliseconds: 1 to 3,600,000. Default 5,000; 60,000 for `count` and `clear`; 600,000 for `verify` and
-   * `repair`. Later the request fails with `deadline`.
+   * How long to wait before failing with `deadline`, in milliseconds, from 1 to 3,600,000.
+   * @defaultValue 5000; 60000 for `count` and `clear`; 600000 for `verify` and `repair`
    */
   readonly timeout?: Millis | undefined
-  /** Aborting it ends the wait at once. A write that was already sent may still happen: it fails with `aborted-in-flight`. */
+  /**
+   * Cancels the wait for the result. A write that was already sent fails with `aborted-in-flight`, and may
+   * still take effect.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
-/** How listings return keys. Text replaces bytes that are not UTF-8 by U+FFFD. */
+/** The types in which listings return keys. With `'text'`, bytes that are not valid UTF-8 become U+FFFD. */
 export interface KeyTypes {
   readonly bytes: Uint8Array
   readonly text: string
 }
 
-/** Which keys `count` and `clear` mean. */
+/** Options that select keys by prefix. */
 export interface PrefixOptions extends RequestOptions {
-  /** Only keys that begin with this. Default: all keys. */
+  /** Selects only keys that start with this prefix. By default, all keys are selected. */
   readonly prefix?: KeyInput | undefined
 }
 
+/** Options for `keys` and `entries`. */
 export interface ScanOptions<K extends keyof KeyTypes = 'bytes'> extends PrefixOptions {
   /** The `cursor` of the previous page. Null or undefined starts at the first page. */
   readonly cursor?: string | null | undefined
   /**
-   * Keys per page, about: 1 to 512, and up to 16,384 for `scan` without values. Default 128 for `scan`, 512 for `entries`, and for `keys` as
-   * many as fit.
+   * The approximate number of keys per page: 1 to 512, or up to 16,384 for `scan` with `values: false`.
+   * @defaultValue 128 for `scan`, 512 for `entries`, and as many as fit for `keys`
    */
   readonly limit?: number | undefined
-  /** 'bytes' (default) returns keys as Uint8Arrays, 'text' as strings. */
+  /**
+   * Whether keys are returned as Uint8Arrays (`'bytes'`) or as strings (`'text'`).
+   * @defaultValue 'bytes'
+   */
   readonly keyType?: K | undefined
 }
 
+/** Options for `scan`. */
 export interface PageOptions<K extends keyof KeyTypes = 'bytes'> extends ScanOptions<K> {
-  /** Default true. False reads the keys alone, and returns them with empty `values`. */
+  /**
+   * If false, only the keys are read, and each entry's `values` is empty.
+   * @defaultValue true
+   */
   readonly values?: boolean | undefined
 }
 
+/** One entry of a listing or range. */
 export interface ListedEntry<T, K extends keyof KeyTypes = 'bytes'> {
+  /** The key, in the type selected by `keyType`. */
   readonly key: KeyTypes[K]
+  /** All current values of the key. There are several after concurrent writes. */
   readonly values: readonly T[]
-  /** As in the result of `get`: throws `too-many-siblings` when there are several that differ. */
+  /** The key's value. Throws `too-many-siblings` if the key has siblings that differ. */
   readonly value: T | undefined
 }
 
+/** One page of a listing. */
 export interface ScanPage<T, K extends keyof KeyTypes = 'bytes'> {
   readonly entries: readonly ListedEntry<T, K>[]
-  /** Pass it to `scan` for the next page. Undefined: this was the last. */
+  /** The cursor to pass for the next page, or `undefined` if this is the last page. */
   readonly cursor: string | undefined
 }
 
+/** One page of a range. */
 export interface RangePage<T, K extends keyof KeyTypes = 'bytes'> extends ScanPage<T, K> {
-  /** With `explain`. */
+  /** A trace of the request. Present only if the `explain` option was set. */
   readonly explanation?: Explanation
 }
 
-/** The values that an index orders: first booleans, then numbers and bigints, dates, and strings by UTF-8. */
+/**
+ * A value that can bound an index range. Booleans sort first, followed by numbers and bigints, then dates,
+ * then strings in UTF-8 order.
+ */
 export type IndexedValue = boolean | number | bigint | Date | string
 
 type Whole =
@@ -74,7 +94,7 @@ type Whole =
   | readonly unknown[]
   | ((...given: never) => unknown)
 
-/** The fields of a value: `date`, or `address.city` for one within another. Any text if the type of the value is not known. */
+/** The path of a field in `T`, such as `date` or `address.city`. Any string if `T` is unknown. */
 export type FieldOf<T, Depth extends readonly unknown[] = []> = unknown extends T
   ? string
   : T extends Whole
@@ -93,25 +113,37 @@ export type IndexesOf<T, Index extends string> = Readonly<
   Record<[Index][Index extends unknown ? 0 : never], readonly FieldOf<T>[]>
 >
 
-/** Which entries a range has. */
+/** Selects the entries of a range. */
 export interface RangeBounds<Index extends string = string> extends RequestOptions {
-  /** The name of an index of the bucket: the range is in its order. Default: the order of keys, by their bytes. */
+  /**
+   * The name of the index that orders the range. By default, entries are ordered by the bytes of their keys.
+   */
   readonly index?: Index | undefined
-  /** What the first fields of the index hold, in their order. `from`, `to` and `prefix` are about the next one, or behind the last about the key. */
+  /**
+   * The required values of the index's leading fields. `from`, `to` and `prefix` then apply to the next
+   * field, or to the key if no field is left.
+   */
   readonly equals?: readonly (IndexedValue | Uint8Array)[] | undefined
-  /** The first key, or the least value of the field. Default: no bound. */
+  /** The inclusive lower bound of the key or indexed field. By default, there is no bound. */
   readonly from?: KeyInput | IndexedValue | undefined
-  /** The first that is not in the range any more. Default: no bound. */
+  /** The exclusive upper bound of the key or indexed field. By default, there is no bound. */
   readonly to?: KeyInput | IndexedValue | undefined
-  /** Only keys, or texts of the field, that begin with this. */
+  /** Selects only keys, or string values of the indexed field, that start with this prefix. */
   readonly prefix?: KeyInput | undefined
 }
 
+/** Options for `range`. */
 export interface RangeOptions<K extends keyof KeyTypes = 'bytes', Index extends string = string>
   extends RangeBounds<Index> {
-  /** True begins with the greatest. Default false. */
+  /**
+   * Returns the entries in descending order.
+   * @defaultValue false
+   */
   readonly reverse?: boolean | undefined
-  /** Entries per page: 1 to 512, and up to 16,384 without values. Default 128. */
+  /**
+   * The number of entries per page: 1 to 512, or up to 16,384 with `values: false`.
+   * @defaultValue 128
+   */
   readonly limit?: number | undefined
   /** The `cursor` of the previous page of the same range. Null or undefined starts at the first page. */
   readonly cursor?: string | null | undefined
@@ -121,22 +153,34 @@ export interface RangeOptions<K extends keyof KeyTypes = 'bytes', Index extends 
    */
   readonly offset?: number | undefined
   /**
-   * How long to wait for the first entry while the range is empty, in milliseconds, up to 3,600,000. Then the page is empty. Default 0.
+   * How long to wait for a first entry if the range is empty, in milliseconds, up to 3,600,000. If none
+   * arrives, the page is empty.
+   * @defaultValue 0
    * @example const { entries } = await jobs.range({ index: 'byState', equals: ['waiting'], limit: 1, wait: 60_000 })
    */
   readonly wait?: Millis | undefined
-  /** True adds an `explanation` to the page, or to the error: which nodes were asked, and what each answered and when. Default false. */
+  /**
+   * Adds an `explanation` to the page or error: which nodes were asked, and what each replied and when.
+   * @defaultValue false
+   */
   readonly explain?: boolean | undefined
-  /** Default true. False returns the keys with empty `values`. */
+  /**
+   * If false, only the keys are read, and each entry's `values` is empty.
+   * @defaultValue true
+   */
   readonly values?: boolean | undefined
-  /** 'bytes' (default) returns keys as Uint8Arrays, 'text' as strings. */
+  /**
+   * Whether keys are returned as Uint8Arrays (`'bytes'`) or as strings (`'text'`).
+   * @defaultValue 'bytes'
+   */
   readonly keyType?: K | undefined
 }
 
-/** Await it for one page, or loop over it for the entries of this page and all that follow. */
+/** Await it to get one page, or iterate over it to get the entries of this page and all later ones. */
 export type RangeResult<T, K extends keyof KeyTypes = 'bytes'> = Promise<RangePage<T, K>> &
   AsyncIterable<ListedEntry<T, K>>
 
+/** The range queries of a bucket. */
 export interface Ranges<T, Index extends string = string> {
   /**
    * Reads keys and values in order. A page includes every write that was acknowledged before the call. A key

@@ -1,45 +1,52 @@
-// What a cluster reports to its operator: the state of its nodes, its ring, hints, comparisons of replicas, and changes of
-// members.
+// The public types of a cluster's reports: node status, the ring, hints, replica comparisons, membership
+// changes and explanations.
 
 import type { Millis, NodeId } from '../base/units.js'
 import type { Version } from '../protocol/explain.js'
 import type { Level } from '../protocol/write.js'
 
+/** The state and counters of one node. Counters reset when the node restarts. */
 export interface NodeStatus {
   readonly node: NodeId
   /**
-   * 'starting'; 'up'; 'slow': its event loop is blocked; 'full': its disk is full, so it answers reads and takes no writes;
-   * 'down': it restarts after a failure; 'failed': it has failed too often in a row, and is restarted only a few times a minute;
-   * 'draining': it is closing.
+   * The node's state. `'slow'` means that its event loop is blocked. `'full'` means that its disk is full, so
+   * it serves reads but takes no writes. `'down'` means that it is restarting after a crash. `'failed'` means
+   * that it crashed too often, and is restarted only a few times a minute. `'draining'` means that it is
+   * shutting down.
    */
   readonly state: 'starting' | 'up' | 'slow' | 'full' | 'down' | 'failed' | 'draining'
-  /** How often it was started, from 1. Its counters begin again with each start. */
+  /** How many times the node has been started, counting from 1. */
   readonly generation: number
-  /** Partitions of which it is a primary, for the cluster's n. */
+  /** The number of partitions for which the node is a primary, with the cluster's default n. */
   readonly partitions: number
-  /** False while it copies from other nodes what it has lost. Until then its answers do not count toward r. */
+  /**
+   * False while the node is recovering lost writes from other nodes. Until then, its responses do not count
+   * toward r.
+   */
   readonly complete: boolean
-  /** Writes that it coordinated. A write that the client coordinates counts as copies only. */
+  /** Writes that the node coordinated. Writes that a client coordinates count only as `replications`. */
   readonly puts: number
-  /** Copies that it sent for reads. Reads from shared memory are not counted. */
+  /** Reads that the node answered by message. Reads from shared memory are not counted. */
   readonly gets: number
-  /** Copies that it stored. */
+  /** Replica writes that the node stored. */
   readonly replications: number
-  /** Rounds of its event loop that handled messages. */
+  /** Iterations of the node's event loop that handled messages. */
   readonly turns: number
-  /** Batches that it wrote to its store, and syncs of its files. */
+  /** Batches that the node wrote to its store. */
   readonly commits: number
+  /** Times that the node synced its files to disk. */
   readonly fsyncs: number
-  /** Messages that wait. */
+  /** Messages waiting for the node. */
   readonly queued: number
-  /** Objects in memory, and their bytes. */
+  /** Objects in the node's memory. */
   readonly objects: number
+  /** The size of the objects in the node's memory, in bytes. */
   readonly bufferBytes: number
-  /** Bytes in memory that have no row in the store yet. */
+  /** Bytes in memory that have not been flushed to RocksDB yet. */
   readonly dirtyBytes: number
-  /** Live objects that were dropped from memory to make room. In a bucket with durability 'memory' each is a lost copy. */
+  /** Live objects evicted from memory. In a bucket with durability `'memory'`, each is a lost replica. */
   readonly evictions: number
-  /** Bytes of the thread's JavaScript heap. */
+  /** The size of the thread's JavaScript heap, in bytes. */
   readonly heapBytes: number
   /** The entries of indexes and key orders that the node holds in memory. */
   readonly listEntries: number
@@ -49,47 +56,56 @@ export interface NodeStatus {
   readonly listsBuilding: number
   /** The average progress of those builds, from 0 to 100. It is 100 when there are none. */
   readonly listsBuiltPercent: number
-  /** Writes that it keeps for nodes that are down or slow, and their bytes. */
+  /** Writes that the node holds for other nodes that are down or slow. */
   readonly hints: number
+  /** The size of the hints that the node holds, in bytes. */
   readonly hintBytes: number
-  /** Hints that were refused for lack of room, damaged, or dropped by an operator. */
+  /** Hints that were refused for lack of space, were corrupt, or were dropped by an operator. */
   readonly hintsLost: number
-  /** Comparisons with other replicas, and objects that were copied because of them. */
+  /** Anti-entropy comparisons with other replicas. */
   readonly compared: number
+  /** Objects that anti-entropy copied to repair a replica. */
   readonly mended: number
-  /** Tombstones and expired values that it has had removed on all nodes. */
+  /** Tombstones and expired values that this node has purged from all replicas. */
   readonly reaped: number
-  /** Pages of the store that background work may read per second: few while requests are late. Undefined: no limit. */
+  /**
+   * Store pages per second that background work may read, or `undefined` if there is no limit. The rate is
+   * low while requests are delayed.
+   */
   readonly slices: number | undefined
-  /** The longest delay of its event loop in the last second, in milliseconds. */
+  /** The node's longest event loop delay in the last second, in milliseconds. */
   readonly loopDelayMs: Millis
 }
 
-/** How far this host and its home differ. */
+/** The state of replication between this host and its home. */
 export interface HomeStatus {
-  /** Whether the home answers. */
+  /** Whether the home is responding. */
   readonly connected: boolean
-  /** Keys of which this host has something that the home lacks. They would be lost with this host. */
+  /** Keys with writes that have not been replicated to the home, and would be lost with this host. */
   readonly owedKeys: number
-  /** For how long the home has lacked the oldest of them, in milliseconds. */
+  /** The age of the oldest unreplicated write, in milliseconds. */
   readonly oldestOwedMs: Millis
-  /** How long ago the home has stored what this host heard of last, in milliseconds. 0: it has heard of everything. */
+  /** How far this host lags behind the home, in milliseconds, or 0 if it is up to date. */
   readonly behindMs: Millis
-  /** This host's clock minus the home's, in milliseconds. Where the last write wins, a clock that is ahead wins too often. */
+  /**
+   * This host's clock minus the home's, in milliseconds. With last-write-wins, a clock that is ahead wins
+   * conflicts that it should lose.
+   */
   readonly clockSkewMs: Millis
-  /** Undefined while nothing fails. */
+  /** The most recent replication error, or `undefined` if replication is working. */
   readonly lastError: string | undefined
 }
 
+/** The result of `cluster.status()`. `n`, `r`, `w`, `dw` and `durability` are the bucket defaults. */
 export interface ClusterStatus {
-  /** Version of ringspun. */
+  /** The version of ringspun. */
   readonly version: string
-  /** Identity of the cluster, kept in the data directory. */
+  /** The cluster's unique identifier, which is stored in the data directory. */
   readonly id: string
   readonly partitions: number
-  /** Number of the ring. Each change of members makes a later one. */
+  /** The version number of the ring, which increases with each membership change. */
   readonly epoch: number
-  /** Defaults for buckets: see BucketProperties. */
+  /** The default number of replicas for buckets. */
   readonly n: number
   readonly r: number
   readonly w: number
@@ -97,81 +113,92 @@ export interface ClusterStatus {
   readonly durability: Level
   /** Milliseconds since the cluster was opened. */
   readonly uptimeMs: Millis
-  /** Open requests of this thread. */
+  /** In-flight requests of this thread. */
   readonly requestsInFlight: number
-  /** Stale or damaged copies that reads have found and repaired since the cluster was opened. */
+  /** Stale or corrupt replicas that reads have repaired since the cluster was opened. */
   readonly readRepairs: number
   readonly nodes: readonly NodeStatus[]
-  /** For a cluster that shares buckets with other hosts. */
+  /** The replication status. Present only if the cluster has a home. */
   readonly home?: HomeStatus
-  /** With `verbose`: the last thousand, the oldest first. */
+  /** The last thousand decisions, oldest first. Present only if the `verbose` option was set. */
   readonly decisions?: readonly Decision[]
 }
 
+/** Options for `cluster.status()`. */
 export interface StatusOptions {
-  /** True adds `decisions`. Default false. */
+  /**
+   * Adds the recent `decisions` to the status.
+   * @defaultValue false
+   */
   readonly verbose?: boolean | undefined
 }
 
 /**
- * What a thread has decided, and why: which node decides about a partition, which nodes are healthy, how the ring changes, which hints wait, which
- * copies were refused, and which node catches up.
+ * An entry in the decision log, with its reason. Decisions cover partition leadership, node health, ring
+ * changes, hints, refused copies and catch-up.
  */
 export interface Decision {
-  /** Counts the decisions of all threads. */
+  /** The decision's sequence number across all threads. */
   readonly number: number
-  /** In milliseconds since 1970. */
+  /** When the decision was made, in milliseconds since 1970. */
   readonly at: Millis
-  /** The thread: `node 2`, `the opener` or `client 130`. */
+  /** The thread that made the decision, such as `node 2`, `the opener` or `client 130`. */
   readonly by: string
   readonly text: string
-  /** How often within a second. */
+  /** How many times the decision was repeated within one second. */
   readonly times: number
 }
 
-/** What a comparison of replicas has found and repaired. */
+/** The result of comparing replicas with `verify` or `repair`. */
 export interface Comparison {
-  /** True when all replicas of all partitions were compared and none differed. */
+  /** True if all replicas of all partitions were compared, and none differed. */
   readonly equal: boolean
   readonly partitions: number
-  /** Partitions with a replica that could not be compared, because its node is down or did not answer. */
+  /** Partitions with a replica that could not be compared, because its node was down or did not respond. */
   readonly missing: number
-  /** Keys that were compared one by one: all of them with `deep`, otherwise those in parts that differ. */
+  /**
+   * Keys that were compared individually: all keys with `deep`, otherwise those where the hash trees differ.
+   */
   readonly listed: number
   readonly differing: number
-  /** Copies with a wrong checksum, counted each time that they were compared. Always 0 without `deep`. */
+  /** Corrupt replicas (checksum mismatches), counted once per comparison. Always 0 without `deep`. */
   readonly damaged: number
-  /** Objects that were sent to a replica to repair it, and their bytes. */
+  /** Objects that were sent to a replica to repair it. */
   readonly mended: number
+  /** The size of the objects that were sent as repairs, in bytes. */
   readonly bytes: number
-  /** Messages that the replicas exchanged, without objects. */
+  /** Messages that the replicas exchanged, not counting those that carried objects. */
   readonly messages: number
-  /** How long it took, in milliseconds. */
+  /** The duration of the comparison, in milliseconds. */
   readonly ms: Millis
-  /** Some of the keys that differ. */
+  /** A sample of the keys that differ. */
   readonly keys: readonly { readonly bucket: string; readonly key: Uint8Array }[]
 }
 
 /**
- * Hints: writes that node `keeper` stores for node `owner`, which was down or slow. It delivers them when `owner` is back, or to
- * another node if `owner` has left the cluster.
+ * The hints that node `keeper` holds for node `owner`, which was down or slow. They are delivered when
+ * `owner` recovers, or to another node if `owner` has left the cluster.
  */
 export interface HintReport {
   readonly keeper: NodeId
   readonly owner: NodeId
   readonly count: number
   readonly bytes: number
-  /** For how long `keeper` has had hints for `owner` without a break, in milliseconds. A restart of `keeper` begins at 0. */
+  /**
+   * How long `keeper` has continuously held hints for `owner`, in milliseconds. It resets when `keeper`
+   * restarts.
+   */
   readonly ageMs: Millis
-  /** True after `pauseHints`: they are kept and not delivered. */
+  /** True if `pauseHints` has stopped the delivery of these hints. */
   readonly paused: boolean
 }
 
+/** The assignment of partitions to nodes, and the membership history. */
 export interface RingReport {
-  /** Number of the ring. Each change of members makes a later one. */
+  /** The version number of the ring, which increases with each membership change. */
   readonly epoch: number
   readonly partitions: number
-  /** The n that partitions are spread for. */
+  /** The number of replicas (n) for which the placement is optimized. */
   readonly copies: number
   readonly hash: 'halfsip' | 'md5'
   readonly nodes: readonly {
@@ -183,7 +210,7 @@ export interface RingReport {
   }[]
   /** The preference list of each partition: all nodes, in the order in which they should hold it. */
   readonly preferences: readonly (readonly NodeId[])[]
-  /** Every change of members, in the order in which all nodes apply them. */
+  /** Every membership change, in the order in which all nodes apply them. */
   readonly history: readonly {
     /** Time of the change, in milliseconds since 1970, by the clock of the node that issued it. */
     readonly at: Millis
@@ -192,22 +219,29 @@ export interface RingReport {
   }[]
 }
 
-/** What a change of members would do. */
+/** The effects that a membership change would have. */
 export interface Plan {
   readonly changes: readonly { readonly kind: string; readonly node: NodeId; readonly successor?: NodeId }[]
-  /** Partitions that get another owner. */
+  /** Partitions that change their owner. */
   readonly moved: number
   /** Replicas of partitions that have to be copied. */
   readonly replicaMoves: number
   /** Estimated bytes to copy. */
   readonly bytes: number
-  /** Mean over maximum of partitions per weight, before and after. 1 is even. */
+  /**
+   * The ratio of the mean to the maximum partitions per unit of weight before the change. 1 is perfectly
+   * even.
+   */
   readonly balanceBefore: number
+  /**
+   * The ratio of the mean to the maximum partitions per unit of weight after the change. 1 is perfectly even.
+   */
   readonly balanceAfter: number
-  /** Partitions with two of their n replicas on the same node, host or zone, before and after. */
+  /** Partitions with two replicas on the same node, host or zone before the change. */
   readonly violationsBefore: Readonly<Record<'nodes' | 'hosts' | 'zones', number>>
+  /** Partitions with two replicas on the same node, host or zone after the change. */
   readonly violationsAfter: Readonly<Record<'nodes' | 'hosts' | 'zones', number>>
-  /** Partitions of each node. */
+  /** The number of partitions per node, before and after the change. */
   readonly nodes: readonly {
     readonly node: NodeId
     readonly before: number
@@ -217,23 +251,25 @@ export interface Plan {
   }[]
 }
 
-/** One replica of a partition on its way from one node to another. */
+/** The transfer of one replica of a partition from node `giver` to node `receiver`. */
 export interface TransferReport {
   readonly partition: number
-  /** Place of the replica in the partition's preference list, from 0. */
+  /** The replica's position in the partition's preference list, counting from 0. */
   readonly place: number
   readonly giver: NodeId
   readonly receiver: NodeId
   readonly stage: 'waiting' | 'running' | 'done'
-  /** Objects and bytes that were copied so far. */
+  /** Objects copied so far. */
   readonly objects: number
+  /** Bytes copied so far. */
   readonly bytes: number
-  /** How often the transfer was started. */
+  /** How many times the transfer has been started. */
   readonly tries: number
-  /** Why it waits; empty otherwise. */
+  /** Why the transfer is waiting, or an empty string if it is not. */
   readonly reason: string
 }
 
+/** The progress of a membership change. */
 export interface ChangeReport {
   /** True while partitions move to other nodes. */
   readonly isChanging: boolean
@@ -242,25 +278,25 @@ export interface ChangeReport {
   readonly moved: number
   readonly bytes: number
   readonly bytesPerSecond: number
-  /** Estimated time to the end, in milliseconds. Undefined until a first transfer is done. */
+  /** The estimated time remaining, in milliseconds, or `undefined` until the first transfer completes. */
   readonly etaMs: Millis | undefined
   readonly transfers: readonly TransferReport[]
 }
 
-/** What has happened to one request. `String(explanation)` is a text for people. */
+/** A trace of one request. `String(explanation)` formats it for reading. */
 export interface Explanation {
   readonly operation: string
   readonly bucket: string
-  /** Of a range, its options. */
+  /** The request's key or, for a range, its options. */
   readonly key: string
-  /** `answered`, or the code and message of the error. */
+  /** `answered` on success, or otherwise the error's code and message. */
   readonly outcome: string
   readonly ms: Millis
-  /** What the bucket waits for: `n` and `r`, or `n`, `w` and `dw`. */
+  /** The quorum settings that applied: `n` and `r` for a read, or `n`, `w` and `dw` for a write. */
   readonly quorum: Readonly<Record<string, number>>
-  /** Undefined for a range, which is about all of them. */
+  /** The key's partition, or `undefined` for a range, which covers all partitions. */
   readonly partition: number | undefined
-  /** In the order of the ring: the first n should hold the key. */
+  /** The nodes in preference list order. The first n should hold the key. */
   readonly nodes: readonly {
     readonly node: number
     readonly role: string
@@ -268,26 +304,34 @@ export interface Explanation {
     /** It has not answered, and what it has sent and received is missing here. */
     readonly isSilent: boolean
   }[]
-  /** Sentences: whether shared memory answers an ordinary get; what a cache had, and whether a loader ran. */
+  /**
+   * Notes on whether shared memory would answer an ordinary get, what a cache contained, and whether a loader
+   * ran.
+   */
   readonly remarks: readonly string[]
   readonly exchanges: readonly Exchange[]
-  /** All that were seen, the latest first. Of two concurrent versions of a `last-write-wins` bucket, the later one wins. */
+  /**
+   * Every version that was seen, newest first. In a last-write-wins bucket, the later of two concurrent
+   * versions wins.
+   */
   readonly versions: readonly (Version & { readonly nodes: readonly string[] })[]
-  /** What threads have decided meanwhile, and why. */
+  /** The decisions that any thread made during the request, with their reasons. */
   readonly decisions: readonly string[]
 }
 
-/** A message between two threads, and its answer. Times are milliseconds since the request was sent. */
+/** A message between two threads, and its response. Times are in milliseconds since the request was sent. */
 export interface Exchange {
   readonly from: string
   readonly to: string
   readonly message: string
   readonly sentAt?: Millis
   readonly arrivedAt?: Millis
-  /** Left out while there is none. An answer that promises the disk waits for it. */
+  /**
+   * The response, if there was one. A response that promises durability is sent only after the disk write.
+   */
   readonly answer?: string
   readonly answeredAt?: Millis
   readonly heardAt?: Millis
-  /** Versions that the answer has. */
+  /** The versions contained in the response. */
   readonly versions?: readonly Version[]
 }

@@ -168,6 +168,8 @@ export type PutEntry<T> =
 /**
  * A named collection of keys and values.
  *
+ * Writes to one key from one thread take effect in call order, even if they are not awaited.
+ *
  * Methods fail with a `RingspunError`. If its `outcome` is `'refused'`, the write had no effect. If it is
  * `'indeterminate'` (`deadline`, `quorum-lost`, `coordinator-lost`, `storage-failed`, `aborted-in-flight`),
  * the write may have taken effect or may still do so; read the key before you retry. Arguments are copied, so

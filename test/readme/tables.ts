@@ -1,9 +1,12 @@
-// The tables of the manual that are made from the source: limits from base/limits.ts with their comments, and error codes from
-// base/errors.ts. `UPDATE_README=1 npx vitest run test/readme.test.ts` writes them anew.
+// The parts of the reference that are generated from the source: limits, errors, metrics and command help.
+// `UPDATE_README=1 npx vitest run test/readme.test.ts` regenerates them.
 
 import { readFileSync } from 'node:fs'
+import { vi } from 'vitest'
 import { errorTable } from '../../src/base/errors.js'
 import { limits } from '../../src/base/limits.js'
+import { run } from '../../src/cli/run.js'
+import { clusterMetrics } from '../../src/monitor/cluster-metrics.js'
 import { textOf } from './pages.js'
 
 const limitsSource = new URL('../../src/base/limits.ts', import.meta.url)
@@ -51,4 +54,35 @@ export function errorsTable(): string {
     ([code, { outcome, remedy }]) => `| \`${code}\` | ${outcome} | ${remedy} |`,
   )
   return ['| Code | Outcome | Remedy |', '|---|---|---|', ...rows].join('\n')
+}
+
+export function metricsTable(): string {
+  const rows = clusterMetrics.map(({ name, type, labels, help }) => {
+    const names = labels.map((label) => `\`${label}\``).join(', ')
+    return `| \`${name}\` | ${type} | ${names} | ${help.replaceAll('|', '\\|')} |`
+  })
+  return ['| Metric | Type | Labels | Description |', '|---|---|---|---|', ...rows].join('\n')
+}
+
+async function helpOf(...command: string[]): Promise<string> {
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+  // Each run adds an error listener to both streams.
+  const listeners = [process.stdout, process.stderr].map((it) => vi.spyOn(it, 'on').mockReturnValue(it))
+  const { exitCode } = process
+  try {
+    await run([...command, '--help'])
+    return write.mock.calls.map(([text]) => text).join('')
+  } finally {
+    for (const spy of [write, ...listeners]) spy.mockRestore()
+    process.exitCode = exitCode
+  }
+}
+
+export async function commandReference(): Promise<string> {
+  const overview = await helpOf()
+  const list = overview.split('Commands:\n')[1]?.split('\n\n')[0] ?? ''
+  const sections = [`\`\`\`text\n${overview}\`\`\``]
+  for (const [, name = ''] of list.matchAll(/^ {2}(\w+)/gm))
+    sections.push(`## ${name}\n\n\`\`\`text\n${await helpOf(name)}\`\`\``)
+  return sections.join('\n\n')
 }
