@@ -107,7 +107,7 @@ export const writeBugs = [
   },
   {
     name: "a reader's context covers only the attempt that it has read",
-    near: 49,
+    near: 73,
     file: 'versions/read.js',
     of: 'contextOf',
     plant: (contextOf) => (object) => ({ ...contextOf(object), clock: object.clock }),
