@@ -22,8 +22,8 @@ let current
 
 const read = (path) => (real.existsSync(path) ? real.readFileSync(path, 'utf8') : '')
 
-/** `isOptional`: the operation may succeed without this call. */
-function reach(file, step, isOptional = false) {
+/** `isOptional`: the operation may succeed without this call. No acknowledgement depends on options.json. */
+function reach(file, step, isOptional = file === 'options.json') {
   const operation = read(armed)
   if (operation === '') return
   const site = `${operation} ${file} ${step}\n`
