@@ -94,7 +94,7 @@ describe('the exports', () => {
       'rate-limit': 'expressRateLimitStore fastifyRateLimitStore rateLimiterClient',
       redis: 'redisTier',
       jetstream: 'jetstream',
-      bullmq: 'bullmq',
+      bullmq: 'bullmq connection',
       testing: 'clock',
       sim: 'simulate',
       load: 'runByTurns runLoad',
@@ -131,7 +131,7 @@ describe('the exports', () => {
     expect(adapters.length).toBeGreaterThan(5)
     for (const [name, { import: module, require }] of adapters)
       for (const made of [await import(join(root, module.default)), load(join(root, require.default))])
-        for (const make of Object.values(made as Record<string, (of: unknown) => unknown>))
+        for (const make of Object.values(made).filter((each) => typeof each === 'function'))
           for (const { RingspunError } of [imported, required, source])
             await expect(async () => make(undefined), name).rejects.toThrow(RingspunError)
     class OwnError extends imported.RingspunError {}
