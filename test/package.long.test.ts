@@ -52,7 +52,7 @@ describe('the packed files', () => {
       )
       .sort()
     const papers = ['ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'README.md']
-    expect(others).toEqual([...papers, 'package.json'])
+    expect(others).toEqual([...papers, 'docs/dashboard.png', 'package.json'])
   })
 
   it('include every file to which the README links', () => {

@@ -52,7 +52,6 @@ describe('the programs', () => {
       'docs/guides/jobs.md 1',
       'docs/guides/load.md 1',
       'docs/guides/migrating.md 1',
-      'docs/guides/processes.md 1',
       'docs/guides/ranges.md 1',
       'docs/guides/ranges.md 2',
       'docs/guides/testing.md 1',

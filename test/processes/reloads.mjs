@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 const [dir, sharedDir] = process.argv.slice(2)
 const library = new URL('../../dist/ringspun.js', import.meta.url).href
 const page = readFileSync(new URL('../../docs/guides/processes.md', import.meta.url), 'utf8')
-const recipe = /```js\n(\/\/ cluster\.js.*?)```/s.exec(page)[1]
+const recipe = /```mjs\n(\/\/ cluster\.js.*?)```/s.exec(page)[1]
 const exitListeners = process.listenerCount('exit')
 
 /** The query makes Node.js load ringspun itself again, too. */
