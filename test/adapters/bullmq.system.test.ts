@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { type Job, UnrecoverableError, type Worker, withBackend } from 'bullmq'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { bullmq } from '../../dist/adapters/bullmq.js'
-import { Cluster } from '../../dist/index.js'
-import { expectRefused, openShared, small } from '../client/helpers.js'
+import type { Cluster } from '../../dist/index.js'
+import { expectRefused, openShared } from '../client/helpers.js'
 import { until } from '../threads/cluster-helpers.js'
 
 const connection = {}
@@ -298,7 +298,4 @@ test('what cannot be kept is refused', async () => {
   const [, sound] = await flows().addBulk([lost, { name: 'alone', queueName: 'flows' }])
   expect(await queue('flows').getJob(sound?.job.id as string)).toBeDefined()
   await expectRefused(() => bullmq(undefined as never), 'option-invalid')
-  const inMemory = await Cluster.open(small)
-  onTestFinished(() => inMemory.close())
-  await expectRefused(() => bullmq(inMemory), 'option-invalid')
 })

@@ -126,7 +126,7 @@ test('a range says what is wrong with its options', async () => {
     [{ index: 'byAge' }, /no index "byAge": its indexes are byName/],
     [{ equals: ['ann'] }, /needs an index/],
     [{ index: 'byName', equals: ['a', 'b'] }, /up to 1 values/],
-    [{ index: 'byName', from: {} }, /text, a number, a date or a boolean/],
+    [{ index: 'byName', from: {} }, /string, bytes, a number, a date or a boolean/],
     [{ index: 'byName', from: 'x'.repeat(2_000) }, /at most 1024 bytes/],
     [{ limit: 1_000 }, /limit/],
     [{ form: 'a' }, /no option/],

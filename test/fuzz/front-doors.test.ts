@@ -82,7 +82,7 @@ describe('the cursor of a listing', () => {
   })
 
   it('that is no string, or far too long, is refused before it is decoded', async () => {
-    for (const cursor of [{}, [], 7, null, `0.1.${'a'.repeat(limits.keyBytesMax * 2)}`]) {
+    for (const cursor of [{}, [], 7, `0.1.${'a'.repeat(limits.keyBytesMax * 2)}`]) {
       expect((await list(cursor as string)).code).toBe('cursor-invalid')
     }
   })

@@ -21,7 +21,8 @@ test('an aborted signal ends the wait, also one that was aborted before', async 
   const ending = new AbortController()
   const { signal } = ending
   const waits = [within(never, { signal }), within(never, { signal, aborted: () => new Error('mine') })]
-  expect(getEventListeners(signal, 'abort')).toHaveLength(2)
+  // All waits on one signal share a listener.
+  expect(getEventListeners(signal, 'abort')).toHaveLength(1)
   ending.abort(new Error('theirs'))
   await expect(waits[0]).rejects.toThrow('theirs')
   await expect(waits[1]).rejects.toThrow('mine')
