@@ -1,6 +1,6 @@
 // Runs BullMQ's own backend-neutral tests against ringspun/bullmq, and prints how many of them pass:
 //
-//     node scripts/check-bullmq.mjs CHECKOUT [FILE...]
+//     node scripts/check-bullmq.mjs CHECKOUT [FILE...] [--option-of-vitest...]
 //
 // CHECKOUT is a clone of github.com/taskforcesh/bullmq. Its tests run in a temporary folder, against the
 // version of BullMQ that is installed here. APP names another build of ringspun to test.
@@ -12,7 +12,9 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const [checkout, ...chosen] = process.argv.slice(2)
+const [checkout, ...rest] = process.argv.slice(2)
+const flags = rest.filter((each) => each.startsWith('-'))
+const chosen = rest.filter((each) => !each.startsWith('-'))
 if (checkout === undefined) throw new Error('usage: node scripts/check-bullmq.mjs CHECKOUT [FILE...]')
 const neutral = `bulk clean concurrency deduplication delay events flow getters job job_scheduler
   job_scheduler_stress metrics obliterate pause queue rate_limiter stalled_jobs worker`.split(/\s+/)
@@ -41,7 +43,7 @@ function prepare(folder) {
   const write = (path, text) => writeFileSync(join(folder, path), text)
   cpSync(join(checkout, 'tests'), join(folder, 'tests'), { recursive: true })
   const { devDependencies } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'))
-  const helpers = ['sinon', 'rrule', 'progress'].map((name) => `${name}@${devDependencies[name]}`)
+  const helpers = ['sinon', 'rrule', 'progress', 'moment'].map((name) => `${name}@${devDependencies[name]}`)
   write('package.json', '{}')
   execFileSync('npm', ['install', '--silent', '--no-audit', '--ignore-scripts', ...helpers], { cwd: folder })
   for (const name of ['bullmq', 'ioredis', 'vitest'])
@@ -70,13 +72,15 @@ const folder = mkdtempSync(join(tmpdir(), 'ringspun-bullmq-'))
 try {
   prepare(folder)
   const vitest = join(root, 'node_modules/vitest/vitest.mjs')
-  spawnSync(process.execPath, [vitest, 'run', '--reporter=json', '--outputFile=report.json'], { cwd: folder })
+  spawnSync(process.execPath, [vitest, 'run', '--reporter=json', '--outputFile=report.json', ...flags], {
+    cwd: folder,
+  })
   const report = JSON.parse(readFileSync(join(folder, 'report.json'), 'utf8'))
   for (const { name, message, assertionResults } of report.testResults) {
     if (message) console.log(`${name}: ${message}`)
     for (const { status, fullName, failureMessages } of assertionResults)
       if (status === 'failed')
-        console.log(`${fullName}\n    ${failureMessages[0].split('\n', 2).join(' ').slice(0, 300)}`)
+        console.log(`${fullName}\n    ${String(failureMessages?.[0]).split('\n', 2).join(' ').slice(0, 300)}`)
   }
   console.log(`${report.numPassedTests} of ${report.numPassedTests + report.numFailedTests} tests pass`)
 } finally {

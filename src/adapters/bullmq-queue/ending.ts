@@ -10,15 +10,15 @@ import type { End, JobFields, ListName, StoredJob } from './records.js'
 import { removeJob } from './remove.js'
 import { endSchedule } from './schedulers.js'
 
-export function hasDependents({ parent, opts, repeatJobKey }: JobFields): boolean {
-  return parent !== undefined || opts.deduplication?.id !== undefined || repeatJobKey !== undefined
+export function hasDependents({ parent, opts }: JobFields): boolean {
+  return parent !== undefined || opts.deduplication?.id !== undefined
 }
 
 export async function completeEnd(queue: JobQueue, ending: StoredJob): Promise<void> {
-  const { state, isRemoved } = ending.end as End
+  const { state, isRemoved, endsSchedule } = ending.end as End
   await endMarker(queue, ending)
   await notifyParent(queue, ending)
-  await endSchedule(queue, ending)
+  if (endsSchedule) await endSchedule(queue, ending)
   const key = queue.jobKey(ending.job.id)
   const isSame = (found: StoredJob | undefined): found is StoredJob =>
     found?.list === 'ending' && found.born === ending.born && found.turn === ending.turn

@@ -12,7 +12,7 @@ import { checkResultSize, withErrorsCut } from './new-job.js'
 import type { JobQueue } from './queue.js'
 import { delayed, type Finished, type JobName, type StoredJob, waiting } from './records.js'
 import { needsCleanup } from './remove.js'
-import { readScheduler } from './schedulers.js'
+import { isPlanned, readScheduler } from './schedulers.js'
 import { endless } from './store.js'
 
 export interface Outcome {
@@ -61,17 +61,19 @@ export async function finishJob(
   const command = 'moveToFinished'
   const { store } = queue
   const [key, finishedOn, turn] = [queue.jobKey(id), Date.now(), store.turn()]
-  const isSimple = (stored: StoredJob) => !hasDependents(stored.job) && !(isRemoved && needsCleanup(stored))
+  const endsSchedule = await isPlanned(queue, id)
+  const isSimple = (stored: StoredJob) =>
+    !endsSchedule && !hasDependents(stored.job) && !(isRemoved && needsCleanup(stored))
   const finish = (active: StoredJob): StoredJob => {
     const { deferredFailure: _done, attemptsMade = 0, ...before } = active.job
     const job = withErrorsCut(
       { ...before, ...fields, finishedOn, attemptsMade: attemptsMade + 1 },
       store.valueBytesMax,
     )
-    if (state === 'completed' && !isRemoved) checkResultSize(job, store.valueBytesMax)
+    if (state === 'completed' && !(isRemoved && isSimple(active))) checkResultSize(job, store.valueBytesMax)
     const place = isSimple(active)
       ? { list: state }
-      : ({ list: 'ending', end: { state, isRemoved } } as const)
+      : ({ list: 'ending', end: { state, isRemoved, endsSchedule } } as const)
     return { ...active, ...place, lock: undefined, rank: finishedOn, turn, job }
   }
   const known = await store.read<StoredJob>(key)

@@ -90,6 +90,8 @@ export interface Removal {
 export interface End {
   readonly state: Finished
   readonly isRemoved: boolean
+  /** The job's scheduler had planned no successor when the job finished. */
+  readonly endsSchedule?: boolean
 }
 
 export interface StoredJob extends Place {

@@ -108,11 +108,12 @@ async function plan(
   replaced?: StoredJob,
 ): Promise<StoredJob | undefined> {
   const { store } = queue
-  if (!(await isUnchanged(queue, key, current))) return undefined
+  // Overwriting a job cannot be rolled back, so the decision to do so must still be current.
+  if (occupant !== undefined && !(await isUnchanged(queue, key, current))) return undefined
   const [id, timestamp] = [idAt(key, time), Date.now()]
   const opts = { ...options, jobId: id, delay: Math.max(time - timestamp, 0) }
   const job = newJob(queue, { id, name: fields['name'] ?? '', data, opts, timestamp, repeatJobKey: key })
-  const place = { queue: queue.name, list: 'schedulers', rank: time, turn: store.turn() }
+  const place = { queue: queue.name, list: 'schedulers', rank: time, turn: 0 }
   const value = { ...place, key, fields, repeat: (job.job.opts as IterationOptions).repeat }
   const admission = {
     key: schedulerKey(queue, key),

@@ -14,7 +14,7 @@ export const faults = {
       if (isScheduler) await admit(queue, stored, { ...admission, version }, isHelper)
       return isScheduler || admit(queue, stored, admission, isHelper)
     },
-    /the scheduler/,
+    /two next jobs/,
   ],
   'a scheduler stops when it is upserted while its job is taken': [
     'concurrency',
@@ -25,7 +25,7 @@ export const faults = {
         const { value } = await queue.store.inspect(`scheduler:${queue.name}:${key}`)
         return value?.turn > (Date.now() - 100) * 1_000 ? null : advance(queue, key, ...rest)
       },
-    /the scheduler/,
+    /^the scheduler/,
   ],
   'a removed scheduler leaves its job': [
     'differential',

@@ -93,6 +93,12 @@ export class Ledger {
     if (group !== undefined && (before.list === 'active' || before.list === 'ending'))
       this.note(`unfinished ${group}`)
     if (this.isRestored) return
+    if (
+      before.list === 'adding' &&
+      after?.job?.repeatJobKey &&
+      this.nextJobs(`${after.queue}`).filter(isAlive).length > 1
+    )
+      this.fail('a scheduler has two next jobs')
     const isEnd =
       before.list === 'active' &&
       (after?.gone !== undefined || ['completed', 'ending'].includes(`${after?.list}`))
@@ -104,6 +110,12 @@ export class Ledger {
     if (!/^(simple|latest)/.test(`${group}`) || after === undefined || !isAlive(after)) return
     const alive = this.store.live().filter((stored) => isAlive(stored) && payloadOf(stored).group === group)
     if (alive.length > 1) this.fail(`deduplication id ${group} has ${alive.length} jobs`)
+  }
+
+  private nextJobs(queue: string): Stored[] {
+    return this.store
+      .live()
+      .filter((each) => each.queue === queue && each.job?.repeatJobKey && !each.job.attemptsStarted)
   }
 
   checkParent(data: Payload, values: readonly unknown[]): void {
@@ -138,9 +150,7 @@ export class Ledger {
         this.fail(`job ${offer.data.uid} (${subjectOf(offer.data)}) is lost`)
     for (const queue of ['bull:a', 'bull:b']) {
       const scheduler = live.find((stored) => stored.queue === queue && stored.list === 'schedulers')
-      const planned = live.filter(
-        (stored) => stored.queue === queue && stored.job?.repeatJobKey && !stored.job.attemptsStarted,
-      )
+      const planned = this.nextJobs(queue)
       const [found, wanted] = [
         planned.map(({ job }) => job?.id).join(),
         scheduler ? `repeat:tick:${scheduler.rank}` : '',
