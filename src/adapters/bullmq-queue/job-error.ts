@@ -14,10 +14,10 @@ const reasons = {
     `Job ${id} belongs to a job scheduler and cannot be removed directly. ${command}`,
   [-9]: (id: string, command: string) =>
     `Cannot complete job ${id} because it has at least one failed child. ${command}`,
-  [-10]: (id: string, command: string) =>
-    `Cannot create job scheduler iteration - job ID already exists. ${command} ${id}`,
-  [-11]: (id: string, command: string) =>
-    `Cannot create job scheduler iteration - current and next time slots already have jobs. ${command} ${id}`,
+  [-10]: (_id: string, command: string) =>
+    `Cannot create job scheduler iteration - job ID already exists. ${command}`,
+  [-11]: (_id: string, command: string) =>
+    `Cannot create job scheduler iteration - current and next time slots already have jobs. ${command}`,
 }
 
 export class JobError extends Error {

@@ -23,7 +23,8 @@ export const faults = {
     (advance) =>
       async (queue, key, ...rest) => {
         const { value } = await queue.store.inspect(`scheduler:${queue.name}:${key}`)
-        return value?.turn > (Date.now() - 100) * 1_000 ? null : advance(queue, key, ...rest)
+        const planned = await queue.store.read(queue.jobKey(`repeat:${key}:${value?.rank}`))
+        return planned?.job.timestamp > Date.now() - 100 ? null : advance(queue, key, ...rest)
       },
     /^the scheduler/,
   ],
