@@ -147,7 +147,9 @@ class World {
     const host = [...this.hosts][0] as Host
     await this.complete(
       'adding',
-      Promise.all(Array.from({ length: 4 }, () => act(host, ledger, this.random, 'plain'))),
+      Promise.all(
+        Array.from({ length: 8 }, (_, n) => act(host, ledger, this.random, n % 2 ? 'deduplicated' : 'plain')),
+      ),
     )
     await this.runUntil(() => ledger.calling.size === 0 && ledger.unfinished().length === 0, 120_000)
     await this.complete(
@@ -184,7 +186,8 @@ export async function simulate(factory: Factory, seed: number): Promise<string[]
     const busy = store.sequence
     await world.finish()
     if (world.ledger.violations.length > 0) return world.ledger.violations.slice(0, 1)
-    const from = randomBelow(random, busy)
+    // Early moments are favored, because processes reserve their first ids then.
+    const from = Math.floor(random() ** 2 * busy)
     const to = from + randomBelow(random, busy - from + 1)
     const restored = store.restore(() =>
       random() < 0.5 ? from + randomBelow(random, to - from + 1) : random() < 0.5 ? from : to,
