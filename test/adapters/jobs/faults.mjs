@@ -14,7 +14,7 @@ export const faults = {
       if (isScheduler) await admit(queue, stored, { ...admission, version }, isHelper)
       return isScheduler || admit(queue, stored, admission, isHelper)
     },
-    /two next jobs/,
+    /^(a|the) scheduler/,
   ],
   'a scheduler stops when it is upserted while its job is taken': [
     'concurrency',
