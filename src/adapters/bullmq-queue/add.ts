@@ -90,7 +90,8 @@ export class Batches {
 
 export function attached(stored: StoredJob, family: Family | undefined): StoredJob {
   if (family === undefined) return stored
-  return { ...stored, attachment: { family: family.name, token: family.queue.store.token() } }
+  const { store } = family.queue
+  return { ...stored, attachment: { family: family.name, token: store.token(), turn: store.turn() } }
 }
 
 /** Adds a job. Returns its id, or the id of the job that stands for it. */

@@ -126,7 +126,9 @@ function derive(
   if (link?.token === token && (known === state || known === 'forgotten')) return undefined
   // An attempt to add the child again was rolled back, which must not erase the earlier result.
   if (state === 'lost' && known !== 'unprocessed') return undefined
-  return { ...base, ...details, list: listOf(family, state), turn, token }
+  // A link that is missing from a backup must still predate the release of its parent.
+  const attachedAt = state === 'unprocessed' && link?.token !== token ? child.attachment?.turn : undefined
+  return { ...base, ...details, list: listOf(family, state), turn: attachedAt ?? turn, token }
 }
 
 /** Brings a link up to date with the child's record. Returns undefined if there is no link or no parent. */

@@ -110,7 +110,7 @@ export interface StoredJob extends Place {
   /** The turn at which a parent was found to have no unprocessed child. */
   readonly releasedAt?: number | undefined
   /** The family of a child's parent, and a token that changes whenever the child is attached again. */
-  readonly attachment?: { readonly family: string; readonly token: string } | undefined
+  readonly attachment?: { readonly family: string; readonly token: string; readonly turn: number } | undefined
   readonly staging?: Staging | undefined
   readonly end?: End | undefined
   readonly removal?: Removal | undefined
