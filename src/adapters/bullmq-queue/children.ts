@@ -124,6 +124,9 @@ function derive(
   const { state, ...details } = outcomeOf(child)
   const token = child.attachment?.token
   if (link?.token === token && (known === state || known === 'forgotten')) return undefined
+  // A backup can hold the staged child together with its later result.
+  const isNew = child.list === 'adding' && child.staging?.retriedFrom === undefined
+  if (isNew && link !== undefined && link.token === token) return undefined
   // An attempt to add the child again was rolled back, which must not erase the earlier result.
   if (state === 'lost' && known !== 'unprocessed') return undefined
   // A link that is missing from a backup must still predate the release of its parent.
@@ -241,6 +244,9 @@ export async function releaseIfDone(family: Family): Promise<void> {
     const parent = await parentOf(family)
     const releasedAt = family.queue.store.turn()
     if (parent?.list !== 'waiting-children' || (await hasLinks(family, 'unprocessed'))) return
+    // The failure of a child may be linked already, but not yet applied to the parent.
+    const [failed] = await linksOf(family, 'failed', 0, 1)
+    if (failed !== undefined) return applyLink(family, failed, undefined)
     const isComplete = await hasOutcomes(family, parent.expected)
     if (!isComplete && tries < 4) continue
     await release(family, ({ turn, job }) => {

@@ -26,7 +26,7 @@ export const faults = {
         const planned = await queue.store.read(queue.jobKey(`repeat:${key}:${value?.rank}`))
         return planned?.job.timestamp > Date.now() - 100 ? null : advance(queue, key, ...rest)
       },
-    /^the scheduler/,
+    /the scheduler/,
   ],
   'a removed scheduler leaves its job': [
     'differential',

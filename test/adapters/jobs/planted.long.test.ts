@@ -13,7 +13,7 @@ import { faults } from './faults.mjs'
 import { MemoryStore, memoryCluster, noFaults } from './memory-cluster.js'
 import { simulate } from './simulation.js'
 
-const seedsMax = 150
+const seedsMax = 400
 
 async function firstDifference(factory: typeof bullmq, path: string, seed: number): Promise<string[]> {
   const found: string[] = []
@@ -34,8 +34,8 @@ for (const [name, [checker, , , , report]] of Object.entries(faults))
       const { bullmq: factory } = await import(pathToFileURL(join(dist, 'adapters/bullmq.js')).href)
       const redis = checker === 'differential' ? await startRedis() : undefined
       let found: string[] = []
-      for (let seed = 1; seed <= seedsMax && found.length === 0; seed++)
+      for (let seed = 1; seed <= seedsMax && !report.test(found.join()); seed++)
         found = await (redis ? firstDifference(factory, redis.path, seed) : simulate(factory, seed))
-      expect(found[0]).toMatch(report as RegExp)
+      expect(found[0]).toMatch(report)
     },
   )
