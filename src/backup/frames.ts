@@ -13,6 +13,7 @@ import { createHash } from 'node:crypto'
 import { Writer } from '../base/bytes.js'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 
 const kinds = ['head', 'bucket', 'objects', 'end'] as const
 export type FrameKind = (typeof kinds)[number]
@@ -29,10 +30,6 @@ const name = 'ringspun backup '
 const firstLine = Buffer.from(`${name}${version}\n`, 'latin1')
 const sealedBytes = 13
 const headerBytes = sealedBytes + 4
-/** No object is larger than this, even with all its siblings. */
-export const objectFrameBytesMax = 2 ** 30
-/** The limit for the other frames, which hold JSON. */
-const jsonFrameBytesMax = 2 ** 20
 
 export function invalidBackup(reason: string): RingspunError {
   return new RingspunError('backup-invalid', `the backup ${reason}`)
@@ -176,7 +173,8 @@ export class FrameReader {
     if (this.stage === 'header') {
       if (crc32(all, 0, 0, sealedBytes) !== all.readUInt32LE(sealedBytes)) throw this.corrupt()
       const length = all.readUInt32LE(0)
-      const limit = kinds[(all[4] as number) - 1] === 'objects' ? objectFrameBytesMax : jsonFrameBytesMax
+      const holdsObjects = kinds[(all[4] as number) - 1] === 'objects'
+      const limit = holdsObjects ? limits.backupObjectFrameBytesMax : limits.backupJsonFrameBytesMax
       if (length > limit) throw invalidBackup(`has a frame of ${length} bytes, and the limit is ${limit}`)
       this.needed = headerBytes + length
       this.stage = 'contents'

@@ -147,6 +147,21 @@ export const limits = {
   transactionCommandsMax: 100_000,
   /** Maximum total size of the Redis commands between MULTI and EXEC. */
   transactionBytesMax: 64 * MiB,
+  /**
+   * Maximum number of array items in a Redis reply that the command line reads, unless the largest hash needs
+   * more. Each item takes about 100 bytes of heap, however short it is.
+   */
+  replyItemsMaxDefault: 524_288,
+  /** Maximum size of one JSON record in an import: twice the largest value, because JSON is less compact. */
+  importRecordBytesMax: 128 * MiB,
+  /** Maximum size of the sample from which the layout of a CSV file is detected. */
+  csvSampleBytesMax: 256 * KiB,
+  /** Maximum number of rows from which the layout of a CSV file is detected. */
+  csvSampleRowsMax: 1_000,
+  /** Maximum size of an object frame in a backup. No object is larger, even with all its siblings. */
+  backupObjectFrameBytesMax: 1024 * MiB,
+  /** Maximum size of the other frames in a backup, which hold JSON. */
+  backupJsonFrameBytesMax: MiB,
   /** Highest allowed `lingerMs`: how long the holder process keeps running after its last client has left. */
   lingerMsMax: 86_400_000 as Millis,
   /** Maximum nesting depth of a value, and of arrays in the Redis protocol. */

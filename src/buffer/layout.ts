@@ -118,6 +118,9 @@ export function objectBytesMaxOf(memoryBytes: number): number {
   return Math.floor(memoryBytes / 8)
 }
 
+/** Room for the key and the header of an entry. The object buffer limits an entry as a whole. */
+export const mergedMarginBytes = 70_000
+
 function align(value: number, to: number): number {
   return Math.ceil(value / to) * to
 }

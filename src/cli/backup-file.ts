@@ -9,15 +9,10 @@ import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { inflateSync } from 'node:zlib'
 import { type BackupHead, type BackupRow, bucketOf, headOf, rowsIn } from '../backup/contents.js'
-import {
-  type Frame,
-  FrameReader,
-  invalidBackup,
-  objectFrameBytesMax,
-  type Summary,
-} from '../backup/frames.js'
+import { type Frame, FrameReader, invalidBackup, type Summary } from '../backup/frames.js'
 import { onlyMalformed } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 import { isStoredName } from '../client/keys.js'
 import type { BucketSurvey } from '../client/operator/restore.js'
 import { hashOf } from '../ring/ring.js'
@@ -112,8 +107,10 @@ const frameMarginBytes = 16 * 1024 * 1024
 
 /** Decompresses an object frame. No cluster can read an object of more than twice the memory of a node. */
 export function unpacked({ contents }: Frame, { options: { memory } }: BackupHead): Buffer {
-  const objectBytes = Number.isSafeInteger(memory) ? Math.max(0, 2 * Number(memory)) : objectFrameBytesMax
-  const limit = Math.min(objectFrameBytesMax, objectBytes + frameMarginBytes)
+  const objectBytes = Number.isSafeInteger(memory)
+    ? Math.max(0, 2 * Number(memory))
+    : Number.POSITIVE_INFINITY
+  const limit = Math.min(limits.backupObjectFrameBytesMax, objectBytes + frameMarginBytes)
   try {
     return inflateSync(contents, { maxOutputLength: limit })
   } catch (error) {

@@ -5,6 +5,7 @@
 // A key that cannot be imported does not affect other keys. A value is measured before it is fetched.
 
 import { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { type BucketRules, itemBytesMin } from '../exchange/entries.js'
 import { pairsJson, textJson } from '../exchange/format-entry.js'
@@ -12,7 +13,7 @@ import type { Json } from '../exchange/json-values.js'
 import type { ImportSource, SourceLine } from '../exchange/source.js'
 import { nameOf, parseRedisUrl, type RedisAddress } from '../load/targets/redis/address.js'
 import { Pipe } from '../load/targets/redis/pipe.js'
-import { ReplyError, replyItemsMaxDefault } from '../server/resp/reply-reader.js'
+import { ReplyError } from '../server/resp/reply-reader.js'
 import { isMigrating, sendIfAllowed, type Topology, topologyOf } from './redis-primaries.js'
 import { plural } from './table.js'
 
@@ -68,7 +69,7 @@ export class RedisSource implements ImportSource {
   async *lines(rules: BucketRules): AsyncGenerator<SourceLine> {
     let current = this.address
     // HGETALL replies with two items per field.
-    const itemsMax = Math.max(replyItemsMaxDefault, (2 * rules.valueBytesMax) / itemBytesMin)
+    const itemsMax = Math.max(limits.replyItemsMaxDefault, (2 * rules.valueBytesMax) / itemBytesMin)
     const seed = await Pipe.open(current, silentMsMax, itemsMax)
     const pipes = [seed]
     try {

@@ -26,8 +26,7 @@ export type JsonRecord =
 const [lineFeed, carriageReturn] = [10, 13]
 /** Concatenated files have a byte order mark in front of each part. */
 const byteOrderMark = [0xef, 0xbb, 0xbf]
-/** The largest value needs more bytes as JSON than in storage. */
-const recordBytesMax = 2 * limits.valueBytesMaxCeiling
+const recordBytesMax = limits.importRecordBytesMax
 const initialBytes = 64 * 1024
 
 export class JsonSplitter {

@@ -8,6 +8,7 @@
 // malformed or oversized row is returned as an error, and parsing continues with the next row.
 
 import { isUtf8 } from 'node:buffer'
+import { limits } from '../base/limits.js'
 import { type Fault, type Peeked, peek } from './text.js'
 
 export interface Row {
@@ -205,16 +206,13 @@ export interface Sample {
   readonly declared: Separator
 }
 
-const sampleBytes = 256 * 1024
-const sampleRowsMax = 1000
-
 /** Reads enough of a text to detect its format and layout. */
 export function peekSample(chunks: AsyncIterable<Buffer>): Promise<Peeked> {
-  return peek(chunks, sampleBytes)
+  return peek(chunks, limits.csvSampleBytesMax)
 }
 
 export function sampleOf({ head, isComplete }: Peeked, fault: Fault): Sample {
-  const bytes = head.subarray(0, sampleBytes)
+  const bytes = head.subarray(0, limits.csvSampleBytesMax)
   if (bytes.includes(0)) throw fault(undefined, 'is not a text file')
   const declared = /^sep=(.)[ \t]*[\r\n]/i.exec(bytes.toString('latin1', 0, 80))?.[1] as Separator
   return { bytes, isComplete: isComplete && bytes.length === head.length, declared }
@@ -225,11 +223,11 @@ export function sampleRows({ bytes, isComplete, declared }: Sample, layout: Layo
   const parser = new RowParser(layout)
   const rows: Row[] = []
   const step = 4096
-  for (let at = 0; at < bytes.length && rows.length < sampleRowsMax; at += step) {
+  for (let at = 0; at < bytes.length && rows.length < limits.csvSampleRowsMax; at += step) {
     rows.push(...parser.push(bytes.subarray(at, at + step)))
     if (isComplete && at + step >= bytes.length) rows.push(...parser.end())
   }
-  return rows.slice(declared === undefined ? 0 : 1, sampleRowsMax)
+  return rows.slice(declared === undefined ? 0 : 1, limits.csvSampleRowsMax)
 }
 
 /** Yields the rows of each chunk. */

@@ -17,6 +17,7 @@ import type { Deciders } from '../actors/deciders.js'
 import { Malformed, viewOf } from '../base/bytes.js'
 import { limits } from '../base/limits.js'
 import type { Incarnation, Key, Millis, NodeId, Partition, RequestId } from '../base/units.js'
+import { mergedMarginBytes } from '../buffer/layout.js'
 import type { Stored, VersionTree } from '../merkle/tree.js'
 import type { Address, Kind } from '../protocol/address.js'
 import { type Envelope, type Message, PlainEnvelope, type Protocol } from '../protocol/envelope.js'
@@ -42,9 +43,6 @@ import type { ChangeLog } from './watch/change-log.js'
 
 /** Rows that the store has answered for keys that are not in memory. They hold for one turn. */
 export type FetchedRows = Map<Key, Uint8Array | Error | undefined>
-
-/** Room for the key and the header of an entry. The object buffer limits an entry as a whole. */
-const mergedMarginBytes = 70_000
 
 /** What the turn has found under one key. An actor reads a key before it writes it, so the write need not look for it again. */
 class LastRead implements Located {

@@ -9,7 +9,7 @@ import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
-import { objectBytesMaxOf } from '../../buffer/layout.js'
+import { mergedMarginBytes, objectBytesMaxOf } from '../../buffer/layout.js'
 import { now, setTimeout } from '../../runtime/threads/clock.js'
 import { openDataDirectory } from '../../storage/data-directory.js'
 import { version } from '../../version.js'
@@ -65,9 +65,6 @@ function fitting(options: ClusterOptions): ClusterOptions {
   return { ...options, ...fitted, valueBytesMax: Math.min(valueBytesMax, Math.floor(memory / 16)) }
 }
 
-/** A node accepts merged objects of up to twice the usual size, less the room for a key (runtime/turn.ts). */
-const keyMarginBytes = 70_000
-
 function misfitsOf({ name, properties, largest }: BucketSurvey, nodes: number, memory: number): string[] {
   const misfits: string[] = []
   const quorum = ['n', 'r', 'w', 'dw'].find(
@@ -77,9 +74,10 @@ function misfitsOf({ name, properties, largest }: BucketSurvey, nodes: number, m
     const needed = Number(properties[quorum])
     misfits.push(`bucket ${name} has ${quorum} = ${needed} and needs --nodes ${needed} or more`)
   }
+  // A node accepts merged objects of up to twice the usual size, less the margin.
   const room = 2 * objectBytesMaxOf(memory)
-  if (largest.bytes + keyMarginBytes > room) {
-    const needed = Math.ceil(((largest.bytes + keyMarginBytes) / room) * (memory / MiB))
+  if (largest.bytes + mergedMarginBytes > room) {
+    const needed = Math.ceil(((largest.bytes + mergedMarginBytes) / room) * (memory / MiB))
     const value = `${describeKey(largest.key, name)} has ${largest.bytes} bytes`
     misfits.push(`${value} and needs --memory ${needed} or more`)
   }

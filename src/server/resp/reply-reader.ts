@@ -36,9 +36,6 @@ const lineBytesMax = 1024 * 1024
 /** The limit for a bulk string. The largest one that ringspun sends is a frame of a backup. */
 const bulkBytesMax = 2 ** 31 - 1
 
-/** Each item takes about 100 bytes of heap, however short it is. */
-export const replyItemsMaxDefault = 2 ** 19
-
 /** More bytes are needed. */
 const incomplete = Symbol('incomplete')
 /** An array has started, and its items follow. */
@@ -64,7 +61,7 @@ export class ReplyReader {
   private at = 0
 
   /** A reply with more than `itemsMax` array items is skipped, and delivered as the error TOOLARGE. */
-  constructor(onReply: (reply: Reply) => void, itemsMax: number = replyItemsMaxDefault) {
+  constructor(onReply: (reply: Reply) => void, itemsMax: number = limits.replyItemsMaxDefault) {
     this.onReply = onReply
     this.itemsMax = itemsMax
   }
