@@ -70,7 +70,8 @@ const batchBytes = 1024 * 1024
 async function runImport(args: readonly string[]): Promise<number> {
   const { given, word = '-' } = readImportArguments(args)
   if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: import --bucket users')
-  const bucket = checkStoredBucket(String(given['bucket']))
+  // If the name was left out, --bucket has taken the URL. No valid name looks like credentials.
+  const bucket = checkStoredBucket(withoutCredentials(String(given['bucket'])))
   const source = sourceOf(word, fileOptionsOf(given))
   const isDryRun = given['dry-run'] === true
   const summary = new ImportSummary(bucket, source, { isDryRun, isJson: given['json'] === true })

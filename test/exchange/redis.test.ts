@@ -2,6 +2,7 @@
 
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
+import { importCommand } from '../../src/cli/import.js'
 import { RedisSource } from '../../src/cli/import-redis.js'
 import { parseRedisUrl, withoutCredentials } from '../../src/load/targets/redis/address.js'
 import { ReplyReader } from '../../src/server/resp/reply-reader.js'
@@ -48,6 +49,11 @@ test('a hash with expiring fields (Redis 7.4) is reported and left out, and othe
 test('a password that the server quotes is not passed on', async () => {
   const source = new RedisSource(`redis://:hunter2@127.0.0.1:${await startMock()}`)
   await expect(source.lines(rules).next()).rejects.toThrow(/unknown command 'AUTH'$/)
+})
+
+test('a URL in the place of the bucket name is quoted without its password', async () => {
+  const url = `redis://me:hunter2@127.0.0.1:${await startMock()}`
+  await expect(importCommand.run(['--bucket', url])).rejects.toThrow('got "redis://***@127.0.0.1:')
 })
 
 test.each(['50%off', '100%', 'a/b', '123/b', 'a#b', 'a?b=c', 'a@b', 'a:b', '%zz^'])(
