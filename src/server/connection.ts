@@ -226,7 +226,7 @@ export class Connection {
 
   /** False: the room calls the next turn. */
   private hasRoom(): boolean {
-    const request = Math.max(this.begunBytes, this.parser.announcedBytes)
+    const request = Math.max(this.begunBytes, this.parser.announcedBytes) + this.parser.overheadBytes
     const bytes = request + (this.session.transaction?.bytes ?? 0)
     if (bytes <= smallBytes && this.roomBytes === 0) return true
     this.roomBytes = bytes <= smallBytes ? 0 : bytes

@@ -232,6 +232,19 @@ describe('bounds', () => {
     expect(await (halves[0] as Client).hearEnd()).toMatch(/^-ERR Protocol error: timed out in the middle/)
   })
 
+  test('incomplete requests with many short arguments are charged for their heap', async () => {
+    const { server } = await startServer({ limits: { unfinishedBytesMax: MiB, quietSecondsMaxWanted: 0 } })
+    // Each request has 56 KB, which alone would need no room, but its arguments take 900 KB of heap.
+    const head = request('MGET', ...Array.from({ length: 8000 }, () => 'k')).subarray(0, -3)
+    const [silent, waiting] = await Promise.all([Client.open(server), Client.open(server)])
+    silent.send(head)
+    while (server.statistics.bytesIn < head.length) await new Promise(setImmediate)
+    waiting.send(head)
+    expect(await silent.hearEnd()).toMatch(/^-ERR Protocol error: timed out in the middle/)
+    waiting.send('k\r\n')
+    expect(await waiting.hear(7)).toMatch(/^\*8000\r\n/)
+  })
+
   test('large requests of many clients at once all end, one after the other', async () => {
     const { server } = await startServer({ limits: { unfinishedBytesMax: MiB } })
     const clients = await Promise.all(Array.from({ length: 20 }, () => Client.open(server)))

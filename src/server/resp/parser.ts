@@ -29,6 +29,8 @@ const KiB = 1024
 const lineBytesMax = 64 * KiB
 const argumentsMaxDefault = 1_048_576
 const requestBytesMaxDefault = 256 * KiB * KiB
+/** The heap that a parsed argument takes, however short it is: a Buffer object and its array slot. */
+const argumentOverheadBytes = 112
 
 const carriageReturn = 13
 const lineFeed = 10
@@ -104,6 +106,11 @@ export class RequestParser {
     return this.missing > 0 ? this.requestBytes : 0
   }
 
+  /** The heap that the arguments of the incomplete request take, in addition to their bytes. */
+  get overheadBytes(): number {
+    return this.arguments.length * argumentOverheadBytes
+  }
+
   private use(chunk: Buffer): void {
     this.chunk = chunk
     this.memory = chunk.buffer
@@ -135,8 +142,15 @@ export class RequestParser {
       const value = this.bulk()
       if (value === undefined) continue
       this.arguments.push(value)
-      if (--this.missing === 0) return this.arguments
+      if (--this.missing === 0) return this.takeArguments()
     }
+  }
+
+  /** The parser keeps no reference, or an idle connection would hold on to its last large request. */
+  private takeArguments(): Buffer[] {
+    const request = this.arguments
+    this.arguments = []
+    return request
   }
 
   private advance(): boolean {
@@ -220,7 +234,6 @@ export class RequestParser {
       throw new ProtocolError('unauthenticated multibulk length')
     }
     this.missing = count
-    this.arguments = []
     this.requestBytes = 0
   }
 

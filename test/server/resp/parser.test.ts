@@ -238,3 +238,14 @@ describe('fuzz', () => {
     )
   })
 })
+
+test('the parser holds the arguments of a request only until the request is complete', () => {
+  const parser = new RequestParser(options)
+  const bytes = request('MGET', ...Array.from({ length: 1000 }, () => 'k'))
+  parser.feed(bytes.subarray(0, -3))
+  expect(parser.next()).toBeUndefined()
+  expect(parser.overheadBytes).toBe(1000 * 112)
+  parser.feed(bytes.subarray(-3))
+  expect(parser.next()).toHaveLength(1001)
+  expect(parser.overheadBytes).toBe(0)
+})
