@@ -117,6 +117,20 @@ test('a function that hangs delays neither earlier updates nor, after its timeou
   expect([await second, await last]).toMatchObject([{ value: 5, tries: 1 }, { value: 6 }])
 })
 
+test('a slow update is written when it returns, ahead of the updates that are still waiting', async () => {
+  const patient = { timeout: 60_000 }
+  const [first, second] = [gated<number>(), gated<undefined>()]
+  const updates = [first.change, second.change, increment].map((change) =>
+    numbers.update('slow', change, patient),
+  )
+  await second.hasStarted
+  first.finish(10)
+  expect(await updates[0]).toMatchObject({ value: 10, tries: 1 })
+  expect(await updates[2]).toMatchObject({ value: 11, tries: 1 })
+  second.finish(undefined)
+  expect(await updates[1]).toMatchObject({ written: false })
+})
+
 test.each([
   ['at once', () => undefined],
   ['after an await', () => sleep(1)],

@@ -143,8 +143,12 @@ class UpdateTurn {
     return invocation.outcome
   }
 
+  /** Ends the turn, so that an update that stepped aside earlier does not wait for every remaining function. */
   private setAside(update: Update): void {
-    this.updates = this.updates.filter((each) => each !== update)
+    const returned: Update[] = []
+    this.queue.takeWhile(returned, (next) => next instanceof UpdateCall && next.invocation !== undefined)
+    this.queue.putBack(returned.concat(this.updates.filter((each) => each !== update)))
+    this.updates = []
     update.stepAside()
   }
 

@@ -139,7 +139,7 @@ export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
     })
   }
 
-  /** Gives up the place in the queue while the function runs, and joins the end of the queue when it returns. */
+  /** Gives up the place in the queue while the function runs, and goes next when it returns. */
   stepAside(): void {
     // A shutdown does not wait for the function either.
     this.requests.writes.pending.delete(this)

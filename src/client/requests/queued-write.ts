@@ -111,11 +111,14 @@ export abstract class QueuedWrite<R> implements Waiter {
     if (!this.isReady) this.end()
   }
 
-  /** Moves a write that has left its queue to the end of that queue. */
+  /** Returns a write that has left its queue to the head, because it was called before the waiting writes. */
   protected requeue(): void {
-    this.reserve(true)
-    this.requests.writes.pending.add(this)
-    this.queue?.resume()
+    const { key, hash } = this
+    const { writes } = this.requests
+    this.queue = writes.find(key, hash) ?? writes.create(key, hash)
+    this.queue.putBack([this])
+    writes.pending.add(this)
+    this.queue.resume()
   }
 
   resolve(result: R | Promise<R>): void {
