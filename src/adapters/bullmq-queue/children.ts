@@ -30,6 +30,8 @@ export interface Link extends Place {
   readonly value?: string | undefined
   /** The child was removed while the parent still waited for it. */
   readonly isRemoved?: boolean
+  /** The outcome of the previous child with this id. It applies again if the new child is rolled back. */
+  readonly earlier?: { readonly state: ChildState; readonly value: string | undefined } | undefined
 }
 
 /** One incarnation of a parent. A later job with the same id has another `name`, and so other links. */
@@ -84,8 +86,6 @@ export async function makeParent(queue: JobQueue, id: string, command: string): 
     if (found === undefined || found.list === 'removing')
       throw new JobError(-5, `${queue.name}:${id}`, command)
     parent = found
-    // A running parent that adds more children may replace the links on which its release was based.
-    if (found.list === 'active' && found.releasedAt !== undefined) return { ...found, releasedAt: undefined }
     return found.isParent ? undefined : asParent(found)
   })
   return familyOf(queue, changed ?? (parent as StoredJob))
@@ -129,9 +129,17 @@ function derive(
   if (isNew && link !== undefined && link.token === token) return undefined
   // An attempt to add the child again was rolled back, which must not erase the earlier result.
   if (state === 'lost' && known !== 'unprocessed') return undefined
+  if (state === 'lost' && link?.earlier !== undefined)
+    return { ...base, list: listOf(family, link.earlier.state), value: link.earlier.value, turn, token }
+  const wanted = { ...base, ...details, list: listOf(family, state), turn, token }
+  if (state !== 'unprocessed' || link?.token === token) return wanted
   // A link that is missing from a backup must still predate the release of its parent.
-  const attachedAt = state === 'unprocessed' && link?.token !== token ? child.attachment?.turn : undefined
-  return { ...base, ...details, list: listOf(family, state), turn: attachedAt ?? turn, token }
+  return { ...wanted, turn: child.attachment?.turn ?? turn, earlier: link && lastOutcomeOf(link) }
+}
+
+function lastOutcomeOf(link: Link): Link['earlier'] {
+  const state = stateOf(link)
+  return state === 'unprocessed' ? link.earlier : { state, value: link.value }
 }
 
 /** Brings a link up to date with the child's record. Returns undefined if there is no link or no parent. */
@@ -301,9 +309,12 @@ export async function isReleasedEarly(queue: JobQueue, parent: StoredJob): Promi
   if (parent.releasedAt === undefined) return false
   const family = familyOf(queue, parent)
   const oldest = await queue.lists.head<Link>(listOf(family, 'unprocessed'))
-  return oldest === undefined
-    ? !(await hasOutcomes(family, parent.expected))
-    : oldest.turn <= parent.releasedAt
+  if (oldest === undefined) return !(await hasOutcomes(family, parent.expected))
+  if (oldest.turn <= parent.releasedAt) return true
+  // Children that were added after the release do not hold the parent back, but their links may be stale.
+  await verifyLinks(family)
+  const unprocessed = await countLinks(family, 'unprocessed')
+  return !(await hasOutcomes(family, (parent.expected ?? 0) - unprocessed))
 }
 
 /** Checks that every child that the parent waits for exists and is unfinished, and corrects the other links. */

@@ -153,6 +153,9 @@ export async function upsertScheduler(
       if (await isUnchanged(queue, key, current)) throw new JobError(every ? -11 : -10, key, command)
       continue
     }
+    // A worker may have taken the planned job since it was read, and a running job must not be overwritten.
+    const { occupant } = slot
+    if (occupant?.born === replaced?.born && versionOf(occupant) !== versionOf(replaced)) continue
     const storedOffset = replaced ? given.offset : every ? Math.floor(offset || next % every) : offset
     const fields = fieldsOf(schedule, { ...given, offset: storedOffset ?? old?.fields['offset'] }, old)
     const job = await plan(queue, current, slot, { key, fields }, options, replaced)

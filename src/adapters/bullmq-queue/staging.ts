@@ -109,9 +109,10 @@ async function admit(
   if (copies === 'data' && job.data !== '{}')
     value['fields'] = { ...(value['fields'] as object), data: job.data }
   for (;;) {
-    if (!isAbandoned && (await store.swap(key, version, value))) return true
+    // An abort leaves a tombstone, so that the write of a producer that is merely slow can no longer commit.
+    if (await store.swap(key, version, isAbandoned ? undefined : value)) return !isAbandoned
     const now = await store.inspect<{ readonly holder?: string }>(key)
-    if (isAbandoned || now.version !== version) return now.value?.holder === born
+    if (now.version !== version) return now.value?.holder === born
   }
 }
 

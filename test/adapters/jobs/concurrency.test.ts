@@ -6,6 +6,12 @@ import { bullmq } from '../../../src/adapters/bullmq.js'
 import { seeds } from '../../runs.js'
 import { simulate } from './simulation.js'
 
-test.each(seeds(1, 40))('no invariant of the queues is violated with seed %i', async (seed) => {
-  expect(await simulate(bullmq, seed)).toEqual([])
-})
+/** These seeds once failed. races.test.ts holds their interleavings, which a change of the backend can shift. */
+const pinned = [80, 100, 103, 201, 409]
+
+test.each([...new Set([...seeds(1, 40), ...pinned])])(
+  'no invariant of the queues is violated with seed %i',
+  async (seed) => {
+    expect(await simulate(bullmq, seed)).toEqual([])
+  },
+)

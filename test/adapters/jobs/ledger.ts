@@ -15,6 +15,9 @@ type Fact = readonly [name: string, at: number]
 
 const payloadOf = ({ job }: Stored) => JSON.parse(job?.data ?? '{}') as Payload
 const isAlive = ({ list = '' }: Stored) => ['wait', 'prioritized', 'delayed', 'active'].includes(list)
+/** The link of a child that had a result and was then added again under its id. */
+const hidesResult = ({ list = '', earlier }: Stored) =>
+  list.startsWith('unprocessed') && ['processed', 'ignored'].includes(`${earlier?.state}`)
 const subjectOf = ({ group, flow, uid }: Payload) => group ?? flow ?? (uid.split('/')[0] as string)
 
 export class Ledger {
@@ -88,6 +91,7 @@ export class Ledger {
   }
 
   private observe(before: Stored | undefined, after: Stored | undefined): void {
+    if (after !== undefined && hidesResult(after)) this.note(`added again ${after.child?.id}`)
     if (before?.job === undefined) return
     const { uid, group } = payloadOf(before)
     if (group !== undefined && (before.list === 'active' || before.list === 'ending'))
@@ -118,10 +122,27 @@ export class Ledger {
       .filter((each) => each.queue === queue && each.job?.repeatJobKey && !each.job.attemptsStarted)
   }
 
-  checkParent(data: Payload, values: readonly unknown[]): void {
-    if (this.excused.has(subjectOf(data))) return
-    for (const child of data.children ?? [])
-      if (!values.includes(child)) this.fail(`parent ${data.uid} started without the result of ${child}`)
+  /**
+   * Call this before a parent reads the results of its children, and pass them to the returned function. As
+   * the guide says, a child that was added again has no result until it finishes again.
+   */
+  watchParent(data: Payload): (values: readonly unknown[]) => void {
+    const since = this.store.sequence + 1
+    const repeating = this.store.live().flatMap((link) => {
+      const child = this.store.read(`job:${link.child?.queue}:${link.child?.id}`).value
+      const isUnfinished = child?.list !== 'completed' && child?.list !== 'failed'
+      return hidesResult(link) && child?.job && isUnfinished ? child.job.id : []
+    })
+    return (values) => {
+      if (this.excused.has(subjectOf(data))) return
+      for (const child of data.children ?? [])
+        if (
+          !values.includes(child) &&
+          !repeating.includes(child) &&
+          !this.holds(`added again ${child}`, since)
+        )
+          this.fail(`parent ${data.uid} started without the result of ${child}`)
+    }
   }
 
   checkRound(uid: string): void {

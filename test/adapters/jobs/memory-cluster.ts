@@ -13,6 +13,8 @@ export interface Stored {
   readonly rank?: number
   readonly turn?: number
   readonly key?: string
+  readonly child?: { readonly queue: string; readonly id: string }
+  readonly earlier?: { readonly state: string }
   readonly job?: {
     id: string
     data: string

@@ -95,12 +95,13 @@ class World {
     const { uid, children, rounds, round = 0, fails = 0, logs } = job.data
     this.ledger.started(job.data)
     if (children !== undefined) {
+      const check = this.ledger.watchParent(job.data)
       const values = [
         ...Object.values(await job.getChildrenValues()),
         ...Object.values(await job.getIgnoredChildrenFailures()),
       ]
       // A worker that has lost its job to another one may find the links removed.
-      if (await job.extendLock(token, settings.lockDuration)) this.ledger.checkParent(job.data, values)
+      if (await job.extendLock(token, settings.lockDuration)) check(values)
     }
     if (logs) for (let row = 0; row < 3; row++) job.log('x'.repeat(7_000)).catch(() => {})
     await sleep(this.random() ** 2 * 100)

@@ -1,0 +1,143 @@
+// Rare interleavings that the concurrency checker found, arranged step by step on the in-memory stand-in.
+
+import { type Job, withBackend } from 'bullmq'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { bullmq } from '../../../src/adapters/bullmq.js'
+import { MemoryStore, memoryCluster, noFaults } from './memory-cluster.js'
+
+/** `intercept` runs before and after each request of the process, and can hold it up. */
+async function startProcess(store: MemoryStore, intercept: () => unknown = () => {}) {
+  const point = async () => {
+    await noFaults.point()
+    await intercept()
+  }
+  const backend = withBackend(await bullmq(memoryCluster(store, { ...noFaults, point })))
+  const options = { connection: {} }
+  const queue = new backend.Queue('q', options)
+  const flows = new backend.FlowProducer(options)
+  const worker = new backend.Worker('q', null, options)
+  onTestFinished(async () => {
+    await Promise.all([worker.close(true), queue.close(), flows.close()])
+  })
+  await Promise.all([queue.waitUntilReady(), worker.waitUntilReady()])
+  const take = () => worker.getNextJob('token', { block: false }) as Promise<Job | undefined>
+  return {
+    queue,
+    take,
+    /** The first step of `take`, after which BullMQ advances the scheduler of the job. Returns the job id. */
+    claim: async () => (await worker.getBackend().moveToActive('token'))[1] as string,
+    recover: () => worker.startStalledCheckTimer(),
+    addFlow: (...ids: string[]) => {
+      const node = (jobId: string) => ({
+        name: jobId,
+        queueName: 'q',
+        opts: { jobId, removeOnComplete: true },
+      })
+      return flows.add({ ...node('parent'), children: ids.map(node) })
+    },
+    async completeNext(result: string) {
+      await ((await take()) as Job).moveToCompleted(result, 'token', false)
+    },
+  }
+}
+
+function skipTime(ms: number): void {
+  vi.useFakeTimers({ now: Date.now() + ms, toFake: ['Date'], shouldAdvanceTime: true })
+  onTestFinished(() => void vi.useRealTimers())
+}
+
+const inList = (store: MemoryStore, name: string) => store.live().filter(({ list }) => list?.startsWith(name))
+
+test('a producer cannot commit a debounced job that another process has rolled back', async () => {
+  const store = new MemoryStore()
+  const other = await startProcess(store)
+  let hasStalled = false
+  const { queue } = await startProcess(store, async () => {
+    if (hasStalled || inList(store, 'adding').length === 0) return
+    hasStalled = true
+    skipTime(6_000)
+    await other.recover()
+    while (store.live().some(({ job }) => job)) await noFaults.point()
+  })
+  const { id } = await queue.add('job', {}, { deduplication: { id: 'once', ttl: 1_000, replace: true } })
+  expect(hasStalled).toBe(true)
+  expect(store.live().flatMap(({ job }) => job?.id ?? [])).toEqual([id])
+})
+
+test('an upsert never overwrites the job that a worker takes in the meantime', async () => {
+  for (let step = 1, isReached = true; isReached; step++) {
+    const store = new MemoryStore()
+    const other = await startProcess(store)
+    let left = Number.POSITIVE_INFINITY
+    let taken = ''
+    const { queue } = await startProcess(store, async () => {
+      if (--left === 0) taken = await other.claim()
+    })
+    await queue.upsertJobScheduler('tick', { every: 60_000 })
+    left = step
+    await queue.upsertJobScheduler('tick', { every: 60_000 })
+    isReached = left <= 0
+    left = Number.POSITIVE_INFINITY
+    expect(inList(store, 'active').map(({ job }) => job?.id)).toEqual(taken ? [taken] : [])
+  }
+})
+
+test('a child keeps its result if adding it again is rolled back', async () => {
+  const store = new MemoryStore()
+  const { addFlow, completeNext, recover, take } = await startProcess(store)
+  await addFlow('first', 'second')
+  await completeNext('one')
+  const isLinked = () => inList(store, 'unprocessed').length === 2
+  let resume = () => {}
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve
+  })
+  const stalling = await startProcess(store, () => isLinked() && resumed)
+  const adding = stalling.addFlow('first')
+  onTestFinished(async () => {
+    resume()
+    await adding
+  })
+  await expect.poll(isLinked).toBe(true)
+  skipTime(6_000)
+  await recover()
+  await expect.poll(() => inList(store, 'flows')).toEqual([])
+  await completeNext('two')
+  const parent = (await take()) as Job
+  expect(parent.deferredFailure).toBeUndefined()
+  expect(await parent.getChildrenValues()).toEqual({ 'bull:q:first': 'one', 'bull:q:second': 'two' })
+})
+
+/** A running parent gets one of its two children again, and returns to the queue after that child has run. */
+async function repeatChild() {
+  const store = new MemoryStore()
+  const { addFlow, completeNext, take } = await startProcess(store)
+  await addFlow('first', 'second')
+  await completeNext('one')
+  await completeNext('two')
+  const parent = (await take()) as Job
+  await addFlow('first')
+  const [link] = inList(store, 'unprocessed')
+  const { storedKey, ...staleLink } = link as NonNullable<typeof link>
+  const child = (await take()) as Job
+  child.opts.removeOnComplete = false
+  await child.moveToCompleted('again', 'token', false)
+  await parent.moveToWait('token')
+  return { store, take, restoreStaleLink: () => store.write(storedKey, staleLink) }
+}
+
+test('a restored parent receives the result of a repeated child whose link is stale', async () => {
+  const { take, restoreStaleLink } = await repeatChild()
+  restoreStaleLink()
+  expect(await (await take())?.getChildrenValues()).toEqual({
+    'bull:q:first': 'again',
+    'bull:q:second': 'two',
+  })
+})
+
+test('a restored parent fails if a result is missing, although it gained a child while it ran', async () => {
+  const { store, take } = await repeatChild()
+  for (const { storedKey, child } of store.live())
+    if (child?.id === 'second') store.write(storedKey, undefined)
+  expect((await take())?.deferredFailure).toBe('a child job is missing from the restored backup')
+})
