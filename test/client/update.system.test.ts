@@ -145,6 +145,17 @@ test.each([
   expect(result).toMatchObject({ value: 11, tries: 2 })
 })
 
+test('functions that delete their own key after an await do not hold each other up', async () => {
+  const calls = Array.from({ length: 20 }, () =>
+    numbers.update('nested', async () => {
+      await sleep(1)
+      await numbers.delete('nested')
+      return undefined
+    }),
+  )
+  expect((await Promise.all(calls)).map(({ written }) => written)).toEqual(calls.map(() => false))
+})
+
 test('`tries` limits the calls of the function', async () => {
   let calls = 0
   const interfere = async () => {

@@ -16,7 +16,7 @@ import { copyKey } from '../call-arguments.js'
 import { describe } from '../keys.js'
 import { checkOptions, noOptions } from '../option-checks.js'
 import { QueuedWrite } from '../requests/queued-write.js'
-import type { KeyQueue } from '../requests/write-queue.js'
+import type { KeyQueue, Waiter } from '../requests/write-queue.js'
 import { decodeValue } from '../values/codec.js'
 import { updateShape, valueChange } from './change.js'
 import type { Writes } from './parts.js'
@@ -41,7 +41,7 @@ export interface Version {
 export interface Invocation<T> {
   readonly input: Version
   /** If the function is still running at this time, the writes behind it stop waiting. */
-  readonly yieldsAt: Millis
+  yieldsAt: Millis
   outcome: { readonly value: T | undefined } | { readonly error: unknown } | undefined
 }
 
@@ -59,6 +59,7 @@ export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
   /** The function runs in its caller's async context, not in that of the write ahead of it. */
   protected readonly scope = new AsyncResource('ringspun:update')
   private onReturned: (() => void) | undefined
+  private endWait: (() => void) | undefined
 
   constructor(writes: Writes<T>, key: KeyInput, change: Updater<T>, options: UpdateOptions) {
     if (typeof change !== 'function')
@@ -100,20 +101,31 @@ export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
 
   invoke(input: Version, queue: KeyQueue): Invocation<T> {
     this.tries++
-    const { added } = queue
-    const startedAt = now()
+    const invocation: Invocation<T> = { input, yieldsAt: now() + holdMsMax, outcome: undefined }
+    // A function that writes its own key is probably waiting for that write, so it gives up its place.
+    const yieldNow = (): void => {
+      invocation.yieldsAt = 0
+      this.endWait?.()
+    }
+    queue.onAdded = yieldNow
     let result: ReturnType<Updater<T>>
     try {
       result = this.scope.runInAsyncScope(this.change, undefined, this.valueIn(input))
     } catch (error) {
       return { input, yieldsAt: 0, outcome: { error } }
+    } finally {
+      queue.onAdded = undefined
     }
     if (typeof (result as Promise<T> | undefined)?.then !== 'function')
       return { input, yieldsAt: 0, outcome: { value: result as T | undefined } }
-    // A function that has written to its own key is probably waiting for that write.
-    const yieldsAt = queue.added === added ? startedAt + holdMsMax : startedAt
-    const invocation: Invocation<T> = { input, yieldsAt, outcome: undefined }
+    // After its first await, the function's own writes look like those of other callers. Updates are the
+    // usual traffic of a hot key, so only they keep waiting.
+    const onAdded = (write: Waiter): void => {
+      if (!(write instanceof UpdateCall)) yieldNow()
+    }
+    queue.onAdded = onAdded
     const returned = (outcome: Invocation<T>['outcome']) => {
+      if (queue.onAdded === onAdded) queue.onAdded = undefined
       invocation.outcome = outcome
       this.onReturned?.()
     }
@@ -131,11 +143,13 @@ export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
         clearTimeout(timer)
         this.onReturned = undefined
         this.onSettled = undefined
+        this.endWait = undefined
         resolve()
       }
       const timer = setTimeout(end, Math.max(1, Math.ceil(until - now())))
       this.onReturned = end
       this.onSettled = end
+      this.endWait = end
     })
   }
 

@@ -28,8 +28,8 @@ export class KeyQueue {
   readonly slot: number
   /** Another queue whose key has the same hash. */
   next: KeyQueue | undefined
-  /** The number of writes that have ever been added. */
-  added = 0
+  /** Set while the function of an update is running, because it may be the caller of the new write. */
+  onAdded: ((write: Waiter) => void) | undefined
   private readonly owner: WriteQueues | undefined
   private waiting: Waiter[] | undefined
   private head = 0
@@ -49,7 +49,7 @@ export class KeyQueue {
   }
 
   add(write: Waiter): void {
-    this.added++
+    this.onAdded?.(write)
     if (this.waiting === undefined) this.waiting = [write]
     else this.waiting.push(write)
   }
