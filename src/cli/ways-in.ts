@@ -7,6 +7,7 @@ import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { ClusterOptions } from '../client/api.js'
+import { isDatabaseBucket } from '../client/keys.js'
 import { lastOptionsOf } from '../client/last-options.js'
 import { backupOf } from '../client/operator/backup.js'
 import { logToStandardError } from '../client/options.js'
@@ -158,9 +159,12 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   }
   // If this process starts the nodes, they must expect as many copies as the application wrote.
   const { copies } = stored.ring ?? {}
+  const overrides = overridesOf(given)
+  // The directory remembers the options that it is opened with, so a dry run only assumes them.
+  const isDryRun = given['dry-run'] === true
   const cluster = await openShared({
     // A running holder may exit at any moment, so the application's options are always passed.
-    ...applicationOptions(dir, copies, given),
+    ...applicationOptions(dir, copies, isDryRun ? {} : overrides),
     dir,
     shared: { lingerMs: 0 },
     log: logToStandardError,
@@ -170,7 +174,7 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   return {
     frames: (bucket) => backupOf(cluster, bucket),
     prepareImport: async (bucket) => {
-      const rules = rulesOf(cluster, bucket)
+      const rules = isDryRun ? assumedRules(cluster, bucket, overrides) : rulesOf(cluster, bucket)
       return { rules, notes: isClosed ? [checkClosedBucket(cluster, bucket, rules)] : [] }
     },
     importLines: (bucket, lines) => importLines(cluster, bucket, lines),
@@ -190,16 +194,31 @@ async function isUnattended(dir: string): Promise<boolean> {
   }
 }
 
-function applicationOptions(dir: string, copies: number | undefined, given: Arguments): ClusterOptions {
-  const { memory, ...last } = lastOptionsOf(dir, copies)
+type Overrides = Partial<Pick<BucketRules, 'conflicts' | 'valueBytesMax'>>
+
+function overridesOf(given: Arguments): Overrides {
   const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
   const valueBytesMax = integerOption(given, 'value-max', 1, limits.valueBytesMaxCeiling)
   return {
-    ...last,
-    // The default memory is always large enough for the value limit.
-    ...(memory !== undefined && memory >= 16 * (valueBytesMax ?? 0) && { memory }),
     ...(conflicts !== undefined && { conflicts }),
     ...(valueBytesMax !== undefined && { valueBytesMax }),
+  }
+}
+
+/** The rules that the bucket would have if the directory had been opened with the overrides. */
+function assumedRules(cluster: ImportTarget, bucket: string, overrides: Overrides): BucketRules {
+  const rules = rulesOf(cluster, bucket)
+  const isFixed = cluster.hasBucket(bucket) || bucket === 'default' || isDatabaseBucket(bucket)
+  return { ...rules, ...overrides, ...(isFixed && { conflicts: rules.conflicts }) }
+}
+
+function applicationOptions(dir: string, copies: number | undefined, overrides: Overrides): ClusterOptions {
+  const { memory, ...last } = lastOptionsOf(dir, copies)
+  return {
+    ...last,
+    // The default memory is always large enough for the value limit.
+    ...(memory !== undefined && memory >= 16 * (overrides.valueBytesMax ?? 0) && { memory }),
+    ...overrides,
   }
 }
 

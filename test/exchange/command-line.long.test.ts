@@ -100,6 +100,10 @@ test(
     rmSync(join(dir, 'options.json'))
     const unknown = importing(large, '--dir', dir, '--bucket', 'inferred')
     expect(unknown).toMatchObject({ status: 1, stdout: expect.stringContaining('--value-max') })
+    // A dry run uses the larger limit, and the directory does not remember it.
+    const dryRun = ['--dir', dir, '--bucket', 'inferred', '--dry-run']
+    expect(importing(large, ...dryRun, '--value-max', '2000000').status).toBe(0)
+    expect(importing(large, ...dryRun).status).toBe(1)
     expect(importing(large, '--dir', dir, '--bucket', 'inferred', '--value-max', '2000000').status).toBe(0)
 
     const cluster = await openCluster(options)
