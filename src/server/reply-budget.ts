@@ -49,9 +49,9 @@ export class ReplyBudget {
     return account !== this.overdrawn && this.countedBytes + bytes <= this.bytesMax / 2
   }
 
-  /** Gives the account the right to overdraw, unless another account has it. */
+  /** Gives the account the right to overdraw, unless another account has it or is about to be offered it. */
   overdraw(account: ReplyAccount): boolean {
-    this.overdrawn ??= account
+    if (!this.isWakeScheduled) this.overdrawn ??= account
     return this.overdrawn === account
   }
 
@@ -67,6 +67,8 @@ export class ReplyBudget {
   repay(account: ReplyAccount): void {
     if (account !== this.overdrawn || account.bytes > 0) return
     this.overdrawn = undefined
+    // If the account needs it again, it waits behind the others.
+    this.waiting.delete(account)
     this.wakeAll()
   }
 
