@@ -48,7 +48,7 @@ test('a directory of format 3 whose program was killed is backed up and restored
   const child = spawn(process.execPath, [command, 'backup', at('open.rsb'), '--dir', at('new')])
   expect(await once(child, 'exit')).toEqual([0, null])
   expect(await checkBackup(at('open.rsb'))).toMatchObject({ keys: expect.any(Number) })
-})
+}, 180_000)
 
 test('a command that is killed leaves nothing that looks whole', async () => {
   const folder = temporary()

@@ -47,8 +47,8 @@ test.skipIf(redis === undefined)(
     expect(stdout).toMatch(/^100,000 keys imported into bucket default, \d+ /)
     expect(status).toBe(1)
     expect(stderr.trimEnd().split('\n').sort()).toEqual([
-      'not imported: 1 key of type list, for instance "queue"',
       'not imported: 1 key in database 3: add /3 to the URL',
+      'not imported: 1 key of type list, for instance "queue"',
       expect.stringMatching(/^not imported: 2 keys of type zset, for instance "(scores|ranks)"$/),
     ])
 

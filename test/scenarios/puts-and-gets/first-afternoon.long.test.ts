@@ -72,7 +72,7 @@ test('results are plain data: an application can print, compare and send them', 
 
 test('a merge function that would never be called is refused', async () => {
   const cluster = await openCluster()
-  expect(() => cluster.bucket('default', { merge: (a) => a })).toThrow(/conflicts 'siblings'/)
+  expect(() => cluster.bucket('default', { merge: (a) => a })).toThrow(/conflicts: 'siblings'/)
 })
 
 test('a write that is answered while the thread is busy does not fail by its deadline', async () => {
