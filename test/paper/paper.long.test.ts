@@ -59,7 +59,7 @@ describe('ringspun paper', () => {
     })
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       if (text.includes('section-6.3')) child.kill('SIGINT')
-      if (text.includes('ending')) child.kill('SIGHUP')
+      if (text.includes('stopping')) child.kill('SIGHUP')
     })
     expect(await once(child, 'close')).toEqual([130, null])
     expect(readdirSync(dir)).toEqual([])
