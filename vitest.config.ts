@@ -1,12 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
-import { timedOut } from './test/retried.js'
 
 const system = 'test/**/*.system.test.ts'
 const long = 'test/**/*.long.test.ts'
-/** CI runs a test on real threads again only after it timed out. A wrong result fails at once. */
-const retry = { count: process.env.CI === undefined ? 0 : 2, condition: timedOut }
+/** CI runs a test on real threads again only after it timed out. test/setup.ts adds that condition. */
+const retry = process.env.CI === undefined ? 0 : 2
 /**
  * Tests name files of src/ and get those of dist/, which Node loads itself. Vitest would transform each module again in each process, and
  * its modules call each other through getters. Coverage is measured on src/.

@@ -1,9 +1,10 @@
 // Runs before each file of tests.
 
 import fc from 'fast-check'
-import { afterAll, expect, inject } from 'vitest'
+import { afterAll, beforeEach, expect, inject, vi } from 'vitest'
 import { setCodeFolder } from '../src/runtime/threads/ready-threads.js'
 import { endFile } from './end-of-file.js'
+import { isTimeout, waitTimedOut } from './retried.js'
 
 // Tests by properties draw the same cases in each run, so a commit is green or red on every machine. `RINGSPUN_RUNS=50` draws further
 // cases (runs.ts).
@@ -13,6 +14,22 @@ fc.configureGlobal({ seed: 1 })
 setCodeFolder(inject('codeFolder'))
 
 afterAll(endFile)
+
+// A wrong result fails at once. The configuration file cannot pass a function as the condition.
+beforeEach(({ task }) => {
+  if (typeof task.retry === 'number') task.retry = { count: task.retry, condition: isTimeout }
+})
+
+// Files share a process, so this runs repeatedly on the same `vi`.
+if (vi.waitFor.name !== 'waitForMarked') {
+  const { waitFor } = vi
+  vi.waitFor = function waitForMarked(callback, options) {
+    return waitFor(callback, options).catch((error: Error) => {
+      error.cause ??= new Error(waitTimedOut)
+      throw error
+    })
+  }
+}
 
 const bytesOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView) =>
   Buffer.from(buffer, byteOffset, byteLength)
