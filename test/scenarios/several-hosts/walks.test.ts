@@ -63,6 +63,8 @@ describe('a walk', () => {
     const early = write('early', 20)
     world.pass(1_000)
     const since = mustPut(world, 'first', 'v').context.stamp
+    // Timestamps from different coordinators are not ordered within one millisecond.
+    world.pass(2)
     const late = ['first', ...write('late', 40)]
     // An early key that is written again is late.
     for (const key of early.splice(0, 5)) {
