@@ -90,9 +90,14 @@ function titleOf(bucket: string): string {
   return bucket.startsWith('@') ? `Redis database ${bucket.slice(1)}` : bucket
 }
 
+const retryMs = 3_000
+let retry: ReturnType<typeof setTimeout> | undefined
+
 async function refreshBuckets(select: HTMLSelectElement): Promise<void> {
-  // The page's status line already reports a server that does not respond.
+  clearTimeout(retry)
   const names = await fetchJson<readonly string[]>('/buckets', {}).catch(() => undefined)
+  // The page's status line already reports a server that does not respond.
+  if (names === undefined) retry = setTimeout(() => void refreshBuckets(select), retryMs)
   if (names === undefined || names.join() === [...select.options].map(({ value }) => value).join()) return
   const chosen = select.value
   select.replaceChildren(...names.map((name) => new Option(titleOf(name), name, false, name === chosen)))
