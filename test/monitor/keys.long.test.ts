@@ -3,9 +3,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { openDatabase } from '../../dist/client/databases.js'
 import { ClusterKeys } from '../../dist/monitor/cluster-keys.js'
+import { startMonitor } from '../../dist/monitor/http-server.js'
 import { labelOf } from '../../dist/monitor/key-labels.js'
-import { monitorCluster } from '../../dist/monitor/monitor.js'
 import { Cluster } from '../../dist/ringspun.js'
+import { Passwords } from '../../dist/server/passwords.js'
 import { temporary } from '../threads/cluster-helpers.js'
 import { hasChromium, Page } from './browser.js'
 
@@ -82,7 +83,11 @@ test.runIf(hasChromium)(
       ['<b>short</b>', 'first'],
       [`${long}!`, 'second'],
     ])
-    const monitor = await monitorCluster(cluster, { port: 0, keys: true, password: 'sesame' })
+    // The source has no charts, because redrawing them takes all the time that a browser gets on a busy machine.
+    const sample = () => ({ values: [], tiles: [], tables: [], notices: [], events: [] })
+    const source = { title: 'keys', panels: [], sample, metrics: () => [], keys: new ClusterKeys(cluster) }
+    const passwords = new Passwords(['sesame'])
+    const monitor = await startMonitor({ source, host: '127.0.0.1', port: 0, passwords, log: () => {} })
     onTestFinished(() => monitor.close())
     const page = await Page.open(`http://user:sesame@127.0.0.1:${monitor.port}/`)
     const sees = (expression: string, value: unknown) =>
@@ -98,4 +103,5 @@ test.runIf(hasChromium)(
     }
     await sees(`document.querySelector('#keys-value details pre').textContent.length`, 65_536)
   },
+  180_000,
 )

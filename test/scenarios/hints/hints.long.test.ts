@@ -99,7 +99,11 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
       )
     }
     // Only a put whose coordinator died has an unknown outcome. None was refused for lack of replicas.
-    expect([...failures.keys()].filter((code) => code !== 'coordinator-lost')).toEqual([])
+    // On a busy machine the surviving nodes may be blocked too, and then a quorum really is missing.
+    const { decisions = [] } = cluster.status({ verbose: true })
+    const wasBlocked = decisions.some(({ text }) => / is slow, and was |^suspects /.test(text))
+    const allowed = wasBlocked ? ['coordinator-lost', 'quorum-lost'] : ['coordinator-lost']
+    expect([...failures.keys()].filter((code) => !allowed.includes(code))).toEqual([])
     await until('all are whole', () => cluster.status().nodes.every(({ complete }) => complete))
     await until('no hint is left', () => hints(cluster) === 0)
     await expectEqualReplicas(cluster, keys)

@@ -62,7 +62,9 @@ describe('a read', () => {
     const cluster = await openCluster({ routing: 'server', memory: 4 * 1024 * 1024 })
     const bucket = cluster.bucket<string>('quorums')
     await bucket.put('k', 'v', { w: 3 })
-    await Promise.all([1, 2, 3].map((node) => stall(cluster, node, 1500)))
+    await Promise.all([1, 2, 3].map((node) => stall(cluster, node, 4_000)))
+    // A node confirms just before it blocks. Until then it would refuse a late request as `expired`.
+    await new Promise((resolve) => setTimeout(resolve, 100))
     await expect(bucket.get('k', { r: 3, timeout: 1 })).rejects.toMatchObject({ code: 'deadline' })
     const late = bucket.put('k', 'late', { timeout: 1 })
     await expect(late).rejects.toMatchObject({ code: 'deadline', outcome: 'indeterminate' })
