@@ -1,5 +1,6 @@
-// The contact of this host with its home. It begins by a meeting, and goes on with a watch and a beat every second. When beats do not come
-// back by the watch, the connection was lost, or the home was rolled back, the contact begins anew: watches are known to die without a word.
+// The session of this host with its home. It starts with a handshake, and continues with a watch and one
+// heartbeat a second. It starts again when the connection is lost, when the home was rolled back, or when
+// heartbeats stop arriving on the watch, because a watch can fail silently.
 //
 //     phase:  closed or opening                  open                 caught-up
 //             join --> meet --> open a watch --> beat each second --> own beat comes back --> beat each second
