@@ -4,7 +4,7 @@ import { defineConfig } from 'vitest/config'
 
 const system = 'test/**/*.system.test.ts'
 const long = 'test/**/*.long.test.ts'
-/** CI runs a test on real threads again only after it timed out. test/setup.ts adds that condition. */
+/** CI runs a test on real threads again only after it timed out. test/support/setup.ts adds that condition. */
 const retry = process.env.CI === undefined ? 0 : 2
 /**
  * Tests name files of src/ and get those of dist/, which Node loads itself. Vitest would transform each module again in each process, and
@@ -17,7 +17,7 @@ const movesClock = (kind: string): string[] =>
   readdirSync('test', { recursive: true, encoding: 'utf8' })
     .map((file) => `test/${file.replaceAll('\\', '/')}`)
     .filter((file) => file.endsWith(`.${kind}.test.ts`) && readFileSync(file, 'utf8').includes('/testing.js'))
-const simulated = ['test/scenarios/**/*.test.ts', 'test/sim/**/*.test.ts']
+const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/**/*.test.ts']
 
 // The folder and the name of a file say when it runs (CONTRIBUTING.md).
 export default defineConfig({
@@ -25,9 +25,9 @@ export default defineConfig({
     alias,
     server: { deps: { external: [/\/dist\//] } },
     pool: 'forks',
-    reporters: ['default', './test/retried.ts'],
-    globalSetup: ['./test/build.ts'],
-    setupFiles: ['./test/setup.ts'],
+    reporters: ['default', './test/support/retried.ts'],
+    globalSetup: ['./test/support/build.ts'],
+    setupFiles: ['./test/support/setup.ts'],
     // Tests on real threads wait for much of their time, so there are more files at once than cores.
     maxWorkers: 4,
     projects: [

@@ -9,12 +9,15 @@ import { fileURLToPath } from 'node:url'
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
-const names = readdirSync(here)
-  .filter(
-    (file) =>
-      file.endsWith('.mjs') && !['main.mjs', 'tools.mjs'].includes(file) && !file.endsWith('-worker.mjs'),
-  )
-  .map((file) => file.slice(0, -4))
+/** The file of each benchmark, by name. The folders group them by purpose. */
+const files = new Map(
+  ['compare', 'scale', 'profile'].flatMap((folder) =>
+    readdirSync(`${here}/${folder}`)
+      .filter((file) => !file.endsWith('-worker.mjs'))
+      .map((file) => [file.slice(0, -'.mjs'.length), `${folder}/${file}`]),
+  ),
+)
+const names = [...files.keys()]
 
 const options = {}
 const given = []
@@ -46,7 +49,7 @@ const machine = {
 console.log(
   `${name}: ${machine.cpu}, ${machine.cores} cores, ${machine.memoryGiB} GiB, Node ${machine.node}\n`,
 )
-const { run } = await import(`./${name}.mjs`)
+const { run } = await import(`./${files.get(name)}`)
 const results = await run({ seconds, options })
 mkdirSync(`${here}/results`, { recursive: true })
 const file = `${here}/results/${name}.json`
@@ -60,7 +63,7 @@ process.exit(0)
 
 /** The first sentence of the comment that a benchmark opens with. */
 function question(of) {
-  const lines = readFileSync(`${here}/${of}.mjs`, 'utf8').split('\n')
+  const lines = readFileSync(`${here}/${files.get(of)}`, 'utf8').split('\n')
   const comment = lines.slice(
     0,
     lines.findIndex((line) => !line.startsWith('//')),

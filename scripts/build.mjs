@@ -86,9 +86,9 @@ const adapters = [
   'undici',
   'unstorage',
 ]
-for (const name of ['testing/testing', ...adapters.map((adapter) => `adapters/${adapter}`)]) {
+for (const name of ['client/testing/testing', ...adapters.map((adapter) => `adapters/${adapter}`)]) {
   await bundle(`${name}.js`, `${name}.cjs`, 'cjs')
-  writeFileSync(`${root}/dist/${name}.d.cts`, `export * from './${name.split('/')[1]}.js'\n`)
+  writeFileSync(`${root}/dist/${name}.d.cts`, `export * from './${name.split('/').at(-1)}.js'\n`)
 }
 // CommonJS: a thread that is terminated while `require` links ES modules takes the process with it (Node 20 and 22), and
 // the pool loads by `require` where it can.
@@ -101,21 +101,25 @@ await bundle('cli/serve.js', 'serve.js', 'esm')
 
 // In the place of its module. Node and browsers load the same file.
 const charts = await rolldown({
-  input: `${root}/dist/charts/charts.js`,
+  input: `${root}/dist/monitor/charts/charts.js`,
   platform: 'browser',
   transform: { define: { 'process.env.NODE_ENV': '"production"' } },
 })
 const banner = '/*! Contains Apache ECharts and zrender. Their licences are in licences/ beside this file. */'
-await charts.write({ file: `${root}/dist/charts/charts.js`, format: 'esm', minify: true, banner })
+await charts.write({ file: `${root}/dist/monitor/charts/charts.js`, format: 'esm', minify: true, banner })
 await charts.close()
 for (const [library, names] of [
   ['echarts', ['LICENSE', 'NOTICE', 'licenses']],
   ['zrender', ['LICENSE']],
 ])
   for (const name of names)
-    cpSync(`${root}/node_modules/${library}/${name}`, `${root}/dist/charts/licences/${library}/${name}`, {
-      recursive: true,
-    })
+    cpSync(
+      `${root}/node_modules/${library}/${name}`,
+      `${root}/dist/monitor/charts/licences/${library}/${name}`,
+      {
+        recursive: true,
+      },
+    )
 
 // The live page. Its script loads the plots from the file above.
 const page = await rolldown({

@@ -25,7 +25,7 @@ export function copyBuild(home) {
  * Plants into a copy, once. The module at `url` exports `plants(argument)`, which answers, for each module and each
  * name in it, a function that makes the replacement from the original:
  *
- *     { 'versions/merge.js': { merge: (merge) => (...all) => merge(...all) }, 'runtime/commit/journal.js': { 'Journal.pump': … } }
+ *     { 'core/versions/merge.js': { merge: (merge) => (...all) => merge(...all) }, 'runtime/commit/journal.js': { 'Journal.pump': … } }
  *
  * A name is that of a function or class at the top of the module, exported or not, or of a method. All its callers call
  * the replacement, those in the module itself too. Each thread asks `plants` anew, so `argument` must be JSON.

@@ -107,12 +107,12 @@ export type {
   DataTypes,
   DataWaitOptions,
 } from './client/types/api.js'
-export type { HomeSettings } from './home/carrier.js'
-export type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from './home/home.js'
+export type { Version } from './core/protocol/explain.js'
+export type { Level } from './core/protocol/write.js'
+export { checkMerge, type Merge } from './core/versions/merge-function.js'
+export type { Conflicts } from './core/versions/object.js'
 export type { OpenedCluster, OpenOptions, SharedClusterOptions } from './processes/api.js'
 export { Cluster } from './processes/open.js'
-export type { Version } from './protocol/explain.js'
-export type { Level } from './protocol/write.js'
+export type { HomeSettings } from './replication/carrier.js'
+export type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from './replication/home.js'
 export { version } from './version.js'
-export { checkMerge, type Merge } from './versions/merge-function.js'
-export type { Conflicts } from './versions/object.js'

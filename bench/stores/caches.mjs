@@ -1,4 +1,4 @@
-// The caches that bench/cache.mjs compares. `share` opens what the threads of a process share, and answers undefined where it is not
+// The caches that bench/compare/cache.mjs compares. `share` opens what the threads of a process share, and answers undefined where it is not
 // installed. `open` runs in each thread; its `get` answers a key's value and calls `load` when there is none.
 //
 // All may keep the same bytes in all threads together. Those of lru-cache and cacheable are keys and values alone, in their favour.

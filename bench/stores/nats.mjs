@@ -1,5 +1,5 @@
 // NATS JetStream KV for comparison: three servers that are one cluster, a bucket of three replicas in files (which
-// JetStream fsyncs every two minutes), through the client of its makers. bench/home.mjs has a home on such servers.
+// JetStream fsyncs every two minutes), through the client of its makers. bench/compare/home.mjs has a home on such servers.
 
 import { writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'

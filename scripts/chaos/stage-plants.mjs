@@ -50,7 +50,7 @@ const host = 'runtime/host.js'
 const journal = 'runtime/commit/journal.js'
 const mailboxReader = 'runtime/shared/mailbox-reader.js'
 const mailboxWriter = 'runtime/shared/mailbox-writer.js'
-const buffer = 'buffer/object-buffer.js'
+const buffer = 'storage/buffer/object-buffer.js'
 const store = 'storage/redo-log/logged-store.js'
 const log = 'storage/redo-log/entry-log.js'
 const highWater = 'storage/high-water.js'
@@ -76,7 +76,7 @@ export const stages = [
   at('a batch is stored', journal, 'Journal.committed', next, 20),
   at(
     'before a batch is marked as flushed',
-    'buffer/unflushed-entries.js',
+    'storage/buffer/unflushed-entries.js',
     'UnflushedEntries.markFlushed',
     next,
   ),
@@ -93,7 +93,7 @@ export const stages = [
 export const births = [
   at('the store is open', nodeStore, 'readMeta', next, 1),
   at('before memory is taken over', 'runtime/restart/recover.js', 'adoptMemory', next, 1),
-  at('memory is half taken over', 'buffer/adopt.js', 'recount', next, 1),
+  at('memory is half taken over', 'storage/buffer/adopt.js', 'recount', next, 1),
   at('before the log is read', 'runtime/restart/recover.js', 'restoreRedo', next, 1),
   at('after memory is taken over', 'runtime/restart/recover.js', 'lossesOf', next, 1),
   at('the new incarnation is on disk', 'runtime/restart/recover.js', 'summariesOf', next, 1),

@@ -4,17 +4,17 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateSync, inflateSync } from 'node:zlib'
-import { headOf, rowsIn } from '../../dist/backup/contents.js'
-import { FrameReader, FrameWriter, jsonOf } from '../../dist/backup/frames.js'
 import { crc32 } from '../../dist/base/crc.js'
 import { RingspunError } from '../../dist/base/errors.js'
 import { checkBackup, framesIn } from '../../dist/cli/backup-file.js'
 import { linesOf } from '../../dist/cli/export.js'
-import { entryOf } from '../../dist/exchange/entries.js'
-import { FileSource } from '../../dist/exchange/file-source.js'
-import { hashOf } from '../../dist/ring/ring.js'
+import { hashOf } from '../../dist/core/ring/ring.js'
+import { entryOf } from '../../dist/server/import-export/entries.js'
+import { FileSource } from '../../dist/server/import-export/file-source.js'
 import { ProtocolError, RequestParser } from '../../dist/server/resp/parser.js'
 import { ReplyError, ReplyReader } from '../../dist/server/resp/reply-reader.js'
+import { headOf, rowsIn } from '../../dist/storage/backup/contents.js'
+import { FrameReader, FrameWriter, jsonOf } from '../../dist/storage/backup/frames.js'
 
 const MiB = 1024 * 1024
 const rules = { valueBytesMax: MiB, objectBytesMax: 32 * MiB, conflicts: 'siblings', allowsDataTypes: true }

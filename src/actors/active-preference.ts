@@ -4,8 +4,8 @@
 // Invariant: the result depends only on the list and on the states of the nodes that the calling actor knows.
 
 import type { NodeId } from '../base/units.js'
-import type { Address } from '../protocol/address.js'
-import type { NodeView } from '../protocol/nodes.js'
+import type { Address } from '../core/protocol/address.js'
+import type { NodeView } from '../core/protocol/nodes.js'
 import { generationOf } from './actor.js'
 
 /** The nodes as an actor knows them, by number. */

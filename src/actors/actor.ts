@@ -7,14 +7,14 @@
 // ended, before its writes are on disk; `sendDurable` waits for the disk.
 
 import type { Incarnation, Key, Millis, NodeId, Partition, RequestId } from '../base/units.js'
-import type { Signature, VersionTree } from '../merkle/tree.js'
-import type { Address, Kind } from '../protocol/address.js'
-import type { Envelope, Message, Protocol } from '../protocol/envelope.js'
-import type { NodeView } from '../protocol/nodes.js'
-import type { ListedForm, ReplicaSum } from '../protocol/pages.js'
-import type { Level } from '../protocol/write.js'
-import type { Located } from '../versions/encoded-object.js'
-import type { Stamp, StoredObject } from '../versions/object.js'
+import type { Signature, VersionTree } from '../core/merkle/tree.js'
+import type { Address, Kind } from '../core/protocol/address.js'
+import type { Envelope, Message, Protocol } from '../core/protocol/envelope.js'
+import type { NodeView } from '../core/protocol/nodes.js'
+import type { ListedForm, ReplicaSum } from '../core/protocol/pages.js'
+import type { Level } from '../core/protocol/write.js'
+import type { Located } from '../core/versions/encoded-object.js'
+import type { Stamp, StoredObject } from '../core/versions/object.js'
 import type { Deciders } from './deciders.js'
 
 export interface Actor<State, M extends Message> {
@@ -173,7 +173,7 @@ export interface Turn {
   tree(partition: Partition, copiesMin: number): VersionTree
   /** True when this node has an object of the partition with `copiesMin <= n <= copiesMax`. */
   holds(partition: Partition, copiesMin: number, copiesMax: number): boolean
-  /** The sum of this node's objects of a partition, for replicas of a bucket with this n (protocol/pages.ts). */
+  /** The sum of this node's objects of a partition, for replicas of a bucket with this n (core/protocol/pages.ts). */
   sum(partition: Partition, prefix: string, n: number, asOf: Millis): ReplicaSum
   /** Corrects leaves of the hash trees that differ from a listing. Returns their number. */
   correctLeaves(found: LeafSums): number
@@ -232,7 +232,7 @@ export interface ListWanted {
   readonly copiesMin: number
   /** Only keys in these leaves of the hash tree; undefined: all. */
   readonly leaves: ReadonlySet<number> | undefined
-  /** Only these keys, with the remainders of the leaves (protocol/sync.ts); undefined for a full listing. */
+  /** Only these keys, with the remainders of the leaves (core/protocol/sync.ts); undefined for a full listing. */
   readonly keys: readonly Key[] | undefined
   /** Only keys greater than this. */
   readonly after: string

@@ -7,7 +7,7 @@
 // twice, so a node that finds the word as it left it has been the only decider since.
 
 import type { Millis, NodeId, Partition } from '../base/units.js'
-import type { Stamp } from '../versions/object.js'
+import type { Stamp } from '../core/versions/object.js'
 
 /** stamp * 128 + node: 53 and 7 bits. Node 0: no node decides. */
 export type DeciderWord = bigint

@@ -6,7 +6,7 @@
 // Invariant: a walk waits for one page at most. The answer to an earlier request moves nothing.
 
 import type { Millis, RequestId } from '../base/units.js'
-import type { RowsRead } from '../protocol/pages.js'
+import type { RowsRead } from '../core/protocol/pages.js'
 import type { RowsWanted, Turn } from './actor.js'
 
 export interface PageWalk {

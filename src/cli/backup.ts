@@ -1,7 +1,7 @@
 // `ringspun backup`: writes a backup of a running server or of a data directory, or verifies a backup.
 
-import { type BackupHead, headOf } from '../backup/contents.js'
-import { FrameReader, type Summary } from '../backup/frames.js'
+import { type BackupHead, headOf } from '../storage/backup/contents.js'
+import { FrameReader, type Summary } from '../storage/backup/frames.js'
 import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
 import { checkBackup, describeKeys, writeToOutput, writeWhole } from './backup-file.js'
 import { clearProgress, print, printError, printJson, showProgress } from './output.js'

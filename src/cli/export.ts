@@ -1,13 +1,13 @@
 // `ringspun export`: writes a bucket as JSON Lines, for people and other programs.
 
-import { type BackupHead, type BackupRow, headOf, rowsIn } from '../backup/contents.js'
-import { type Frame, FrameReader } from '../backup/frames.js'
 import { onlyMalformed } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import { printable } from '../base/printable.js'
-import { lineOf } from '../exchange/format-entry.js'
-import { checkStoredBucket } from '../exchange/import-lines.js'
-import { liveSiblings } from '../versions/read.js'
+import { liveSiblings } from '../core/versions/read.js'
+import { lineOf } from '../server/import-export/format-entry.js'
+import { checkStoredBucket } from '../server/import-export/import-lines.js'
+import { type BackupHead, type BackupRow, headOf, rowsIn } from '../storage/backup/contents.js'
+import { type Frame, FrameReader } from '../storage/backup/frames.js'
 import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
 import {
   checkBackup,

@@ -4,8 +4,8 @@
 // its own or as part of a range.
 
 import { describe } from '../client/keys.js'
-import type { ImportReport } from '../exchange/import-lines.js'
-import type { ImportSource } from '../exchange/source.js'
+import type { ImportReport } from '../server/import-export/import-lines.js'
+import type { ImportSource } from '../server/import-export/source.js'
 import { print, printError, printJson } from './output.js'
 import { duration, plural } from './table.js'
 

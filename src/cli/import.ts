@@ -7,13 +7,13 @@
 import { existsSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import { type BucketRules, entryOf, liveVersions } from '../exchange/entries.js'
-import { type FileOptions, FileSource } from '../exchange/file-source.js'
-import { checkStoredBucket, concernsLine } from '../exchange/import-lines.js'
-import { SeenKeys } from '../exchange/seen-keys.js'
-import type { ImportSource } from '../exchange/source.js'
-import { separators } from '../exchange/table.js'
-import { isRedisUrl, withoutCredentials } from '../load/targets/redis/address.js'
+import { type BucketRules, entryOf, liveVersions } from '../server/import-export/entries.js'
+import { type FileOptions, FileSource } from '../server/import-export/file-source.js'
+import { checkStoredBucket, concernsLine } from '../server/import-export/import-lines.js'
+import { SeenKeys } from '../server/import-export/seen-keys.js'
+import type { ImportSource } from '../server/import-export/source.js'
+import { separators } from '../server/import-export/table.js'
+import { isRedisUrl, withoutCredentials } from '../server/redis-client/address.js'
 import {
   type Arguments,
   choiceOption,

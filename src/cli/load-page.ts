@@ -2,10 +2,10 @@
 
 import type { Cluster } from '../client/api.js'
 import { writeError } from '../client/standard-error.js'
-import type { Row } from '../load/scale.js'
-import type { Target } from '../load/targets/connection.js'
+import type { LoadSource } from '../lab/load/load-source.js'
+import type { Row } from '../lab/load/scale.js'
+import type { Target } from '../lab/load/targets/connection.js'
 import type { Monitor } from '../monitor/http-server.js'
-import type { LoadSource } from '../monitor/load-source.js'
 import { type Http, openMonitor } from './http.js'
 
 export class LoadPage {
@@ -19,7 +19,7 @@ export class LoadPage {
 
   async open(targets: readonly Target[]): Promise<void> {
     if (this.http === undefined) return
-    const { LoadSource } = await import('../monitor/load-source.js')
+    const { LoadSource } = await import('../lab/load/load-source.js')
     const names = targets.map(({ name }) => name)
     // The command has opened its clusters itself.
     const cluster = targets.find((target) => target.cluster !== undefined)?.cluster as Cluster | undefined

@@ -1,9 +1,9 @@
 // What `ringspun load` prints: its progress, a table that fits 100 columns, and a CSV file with a line for each second.
 
-import type { Latencies } from '../load/measured.js'
-import type { Phase } from '../load/options.js'
-import type { LoadReport, Row } from '../load/scale.js'
-import { withoutCredentials } from '../load/targets/redis/address.js'
+import type { Latencies } from '../lab/load/measured.js'
+import type { Phase } from '../lab/load/options.js'
+import type { LoadReport, Row } from '../lab/load/scale.js'
+import { withoutCredentials } from '../server/redis-client/address.js'
 import { canShowProgress, clearProgress, printError, showProgress } from './output.js'
 import { duration, table } from './table.js'
 

@@ -3,8 +3,8 @@
 
 import { availableParallelism } from 'node:os'
 import type { ClusterStatus } from '../client/api-reports.js'
-import { runLoad } from '../load/load.js'
-import type { LoadOptions } from '../load/options.js'
+import { runLoad } from '../lab/load/load.js'
+import type { LoadOptions } from '../lab/load/options.js'
 import {
   type Costs,
   type Division,
@@ -13,8 +13,8 @@ import {
   type Prediction,
   predict,
   type Row,
-} from '../load/scale.js'
-import { parseClusterUrl } from '../load/targets/in-process.js'
+} from '../lab/load/scale.js'
+import { parseClusterUrl } from '../lab/load/targets/in-process.js'
 import { Cluster } from '../processes/open.js'
 import { UsageError } from './arguments.js'
 import { LoadProgress, perSecond } from './load-report.js'

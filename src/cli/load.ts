@@ -2,8 +2,8 @@
 // if no acknowledged write is missing and the service levels hold.
 
 import { writeFileSync } from 'node:fs'
-import type { LoadOptions } from '../load/options.js'
-import type { LoadReport } from '../load/scale.js'
+import type { LoadOptions } from '../lab/load/options.js'
+import type { LoadReport } from '../lab/load/scale.js'
 import {
   type Arguments,
   integerOption,
@@ -142,7 +142,7 @@ async function measure(
   isQuiet: boolean,
   http: Http | undefined,
 ): Promise<LoadReport[]> {
-  const { runByTurns } = await import('../load/load.js')
+  const { runByTurns } = await import('../lab/load/load.js')
   const progress = new LoadProgress(targets, common.seconds ?? 0, isQuiet)
   const interruption = new AbortController()
   const interrupt = () => {
@@ -176,7 +176,7 @@ async function measure(
 }
 
 async function list(): Promise<number> {
-  const { workloads } = await import('../load/workload-source.js')
+  const { workloads } = await import('../lab/load/workload-source.js')
   const lines = Object.entries(workloads).flatMap(([name, { about, parameters = {} }]) => [
     `${name.padEnd(12)}${about}`,
     ...Object.entries(parameters).map(([parameter, meaning]) => `${' '.repeat(14)}${parameter}: ${meaning}`),

@@ -14,9 +14,9 @@ import {
 } from 'node:fs'
 import { availableParallelism, cpus, tmpdir, totalmem } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { amount, type Lesson, paperAmount } from '../paper/lesson.js'
-import { lessons } from '../paper/lessons.js'
-import { describeRun, type PaperReport, pictures, renderPage, runLessons } from '../paper/page.js'
+import { amount, type Lesson, paperAmount } from '../lab/paper/lesson.js'
+import { lessons } from '../lab/paper/lessons.js'
+import { describeRun, type PaperReport, pictures, renderPage, runLessons } from '../lab/paper/page.js'
 import { version } from '../version.js'
 import {
   type Arguments,

@@ -3,8 +3,8 @@
 // Invariant: one node of a cluster is never mistaken for a standalone server.
 
 import { RingspunError } from '../base/errors.js'
-import { nameOf, type RedisAddress } from '../load/targets/redis/address.js'
-import type { Pipe } from '../load/targets/redis/pipe.js'
+import { nameOf, type RedisAddress } from '../server/redis-client/address.js'
+import type { Pipe } from '../server/redis-client/pipe.js'
 import { type Reply, ReplyError } from '../server/resp/reply-reader.js'
 
 export interface Topology {

@@ -9,8 +9,8 @@
 import { existsSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
+import { renamePatiently } from '../base/system/rename.js'
 import { makeDirectory, removeDirectory, syncDirectory } from '../storage/directories.js'
-import { renamePatiently } from '../system/rename.js'
 
 const stageName = 'restore.part'
 /** A newly formatted volume contains this directory. */

@@ -3,10 +3,10 @@
 // Invariant: the whole backup is verified before anything is created.
 
 import { resolve } from 'node:path'
-import { bucketNameOf } from '../backup/frames.js'
 import { limits } from '../base/limits.js'
 import { beginRestore, type Restore, type RestoreOptions } from '../client/operator/restore.js'
 import { logToStandardError } from '../client/options.js'
+import { bucketNameOf } from '../storage/backup/frames.js'
 import { integerOption, type Option, optionLines, readWithWord, UsageError } from './arguments.js'
 import {
   type CheckedBackup,

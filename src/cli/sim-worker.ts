@@ -1,9 +1,9 @@
 // Runs some seeds of `ringspun sim` on a worker thread, and returns their results as plain data.
 
-import { hostsPlanOf } from '../sim/hosts/plan.js'
-import { runHosts } from '../sim/hosts/run-hosts.js'
-import { planOf } from '../sim/plan.js'
-import { runPlan } from '../sim/run.js'
+import { hostsPlanOf } from '../lab/sim/hosts/plan.js'
+import { runHosts } from '../lab/sim/hosts/run-hosts.js'
+import { planOf } from '../lab/sim/plan.js'
+import { runPlan } from '../lab/sim/run.js'
 
 export interface SeedsTask {
   readonly from: number

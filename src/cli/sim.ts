@@ -2,11 +2,11 @@
 // failed seed, with a trace or with the smallest plan that still fails.
 
 import { Piscina } from 'piscina'
-import { hostsPlanOf } from '../sim/hosts/plan.js'
-import { runHosts } from '../sim/hosts/run-hosts.js'
-import { planOf } from '../sim/plan.js'
-import { runPlan } from '../sim/run.js'
-import { commandOf, indexesOf, shrink } from '../sim/shrink.js'
+import { hostsPlanOf } from '../lab/sim/hosts/plan.js'
+import { runHosts } from '../lab/sim/hosts/run-hosts.js'
+import { planOf } from '../lab/sim/plan.js'
+import { runPlan } from '../lab/sim/run.js'
+import { commandOf, indexesOf, shrink } from '../lab/sim/shrink.js'
 import {
   type Arguments,
   integerOption,

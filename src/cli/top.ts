@@ -4,8 +4,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { RingspunError } from '../base/errors.js'
-import { Pipe } from '../load/targets/redis/pipe.js'
 import type { Sample } from '../monitor/source.js'
+import { Pipe } from '../server/redis-client/pipe.js'
 import { ReplyError } from '../server/resp/reply-reader.js'
 import { optionLines, readArguments } from './arguments.js'
 import { drawFullScreen, enterFullScreen, leaveFullScreen, print, printJson } from './output.js'

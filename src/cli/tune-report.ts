@@ -9,10 +9,10 @@ import {
   slowest,
   survivedNodes,
   type Wishes,
-} from '../tune/check.js'
-import type { MatrixRow, QuorumMatrix } from '../tune/matrix.js'
-import { isStrict, type Setting } from '../tune/settings.js'
-import { brokenIn, type TuneReport } from '../tune/tune.js'
+} from '../lab/tune/check.js'
+import type { MatrixRow, QuorumMatrix } from '../lab/tune/matrix.js'
+import { isStrict, type Setting } from '../lab/tune/settings.js'
+import { brokenIn, type TuneReport } from '../lab/tune/tune.js'
 import { table } from './table.js'
 
 interface Disk {

@@ -7,8 +7,8 @@ import { loadavg, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Millis } from '../base/units.js'
 import { nodesDefault } from '../client/default-sizes.js'
-import type { Wishes } from '../tune/check.js'
-import { brokenIn, tune as measure } from '../tune/tune.js'
+import type { Wishes } from '../lab/tune/check.js'
+import { brokenIn, tune as measure } from '../lab/tune/tune.js'
 import {
   type Arguments,
   choiceOption,

@@ -11,18 +11,18 @@ import { isDatabaseBucket } from '../client/keys.js'
 import { lastOptionsOf } from '../client/last-options.js'
 import { backupOf } from '../client/operator/backup.js'
 import { logToStandardError } from '../client/options.js'
-import type { BucketRules } from '../exchange/entries.js'
+import { aloneFolderOf } from '../processes/holder-folder.js'
+import { openShared } from '../processes/open.js'
+import { connectToOperator } from '../processes/reach-holder.js'
+import type { BucketRules } from '../server/import-export/entries.js'
 import {
   type ImportReport,
   type ImportTarget,
   importLines,
   propertiesIn,
   rulesOf,
-} from '../exchange/import-lines.js'
-import { Pipe } from '../load/targets/redis/pipe.js'
-import { aloneFolderOf } from '../processes/holder-folder.js'
-import { openShared } from '../processes/open.js'
-import { connectToOperator } from '../processes/reach-holder.js'
+} from '../server/import-export/import-lines.js'
+import { Pipe } from '../server/redis-client/pipe.js'
 import { type Reply, ReplyError } from '../server/resp/reply-reader.js'
 import { ringFile } from '../storage/data-directory.js'
 import { readJson } from '../storage/json-files.js'

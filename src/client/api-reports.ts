@@ -2,8 +2,8 @@
 // changes and explanations.
 
 import type { Millis, NodeId } from '../base/units.js'
-import type { Version } from '../protocol/explain.js'
-import type { Level } from '../protocol/write.js'
+import type { Version } from '../core/protocol/explain.js'
+import type { Level } from '../core/protocol/write.js'
 
 /** The state and counters of one node. Counters reset when the node restarts. */
 export interface NodeStatus {

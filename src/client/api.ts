@@ -1,8 +1,8 @@
 // The public types of clusters and buckets, with units, ranges and defaults.
 
 import type { Millis } from '../base/units.js'
-import type { HomeSettings } from '../home/carrier.js'
-import type { Conflicts } from '../versions/object.js'
+import type { Conflicts } from '../core/versions/object.js'
+import type { HomeSettings } from '../replication/carrier.js'
 import type { Messaging, Watchable } from './api-events.js'
 import type {
   IndexesOf,

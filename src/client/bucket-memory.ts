@@ -1,10 +1,10 @@
 // The option `memory` of a bucket: the bytes that it may take on all nodes together. Each node gives it an equal share
-// (buffer/pools.ts).
+// (storage/buffer/pools.ts).
 
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { NodeId } from '../base/units.js'
-import { type PoolUse, poolUse } from '../buffer/pools.js'
+import { type PoolUse, poolUse } from '../storage/buffer/pools.js'
 import type { BucketProperties } from './api.js'
 import { describe } from './keys.js'
 

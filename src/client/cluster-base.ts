@@ -1,6 +1,6 @@
 // What an application can do with a cluster in every thread, whether its nodes belong to this thread, to another one or to another process.
 
-import type { Ring } from '../ring/ring.js'
+import type { Ring } from '../core/ring/ring.js'
 import type { Counters } from '../runtime/shared/counters.js'
 import type { AttachedCluster, Bucket, BucketOptions, BucketProperties, RequestOptions } from './api.js'
 import type { ChannelMessage } from './api-events.js'

@@ -2,12 +2,12 @@
 
 import type { GatewayState } from '../actors/gateway/state.js'
 import type { Partition } from '../base/units.js'
-import type { PoolUse } from '../buffer/pools.js'
-import type { KeyWords } from '../ring/hash.js'
+import type { KeyWords } from '../core/ring/hash.js'
 import type { Decisions } from '../runtime/shared/decisions.js'
 import type { Generations, Homes } from '../runtime/shared/generations.js'
 import type { SharedReads } from '../runtime/shared/shared-reads.js'
 import type { Recorder } from '../runtime/threads/recorder.js'
+import type { PoolUse } from '../storage/buffer/pools.js'
 import type { BucketProperties } from './api.js'
 import type { Secret } from './bucket/results.js'
 import type { DecodedMemory } from './cache/decoded-values.js'
@@ -52,7 +52,7 @@ export interface ClusterCore {
   /** Calls `end` when the cluster is closed, or this handle of it. Returns a function that unsubscribes. */
   atClose(end: () => void): () => void
   hash(key: string): number
-  /** Packs and hashes a key (`packAndHash` in ring/ring.ts). */
+  /** Packs and hashes a key (`packAndHash` in core/ring/ring.ts). */
   hashKey(words: KeyWords, key: string): number
   propertiesOf(bucket: string): BucketProperties
   /** What a bucket with a `memory` of its own uses on all nodes, each copy counted. Undefined for other buckets. */

@@ -3,7 +3,7 @@
 
 import { availableParallelism } from 'node:os'
 import { limits } from '../base/limits.js'
-import { availableBytes } from '../system/machine-memory.js'
+import { availableBytes } from '../base/system/machine-memory.js'
 
 const MiB = 1024 * 1024
 /** Enough for three copies, as in the paper. */

@@ -1,17 +1,17 @@
 // Implements the option `explain`: which nodes should hold the key, which were asked, what each answered and
 // when, which version won, and what the threads decided in the meantime. The request uses messages, and every
-// thread records the messages for its key (protocol/explain.ts).
+// thread records the messages for its key (core/protocol/explain.ts).
 
 import { randomBytes } from 'node:crypto'
 import { inspect } from 'node:util'
 import { RingspunError } from '../base/errors.js'
 import { printable } from '../base/printable.js'
 import type { Key, Millis, NodeId } from '../base/units.js'
-import { singleAddress, supervisorThread, threadName } from '../protocol/address.js'
-import type { Explained, Step, Version } from '../protocol/explain.js'
-import type { KeyWords } from '../ring/hash.js'
-import { preferenceList } from '../ring/preference.js'
-import { partitionOf } from '../ring/ring.js'
+import { singleAddress, supervisorThread, threadName } from '../core/protocol/address.js'
+import type { Explained, Step, Version } from '../core/protocol/explain.js'
+import type { KeyWords } from '../core/ring/hash.js'
+import { preferenceList } from '../core/ring/preference.js'
+import { partitionOf } from '../core/ring/ring.js'
 import { describeDecision } from '../runtime/shared/decisions.js'
 import { now, setTimeout, wall } from '../runtime/threads/clock.js'
 import type { KeyInput, KeyTypes } from './api.js'

@@ -2,7 +2,7 @@
 
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import type { DeclaredIndexes } from '../protocol/range.js'
+import type { DeclaredIndexes } from '../core/protocol/range.js'
 import type { BucketProperties } from './api.js'
 import { isPlainObject } from './call-arguments.js'
 import { describe } from './keys.js'

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import type { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import { createRing, type Ring, ringFromJson, ringToJson } from '../ring/ring.js'
+import { createRing, type Ring, ringFromJson, ringToJson } from '../core/ring/ring.js'
 import { clearInterval, setInterval } from '../runtime/threads/clock.js'
 import type { Experiment } from '../runtime/threads/node-task.js'
 import { endReadyThreads, prepareThreads } from '../runtime/threads/ready-threads.js'

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
-import type { Ring } from '../ring/ring.js'
+import type { Ring } from '../core/ring/ring.js'
 import type { BucketOptions, BucketProperties, Cluster, ClusterOptions, ReadOptions } from './api.js'
 import { checkMemory } from './bucket-memory.js'
 import { memoryDefault, nodesDefault } from './default-sizes.js'
@@ -222,7 +222,7 @@ export interface ClusterSettings {
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
   readonly routing: 'client' | 'server'
-  /** `module`: has the settings of the home (home/carrier.ts), if they were not given themselves. Undefined: there is no home. */
+  /** `module`: has the settings of the home (replication/carrier.ts), if they were not given themselves. Undefined: there is no home. */
   readonly home: { readonly module: string | undefined } | undefined
   readonly log: NonNullable<ClusterOptions['log']>
   readonly defaults: BucketProperties

@@ -4,8 +4,8 @@ import { limits } from '../base/limits.js'
 import type { AttachedCluster } from '../client/api.js'
 import type { NodeStatus } from '../client/api-reports.js'
 import { movedPartitions, type WithCounters } from '../client/operator/status.js'
-import { preferenceList } from '../ring/preference.js'
-import type { Ring } from '../ring/ring.js'
+import { preferenceList } from '../core/ring/preference.js'
+import type { Ring } from '../core/ring/ring.js'
 import {
   type Counters,
   fieldsOf,

@@ -9,10 +9,10 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from 'node:https'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import { chartStyle } from '../charts/style.js'
 import { listen } from '../server/listen.js'
 import type { Passwords, Verdict } from '../server/passwords.js'
 import type { TlsIdentity } from '../server/tls-identity.js'
+import { chartStyle } from './charts/style.js'
 import { exposition, expositionType } from './exposition.js'
 import type { KeyBrowser, MonitorSource, Sample } from './source.js'
 
@@ -70,7 +70,7 @@ function readFiles(): ReadonlyMap<string, File> {
       { type: 'text/css; charset=utf-8', body: `${chartStyle}\n${at('page/page.css')}` },
     ],
     ['/monitor/page/page.js', { type: script, body: at('page/page.js') }],
-    ['/charts/charts.js', { type: script, body: at('../charts/charts.js') }],
+    ['/monitor/charts/charts.js', { type: script, body: at('./charts/charts.js') }],
   ])
 }
 

@@ -2,13 +2,13 @@
 
 import { type StatsFs, statfs } from 'node:fs'
 import { limits } from '../base/limits.js'
-import type { PoolUse } from '../buffer/pools.js'
 import type { AttachedCluster } from '../client/api.js'
 import type { ClusterStatus } from '../client/api-reports.js'
 import { cacheBucket, isCacheBucket } from '../client/keys.js'
 import type { WithCounters } from '../client/operator/status.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import type { Counters, Group, GroupKind } from '../runtime/shared/counters.js'
+import type { PoolUse } from '../storage/buffer/pools.js'
 
 /** What a server counts of its connections. */
 export interface ServerCounts {

@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError } from '../base/errors.js'
+import { renamePatiently } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
 import { findProgram, holderProgram } from '../program.js'
 import { resolverFlags } from '../runtime/threads/thread-flags.js'
-import { renamePatiently } from '../system/rename.js'
 
 /** What the program gets as JSON. */
 export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing'>

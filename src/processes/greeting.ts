@@ -8,9 +8,9 @@
 
 import type { Socket } from 'node:net'
 import { RingspunError } from '../base/errors.js'
+import { runtime } from '../base/system/node-process.js'
+import type { MemoryName } from '../base/system/shared-pages.js'
 import { format } from '../client/attach/handle.js'
-import { runtime } from '../system/node-process.js'
-import type { MemoryName } from '../system/shared-pages.js'
 import { version } from '../version.js'
 
 interface Side {

@@ -5,7 +5,7 @@
 //     begin     locked by the process that begins a holder
 //     log       what holders have logged, with the last words of one that has crashed
 //     alone/    socket and pid of an application that has the directory for itself. It is there while that has it open
-//     code-*    what V8 has compiled for the nodes, so that the next holder begins sooner (src/system/kept-code.ts)
+//     code-*    what V8 has compiled for the nodes, so that the next holder begins sooner (src/base/system/kept-code.ts)
 //
 // Invariant: only the user who owns the folder can enter it.
 
@@ -24,11 +24,11 @@ import {
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
+import { renamePatiently } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
 import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
 import { checkDataDirectory, processesDirectory } from '../storage/data-directory.js'
 import { makeDirectory } from '../storage/directories.js'
-import { renamePatiently } from '../system/rename.js'
 import { version } from '../version.js'
 
 /** The address of a socket has no room for more. */

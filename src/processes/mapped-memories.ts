@@ -1,19 +1,19 @@
-// Names shared memory by its place in the process that has made it (src/system/shared-memory.ts).
+// Names shared memory by its place in the process that has made it (src/base/system/shared-memory.ts).
 
 import { statSync } from 'node:fs'
 import { assert } from '../base/assert.js'
-import { koffiBinaries } from '../program.js'
-import { statusTableBytes } from '../runtime/shared/status-table.js'
-import { libc } from '../system/libc.js'
-import { runtime } from '../system/node-process.js'
+import { libc } from '../base/system/libc.js'
+import { runtime } from '../base/system/node-process.js'
 import {
   canMapMemory,
   createSharedMemory,
   describeMemory,
   offerMemory,
   openMemory,
-} from '../system/shared-memory.js'
-import type { MemoryName } from '../system/shared-pages.js'
+} from '../base/system/shared-memory.js'
+import type { MemoryName } from '../base/system/shared-pages.js'
+import { koffiBinaries } from '../program.js'
+import { statusTableBytes } from '../runtime/shared/status-table.js'
 import type { MemoryNames } from './socket-port.js'
 
 export const mappedMemories: MemoryNames = {

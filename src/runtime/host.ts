@@ -15,9 +15,9 @@ import { vnodeActor } from '../actors/vnode/vnode.js'
 import type { ErrorCode } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Key, Millis, NodeId, Partition } from '../base/units.js'
-import type { History } from '../membership/history.js'
-import { Suspicion } from '../membership/suspicion.js'
-import { singleAddress } from '../protocol/address.js'
+import type { History } from '../core/membership/history.js'
+import { Suspicion } from '../core/membership/suspicion.js'
+import { singleAddress } from '../core/protocol/address.js'
 import type {
   Envelope,
   HintedHandoffMessage,
@@ -26,12 +26,12 @@ import type {
   News,
   VnodeMessage,
   WatchMessage,
-} from '../protocol/envelope.js'
-import type { NodesChanged, RingChanged } from '../protocol/nodes.js'
-import type { FetchEntries } from '../protocol/range.js'
-import { answers, promptRequests, refusalOf } from '../protocol/roles.js'
-import { preferenceList } from '../ring/preference.js'
-import { hashOf, partitionOf } from '../ring/ring.js'
+} from '../core/protocol/envelope.js'
+import type { NodesChanged, RingChanged } from '../core/protocol/nodes.js'
+import type { FetchEntries } from '../core/protocol/range.js'
+import { answers, promptRequests, refusalOf } from '../core/protocol/roles.js'
+import { preferenceList } from '../core/ring/preference.js'
+import { hashOf, partitionOf } from '../core/ring/ring.js'
 import { Accounts, tellAccounts } from './accounts/accounts.js'
 import { Census } from './accounts/census.js'
 import { Admission } from './background/admission.js'

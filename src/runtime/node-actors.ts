@@ -15,8 +15,8 @@ import { type SupervisorState, supervisorActor } from '../actors/supervisor/supe
 import { isCatchingUp, isServing, type VnodeState } from '../actors/vnode/state.js'
 import { vnodeActor } from '../actors/vnode/vnode.js'
 import type { Millis, NodeId, Partition } from '../base/units.js'
-import { encodeHistory, type History } from '../membership/history.js'
-import { singleAddress, vnodeAddress } from '../protocol/address.js'
+import { encodeHistory, type History } from '../core/membership/history.js'
+import { singleAddress, vnodeAddress } from '../core/protocol/address.js'
 import type {
   Envelope,
   GatewayMessage,
@@ -24,8 +24,8 @@ import type {
   Message,
   News,
   VnodeMessage,
-} from '../protocol/envelope.js'
-import type { PersistMembership } from '../protocol/gossip.js'
+} from '../core/protocol/envelope.js'
+import type { PersistMembership } from '../core/protocol/gossip.js'
 import { membershipRow } from '../storage/meta.js'
 import type { Journal } from './commit/journal.js'
 import type { HostPorts } from './ports.js'

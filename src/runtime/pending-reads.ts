@@ -2,9 +2,9 @@
 // messages for other keys do not wait. Each turn reads the store once for all its keys.
 
 import type { Key, Partition } from '../base/units.js'
-import type { Envelope } from '../protocol/envelope.js'
+import type { Envelope } from '../core/protocol/envelope.js'
+import { hasValidChecksum } from '../core/versions/object-codec.js'
 import { objectRow } from '../storage/row-keys.js'
-import { hasValidChecksum } from '../versions/object-codec.js'
 import type { HostPorts, HostStorage } from './ports.js'
 import type { FetchedRows } from './turn.js'
 

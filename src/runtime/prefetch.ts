@@ -5,7 +5,7 @@
 // Invariant: it writes nothing and decides nothing.
 
 import { limits } from '../base/limits.js'
-import type { Envelope } from '../protocol/envelope.js'
+import type { Envelope } from '../core/protocol/envelope.js'
 import type { HostStorage } from './ports.js'
 
 /** Lookups that are loaded together: more would push the first out of the processor's cache. */

@@ -3,7 +3,7 @@
 
 import { Heap } from '../base/heap.js'
 import type { Millis } from '../base/units.js'
-import type { Envelope } from '../protocol/envelope.js'
+import type { Envelope } from '../core/protocol/envelope.js'
 
 interface Timer {
   readonly due: Millis

@@ -6,10 +6,10 @@
 import { closeSync, constants, openSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { RingspunError } from '../base/errors.js'
+import { libc } from '../base/system/libc.js'
+import { loadPackage } from '../base/system/load-package.js'
+import { runtime } from '../base/system/node-process.js'
 import { lockBinary } from '../program.js'
-import { libc } from '../system/libc.js'
-import { loadPackage } from '../system/load-package.js'
-import { runtime } from '../system/node-process.js'
 
 /** Locks an open file; true if it was granted. */
 type TryLock = (file: number) => boolean

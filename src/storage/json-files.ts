@@ -13,7 +13,7 @@ import { type FileHandle, open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
-import { renamePatiently } from '../system/rename.js'
+import { renamePatiently } from '../base/system/rename.js'
 import { syncDirectory } from './directories.js'
 
 interface Found {

@@ -3,15 +3,15 @@
 //
 //     'x' 0 (4 bytes) NUL                  owner: format, two incarnations that maintain the lists, crc32
 //     'x' number (4 bytes) NUL             header: bucket prefix, fields, partitions built so far, crc32
-//     'x' number (4 bytes) entry NUL       an entry (order/terms.ts): empty, or the f64 time of its expiry
+//     'x' number (4 bytes) entry NUL       an entry (core/indexing/terms.ts): empty, or the f64 time of its expiry
 //
 // The final NUL does not change the order of entries. It lets a walk, which excludes its bounds, start at one.
 
 import { crc32 } from 'node:zlib'
 import { float64At, Malformed, Reader, Writer } from '../base/bytes.js'
 import type { Incarnation, Millis } from '../base/units.js'
-import { type Bounds as EntryBounds, end } from '../order/pages.js'
-import type { Entry } from '../order/sorted-list.js'
+import { type Bounds as EntryBounds, end } from '../core/indexing/pages.js'
+import type { Entry } from '../core/indexing/sorted-list.js'
 import type { Bounds } from './row-keys.js'
 import type { Row, RowKey, Write } from './store.js'
 

@@ -4,7 +4,7 @@
 import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../base/bytes.js'
 import type { Incarnation, Millis } from '../base/units.js'
-import type { Stamp } from '../versions/object.js'
+import type { Stamp } from '../core/versions/object.js'
 import type { RowKey } from './store.js'
 
 export interface Meta {
@@ -28,7 +28,7 @@ export interface Meta {
 /** Sorts before every object. */
 export const metaRow: RowKey = 'm:node'
 
-/** The history of members that this node knows (membership/history.ts). */
+/** The history of members that this node knows (core/membership/history.ts). */
 export const membershipRow: RowKey = 'm:membership'
 
 /** Format 1 differs in `isClockOnly` alone, and is read as well. */

@@ -3,7 +3,7 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { renamePatiently } from '../system/rename.js'
+import { renamePatiently } from '../base/system/rename.js'
 import { syncDirectory } from './directories.js'
 import { rocksDB } from './rocksdb/binding.js'
 

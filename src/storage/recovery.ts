@@ -5,8 +5,8 @@
 // A node that may lack something answers reads as incomplete until it has caught up with the other replicas.
 
 import type { Millis } from '../base/units.js'
-import type { Stamp } from '../versions/object.js'
-import { clockStamp } from '../versions/stamp.js'
+import type { Stamp } from '../core/versions/object.js'
+import { clockStamp } from '../core/versions/stamp.js'
 import type { Meta } from './meta.js'
 
 export interface Findings {

@@ -11,7 +11,7 @@
 // Bounds are for Store.walk, which leaves out both ends. No row equals a bound, because no key is empty.
 
 import type { Key, NodeId, Partition } from '../base/units.js'
-import { hintKey, isHintKey, keyOfHint, ownerOfHint } from '../protocol/hint.js'
+import { hintKey, isHintKey, keyOfHint, ownerOfHint } from '../core/protocol/hint.js'
 import type { RowKey } from './store.js'
 
 export interface Bounds {

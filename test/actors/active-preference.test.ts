@@ -13,8 +13,8 @@ import {
   replicasReached,
   takesWrites,
 } from '../../src/actors/active-preference.js'
-import { singleAddress } from '../../src/protocol/address.js'
-import type { NodeState } from '../../src/protocol/nodes.js'
+import { singleAddress } from '../../src/core/protocol/address.js'
+import type { NodeState } from '../../src/core/protocol/nodes.js'
 
 /** Nodes 1, 2, ... with a letter each: up, slow, Suspected, full, down. */
 const states: Record<string, NodeState> = { u: 'up', s: 'slow', S: 'suspected', f: 'full', d: 'down' }

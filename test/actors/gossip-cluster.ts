@@ -11,11 +11,11 @@ import {
 import { Writer } from '../../src/base/bytes.js'
 import { Heap } from '../../src/base/heap.js'
 import { type Random, seededRandom } from '../../src/base/random.js'
-import type { Change } from '../../src/membership/change.js'
-import { emptyHistory, type History, membersOf } from '../../src/membership/history.js'
-import { type Address, singleAddress } from '../../src/protocol/address.js'
-import { decodeEnvelope, encodeEnvelope } from '../../src/protocol/codec.js'
-import type { Envelope, GossipMessage, Message } from '../../src/protocol/envelope.js'
+import type { Change } from '../../src/core/membership/change.js'
+import { emptyHistory, type History, membersOf } from '../../src/core/membership/history.js'
+import { type Address, singleAddress } from '../../src/core/protocol/address.js'
+import { decodeEnvelope, encodeEnvelope } from '../../src/core/protocol/codec.js'
+import type { Envelope, GossipMessage, Message } from '../../src/core/protocol/envelope.js'
 
 export interface GossipClusterOptions {
   readonly seed: number

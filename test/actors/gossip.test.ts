@@ -11,11 +11,11 @@ import {
   emptyHistory,
   membersOf,
   mergeHistories,
-} from '../../src/membership/history.js'
-import { type Address, singleAddress } from '../../src/protocol/address.js'
-import type { GossipMessage, Message } from '../../src/protocol/envelope.js'
-import type { NodeState } from '../../src/protocol/nodes.js'
-import { founded, joining, leaving } from '../membership/histories.js'
+} from '../../src/core/membership/history.js'
+import { type Address, singleAddress } from '../../src/core/protocol/address.js'
+import type { GossipMessage, Message } from '../../src/core/protocol/envelope.js'
+import type { NodeState } from '../../src/core/protocol/nodes.js'
+import { founded, joining, leaving } from '../core/membership/histories.js'
 
 const self = singleAddress('gossip', 1)
 const peer = singleAddress('gossip', 2)

@@ -5,12 +5,12 @@ import { describe, expect, it } from 'vitest'
 import type { RowsWanted, Turn } from '../../src/actors/actor.js'
 import { hintedHandoffActor } from '../../src/actors/hinted-handoff/hinted-handoff.js'
 import type { Key, NodeId } from '../../src/base/units.js'
-import { type Address, singleAddress, vnodeAddress } from '../../src/protocol/address.js'
-import type { Envelope, HintedHandoffMessage, Message } from '../../src/protocol/envelope.js'
-import { hintKey } from '../../src/protocol/hint.js'
-import { createRing, hashOf } from '../../src/ring/ring.js'
-import { withMode } from '../../src/versions/mode.js'
-import { encodeObject } from '../../src/versions/object-codec.js'
+import { type Address, singleAddress, vnodeAddress } from '../../src/core/protocol/address.js'
+import type { Envelope, HintedHandoffMessage, Message } from '../../src/core/protocol/envelope.js'
+import { hintKey } from '../../src/core/protocol/hint.js'
+import { createRing, hashOf } from '../../src/core/ring/ring.js'
+import { withMode } from '../../src/core/versions/mode.js'
+import { encodeObject } from '../../src/core/versions/object-codec.js'
 
 const self = singleAddress('hinted-handoff', 1)
 /** Node 9 is no member: it has left the cluster. */

@@ -7,8 +7,8 @@ import {
   logWriterAnswered,
   startLogRotation,
 } from '../../src/actors/gateway/log-writers.js'
-import { preferenceList } from '../../src/ring/preference.js'
-import { createRing } from '../../src/ring/ring.js'
+import { preferenceList } from '../../src/core/ring/preference.js'
+import { createRing } from '../../src/core/ring/ring.js'
 
 const ringOf = (nodes: readonly number[]) =>
   createRing({ epoch: 1, partitions: 64, copies: 3, nodes, hash: 'halfsip', seed: [1, 2] })

@@ -5,9 +5,9 @@ import { describe, expect, it } from 'vitest'
 import type { Turn } from '../../src/actors/actor.js'
 import { type SupervisorState, supervisorActor } from '../../src/actors/supervisor/supervisor.js'
 import { limits } from '../../src/base/limits.js'
-import { singleAddress } from '../../src/protocol/address.js'
-import type { Envelope, Message, SupervisorMessage } from '../../src/protocol/envelope.js'
-import type { NodesChanged } from '../../src/protocol/nodes.js'
+import { singleAddress } from '../../src/core/protocol/address.js'
+import type { Envelope, Message, SupervisorMessage } from '../../src/core/protocol/envelope.js'
+import type { NodesChanged } from '../../src/core/protocol/nodes.js'
 
 const self = singleAddress('supervisor', 0)
 

@@ -11,7 +11,7 @@ import { undiciStore } from '../../dist/adapters/undici.js'
 import { unstorageDriver } from '../../dist/adapters/unstorage.js'
 import type { Bucket, BucketOptions } from '../../dist/index.js'
 import { expectRefused, openShared } from '../client/helpers.js'
-import { all } from '../threads/cluster-helpers.js'
+import { all } from '../runtime/threads/cluster-helpers.js'
 
 const cluster = await openShared({ conflicts: 'last-write-wins' })
 

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { killHolder, sharedDirectory } from '../processes/members.js'
-import { runs } from '../runs.js'
-import { temporary, until } from '../threads/cluster-helpers.js'
+import { temporary, until } from '../runtime/threads/cluster-helpers.js'
+import { runs } from '../support/runs.js'
 
 const program = fileURLToPath(new URL('./job-process.mjs', import.meta.url))
 /** One round of each kind. RINGSPUN_RUNS=25 makes 100 rounds of each test, and 100,000 jobs in all. */

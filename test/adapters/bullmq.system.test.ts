@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { bullmq } from '../../dist/adapters/bullmq.js'
 import type { Cluster } from '../../dist/index.js'
 import { expectRefused, openShared } from '../client/helpers.js'
-import { until } from '../threads/cluster-helpers.js'
+import { until } from '../runtime/threads/cluster-helpers.js'
 
 const connection = {}
 /** As src/adapters/bullmq-queue/records.ts declares them. */

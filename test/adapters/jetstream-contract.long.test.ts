@@ -2,7 +2,7 @@
 
 import { describe } from 'vitest'
 import { jetstream } from '../../dist/adapters/jetstream.js'
-import { describeHome } from '../home/contract.js'
+import { describeHome } from '../replication/contract.js'
 import { hasNats, startNats } from './nats-servers.js'
 
 describe.skipIf(!hasNats)('JetStream', () => {

@@ -5,10 +5,10 @@ import { jetstreamManager } from '@nats-io/jetstream'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type JetstreamOptions, jetstream } from '../../dist/adapters/jetstream.js'
-import type { Home, HomeNews } from '../../dist/home/home.js'
 import { Cluster } from '../../dist/index.js'
+import type { Home, HomeNews } from '../../dist/replication/home.js'
 import { errorOf, expectRefused } from '../client/helpers.js'
-import { quick, temporary } from '../threads/cluster-helpers.js'
+import { quick, temporary } from '../runtime/threads/cluster-helpers.js'
 import { hasNats, startNats, type TestNats } from './nats-servers.js'
 
 const nowhere = () => Promise.reject(new Error('no server'))

@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { jetstream } from '../../dist/adapters/jetstream.js'
-import type { Home, HomeEntry } from '../../dist/home/home.js'
+import type { Home, HomeEntry } from '../../dist/replication/home.js'
 import { hasNats, startNats } from './nats-servers.js'
 
 const keys = Array.from({ length: 200 }, (_, at) => `key-${at}`.padEnd(22, '_'))

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { type ConnectionOptions, connect, type NatsConnection } from '@nats-io/transport-node'
 import { vi } from 'vitest'
-import { atEndOfFile, endProcess, folderOfFile } from '../end-of-file.js'
+import { atEndOfFile, endProcess, folderOfFile } from '../support/end-of-file.js'
 
 export const hasNats = spawnSync('nats-server', ['--version']).status === 0
 

@@ -1,4 +1,4 @@
-// The contract of the cache handlers of Next.js. scripts/check-next.mjs runs a real application.
+// The contract of the cache handlers of Next.js. scripts/package/check-next.mjs runs a real application.
 
 import { afterAll, expect, test, vi } from 'vitest'
 import { nextCacheHandler, nextIncrementalCacheHandler } from '../../dist/adapters/next.js'

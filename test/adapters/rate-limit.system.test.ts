@@ -7,8 +7,8 @@ import {
   fastifyRateLimitStore,
   rateLimiterClient,
 } from '../../dist/adapters/rate-limit.js'
+import { clock } from '../../dist/client/testing/testing.js'
 import { Cluster } from '../../dist/index.js'
-import { clock } from '../../dist/testing/testing.js'
 import { small } from '../client/helpers.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { redisTier } from '../../dist/adapters/redis.js'
 import { seededRandom } from '../../src/base/random.js'
 import { openSmall } from '../client/helpers.js'
-import { runs } from '../runs.js'
+import { runs } from '../support/runs.js'
 import { hasRedis, startRedis } from './redis-servers.js'
 
 const keys = Array.from({ length: 12 }, (_, i) => `key${i}`)

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
-import { atEndOfFile, endProcess, folderOfFile } from '../end-of-file.js'
+import { atEndOfFile, endProcess, folderOfFile } from '../support/end-of-file.js'
 
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0
 

@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net'
 import session from 'express-session'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { sessionStore } from '../../dist/adapters/session.js'
+import { clock } from '../../dist/client/testing/testing.js'
 import { Cluster } from '../../dist/index.js'
-import { clock } from '../../dist/testing/testing.js'
 import { small } from '../client/helpers.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })

@@ -3,9 +3,9 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { root } from '../readme/pages.js'
+import { root } from '../docs/pages.js'
 
-test.each(['adapters', 'cache', 'client'])('a strict program of a user compiles: %s', (folder) => {
+test.each(['adapters', 'client/cache', 'client'])('a strict program of a user compiles: %s', (folder) => {
   const tsc = join(root, 'node_modules/typescript/bin/tsc')
   const options =
     '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --target es2023 --types node'.split(

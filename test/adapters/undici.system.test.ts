@@ -6,8 +6,8 @@ import type { AddressInfo } from 'node:net'
 import { Agent, interceptors, request } from 'undici'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { undiciStore } from '../../dist/adapters/undici.js'
+import { clock } from '../../dist/client/testing/testing.js'
 import { Cluster } from '../../dist/index.js'
-import { clock } from '../../dist/testing/testing.js'
 import { small } from '../client/helpers.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })

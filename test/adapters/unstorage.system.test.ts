@@ -4,8 +4,8 @@
 import { createStorage } from 'unstorage'
 import { afterAll, expect, test } from 'vitest'
 import { unstorageDriver } from '../../dist/adapters/unstorage.js'
+import { clock } from '../../dist/client/testing/testing.js'
 import { Cluster } from '../../dist/index.js'
-import { clock } from '../../dist/testing/testing.js'
 import { small } from '../client/helpers.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })

@@ -1,4 +1,4 @@
-// Assumptions about memory that processes share (src/system/shared-pages.ts): V8 lets other pages take the place of those of a
+// Assumptions about memory that processes share (src/base/system/shared-pages.ts): V8 lets other pages take the place of those of a
 // SharedArrayBuffer, and all that holds between threads holds between processes.
 
 import { execFile } from 'node:child_process'
@@ -14,7 +14,7 @@ const isElsewhere = process.platform !== 'linux' && skipped('only Linux shares m
 
 /** Calls `use` with the module that makes memory, while it offers all memory to other processes. */
 async function offered(load, use) {
-  const memory = await load('system/shared-memory.js')
+  const memory = await load('base/system/shared-memory.js')
   const directory = mkdtempSync(join(tmpdir(), 'ringspun-memory-'))
   try {
     const withdraw = memory.offerMemory(directory, 4096)
@@ -86,7 +86,7 @@ export const memoryChecks = [
       return offered(load, async ({ createSharedMemory, describeMemory }) => {
         const memory = createSharedMemory('counters', 64)
         const words = new Int32Array(memory, 0, 16)
-        const given = [url('system/shared-memory.js'), JSON.stringify(describeMemory(memory))]
+        const given = [url('base/system/shared-memory.js'), JSON.stringify(describeMemory(memory))]
         const node = process.env.OTHER_NODE ?? process.execPath
         const other = promisify(execFile)(node, ['--input-type=module', '-e', adding, ...given])
         while (words[2] === 0) await new Promise((resolve) => setTimeout(resolve, 1))
@@ -107,7 +107,7 @@ export const memoryChecks = [
       'a descriptor that Node does not know, and a socket of a thread reads, is closed once when the thread ends',
     async run({ url, load }) {
       if (isElsewhere) return isElsewhere
-      const { canMapMemory } = await load('system/shared-memory.js')
+      const { canMapMemory } = await load('base/system/shared-memory.js')
       hold(canMapMemory() === undefined, canMapMemory())
       const source = `
         import(workerData.url).then(({ listenForWakes }) => {
@@ -117,7 +117,7 @@ export const memoryChecks = [
           parentPort.postMessage(words[1])
         })`
       for (let life = 0; life < 10; life++) {
-        const worker = thread(source, { url: url('system/wake-pipe.js') })
+        const worker = thread(source, { url: url('base/system/wake-pipe.js') })
         const descriptor = await message(worker)
         const files = []
         const ended = worker.terminate()

@@ -1,7 +1,7 @@
 // Runs the checks of assumptions with the Node that runs this, each in a process of its own, against a built product:
 //   node run.mjs <dist>            all of them, one line each; exits with 1 when one does not hold
 //   node run.mjs <dist> <name>     one of them, in this process; its result as JSON
-// scripts/check-package.mjs runs them on every supported line of Node.
+// scripts/package/check-package.mjs runs them on every supported line of Node.
 
 import { spawnSync } from 'node:child_process'
 import { join, resolve } from 'node:path'

@@ -1,6 +1,6 @@
 // Assumptions about RocksDB behind the store port (src/storage/rocksdb/rocksdb-store.ts): a batch is there whole or not
 // at all, the log survives the death of the process and of the thread, and after one failed write the store refuses all
-// others. The disk of the simulated world (src/sim/disk.ts, src/storage/memory-store.ts) behaves the same. Failed
+// others. The disk of the simulated world (src/lab/sim/disk.ts, src/storage/memory-store.ts) behaves the same. Failed
 // fsyncs, torn and damaged logs: test/storage/rocksdb/rocksdb-store.system.test.ts.
 
 import { spawn } from 'node:child_process'

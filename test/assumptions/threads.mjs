@@ -1,5 +1,5 @@
 // Assumptions about threads and ports: the order of messages, and the effects of the death of a thread. More of the
-// same kind, with the real nodes: `npm run chaos`; test/threads.
+// same kind, with the real nodes: `npm run chaos`; test/runtime/threads.
 
 import { once } from 'node:events'
 import { MessageChannel } from 'node:worker_threads'

@@ -1,5 +1,5 @@
 // What the checks of assumptions share: a thread from a text, its messages and its end, and a failure with a reason.
-// Plain JavaScript, nothing but Node: scripts/check-package.mjs runs the checks on every supported line.
+// Plain JavaScript, nothing but Node: scripts/package/check-package.mjs runs the checks on every supported line.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'

@@ -1,5 +1,5 @@
 // Assumptions about waiting: Atomics across threads (the doorbell, src/runtime/threads/doorbell.ts), timers and the
-// clocks of threads (src/runtime/threads/clock.ts). The doorbell itself: test/threads/doorbell.system.test.ts.
+// clocks of threads (src/runtime/threads/clock.ts). The doorbell itself: test/runtime/threads/doorbell.system.test.ts.
 
 import { once } from 'node:events'
 import { performance } from 'node:perf_hooks'

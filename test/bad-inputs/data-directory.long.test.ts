@@ -19,8 +19,8 @@ import {
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../dist/index.js'
+import { openCluster, quick, refusalOf, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../storage/replace-file.js'
-import { openCluster, quick, refusalOf, temporary, until } from '../threads/cluster-helpers.js'
 
 let template: string
 let stranger: string

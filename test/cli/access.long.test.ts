@@ -5,7 +5,7 @@ import { chmodSync, copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test, vi } from 'vitest'
-import { Authority, hasOpenssl } from '../certificates.js'
+import { Authority, hasOpenssl } from '../support/certificates.js'
 import { type Ended, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import RedisParser from 'redis-parser'
 import { expect, onTestFinished } from 'vitest'
 
-export { temporary } from '../threads/cluster-helpers.js'
+export { temporary } from '../runtime/threads/cluster-helpers.js'
 
 const command = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
 

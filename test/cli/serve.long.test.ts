@@ -6,7 +6,7 @@ import { existsSync, renameSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { some } from '../runs.js'
+import { some } from '../support/runs.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const

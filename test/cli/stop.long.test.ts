@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { stopHolder } from '../../dist/processes/reach-holder.js'
 import { isDataDirectoryFree } from '../../dist/storage/data-directory.js'
 import { holderOf, type Member, openMembers } from '../processes/members.js'
-import { openCluster } from '../threads/cluster-helpers.js'
+import { openCluster } from '../runtime/threads/cluster-helpers.js'
 import { ringspun, serve, temporary } from './helpers.js'
 
 test('it stops a holder, which attached processes replace, and an idle one for good', async () => {

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from 'vitest'
 import { renderReport } from '../../src/cli/tune-report.js'
-import { choose, type StalenessCheck, type Wishes } from '../../src/tune/check.js'
-import { matrix } from '../tune/round-matrix.js'
+import { choose, type StalenessCheck, type Wishes } from '../../src/lab/tune/check.js'
+import { matrix } from '../lab/tune/round-matrix.js'
 
 const disk = { dir: '/data', isInMemory: false }
 

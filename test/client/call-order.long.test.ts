@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { Bucket, RingspunError } from '../../dist/index.js'
 import { seededRandom } from '../../src/base/random.js'
-import { seeds } from '../runs.js'
+import { seeds } from '../support/runs.js'
 import { openShared, openSmall } from './helpers.js'
 
 const lastWins = { conflicts: 'last-write-wins' } as const

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openCluster, temporary } from '../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
 import { expectRefused, openShared } from './helpers.js'
 
 const cluster = await openShared()

@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { databasesInUse, openDatabase } from '../../dist/client/databases.js'
+import { openCluster, refusalOf, temporary } from '../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../storage/replace-file.js'
-import { openCluster, refusalOf, temporary } from '../threads/cluster-helpers.js'
 import { expectRefused } from './helpers.js'
 
 test('a database is apart from all buckets, keeps the last write, and is there again after a restart', async () => {

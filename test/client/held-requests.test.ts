@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { limits } from '../../src/base/limits.js'
 import { Meter } from '../../src/client/requests/meter.js'
 import { Requests } from '../../src/client/requests/requests.js'
-import type { Envelope } from '../../src/protocol/envelope.js'
+import type { Envelope } from '../../src/core/protocol/envelope.js'
 import { Counters, createCounters } from '../../src/runtime/shared/counters.js'
 
 function open(thread: number) {

@@ -14,7 +14,7 @@ globalThis.Uint8Array = runInContext('Uint8Array', createContext({}))
 const dist = new URL('../../dist/', import.meta.url)
 const { Cluster } = await import(new URL('ringspun.js', dist).href)
 const { Writer } = await import(new URL('base/bytes.js', dist).href)
-const { decodeEnvelope, encodeEnvelope } = await import(new URL('protocol/codec.js', dist).href)
+const { decodeEnvelope, encodeEnvelope } = await import(new URL('core/protocol/codec.js', dist).href)
 
 // A signal that is no instance of anything known here.
 class Signal {

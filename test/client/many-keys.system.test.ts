@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
-import { all, temporary } from '../threads/cluster-helpers.js'
+import { all, temporary } from '../runtime/threads/cluster-helpers.js'
 import { expectRefused, small } from './helpers.js'
 
 let cluster: Cluster

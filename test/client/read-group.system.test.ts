@@ -2,7 +2,7 @@
 // alone, and its failure does not affect the others.
 
 import { expect, test } from 'vitest'
-import { until } from '../threads/cluster-helpers.js'
+import { until } from '../runtime/threads/cluster-helpers.js'
 import { expectRefused, openShared, openSmall } from './helpers.js'
 
 const cluster = await openShared()

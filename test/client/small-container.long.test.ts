@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { nodeLimits } from '../../src/client/bucket-memory.js'
-import { openCluster, temporary } from '../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
 
 async function runIn(dir: string, values: number) {
   const program = fileURLToPath(new URL('./small-container.mjs', import.meta.url))

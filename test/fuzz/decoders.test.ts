@@ -1,6 +1,6 @@
 // For any bytes, a decoder answers a result or throws its own error: envelopes from a run of the simulated world, rows
-// of trees, keys of hints. No decoded value changes a prototype. The laws of each codec are tested in test/protocol,
-// test/versions, test/membership and test/server/resp.
+// of trees, keys of hints. No decoded value changes a prototype. The laws of each codec are tested in test/core/protocol,
+// test/core/versions, test/core/membership and test/server/resp.
 
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
@@ -9,17 +9,17 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { Malformed, Writer } from '../../src/base/bytes.js'
 import type { Key } from '../../src/base/units.js'
 import { isBucketName, keyText } from '../../src/client/keys.js'
-import { decodeHistory, encodeHistory } from '../../src/membership/history.js'
-import { decodeEnvelope, encodeEnvelope } from '../../src/protocol/codec.js'
-import type { Envelope } from '../../src/protocol/envelope.js'
-import { hintKey, isHintKey, keyOfHint, ownerOfHint } from '../../src/protocol/hint.js'
-import { Network } from '../../src/sim/network.js'
+import { decodeHistory, encodeHistory } from '../../src/core/membership/history.js'
+import { decodeEnvelope, encodeEnvelope } from '../../src/core/protocol/codec.js'
+import type { Envelope } from '../../src/core/protocol/envelope.js'
+import { hintKey, isHintKey, keyOfHint, ownerOfHint } from '../../src/core/protocol/hint.js'
+import { decodeObject, encodeObject, hasValidChecksum } from '../../src/core/versions/object-codec.js'
+import { Network } from '../../src/lab/sim/network.js'
 import { decodeMeta, encodeMeta } from '../../src/storage/meta.js'
 import { decodeChanges, decodeLeaves, LeafChanges } from '../../src/storage/tree-rows.js'
-import { decodeObject, encodeObject, hasValidChecksum } from '../../src/versions/object-codec.js'
-import { generatedHistory } from '../membership/histories.js'
-import { runs } from '../runs.js'
-import { mustGet, mustPut, startWorld } from '../sim/helpers.js'
+import { generatedHistory } from '../core/membership/histories.js'
+import { mustGet, mustPut, startWorld } from '../lab/sim/helpers.js'
+import { runs } from '../support/runs.js'
 import { mutated } from './mutations.js'
 
 const cleanNames = Object.getOwnPropertyNames(Object.prototype).sort()

@@ -7,7 +7,7 @@ import { Malformed } from '../../src/base/bytes.js'
 import type { Key } from '../../src/base/units.js'
 import { RecordEncoder } from '../../src/runtime/commit/journal.js'
 import { readRedo } from '../../src/storage/redo-log/redo-record.js'
-import { runs } from '../runs.js'
+import { runs } from '../support/runs.js'
 import { mutated } from './mutations.js'
 
 type Record = readonly [kind: 'object' | 'settled', key: string, hash: number, value: string]

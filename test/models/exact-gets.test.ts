@@ -1,7 +1,7 @@
 // Searches the model of exact gets from shared memory, with all of its rules and without each one.
 
 import { expect, it } from 'vitest'
-import { some } from '../runs.js'
+import { some } from '../support/runs.js'
 import { rules, search } from './exact-gets.js'
 
 it('an exact get from shared memory is linearizable in every interleaving of the model', () => {

@@ -9,7 +9,7 @@ import { type Monitor, type MonitorOptions, startMonitor } from '../../dist/moni
 import { Passwords } from '../../dist/server/passwords.js'
 import { TlsIdentity } from '../../dist/server/tls-identity.js'
 import { limits } from '../../src/base/limits.js'
-import { Authority, hasOpenssl } from '../certificates.js'
+import { Authority, hasOpenssl } from '../support/certificates.js'
 import { hostileSource } from './source.js'
 
 async function start(names: readonly string[] = [], options: Partial<MonitorOptions> = {}): Promise<Monitor> {
@@ -45,7 +45,8 @@ test('serves the page, its files and the metrics', async () => {
   expect(page).toMatchObject({ status: 200, headers: { 'content-type': 'text/html; charset=utf-8' } })
   const files = [...page.body.matchAll(/(?:src|href)="(\/[^"]+)"/g)].map(([, path]) => path as string)
   expect(files).toHaveLength(2)
-  for (const path of [...files, '/charts/charts.js']) expect((await ask(monitor, path)).status).toBe(200)
+  for (const path of [...files, '/monitor/charts/charts.js'])
+    expect((await ask(monitor, path)).status).toBe(200)
   const metrics = await ask(monitor, '/metrics')
   expect(metrics.headers['content-type']).toBe('text/plain; version=0.0.4; charset=utf-8')
   expect(metrics.body).toContain('# TYPE x_total counter')

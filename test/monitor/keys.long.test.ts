@@ -7,7 +7,7 @@ import { startMonitor } from '../../dist/monitor/http-server.js'
 import { labelOf } from '../../dist/monitor/key-labels.js'
 import { Cluster } from '../../dist/ringspun.js'
 import { Passwords } from '../../dist/server/passwords.js'
-import { temporary } from '../threads/cluster-helpers.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { hasChromium, Page } from './browser.js'
 
 async function open(options = {}) {

@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { restoreTo } from '../../dist/cli/restore.js'
 import { Cluster } from '../../dist/index.js'
 import { expectRefused } from '../client/helpers.js'
-import { openCluster, quick, temporary, until } from '../threads/cluster-helpers.js'
+import { openCluster, quick, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { holderOf, isRunning, sharedDirectory } from './members.js'
 
 async function openShared(memory?: 'socket') {

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest'
 import type { ClusterStatus } from '../../dist/index.js'
 import { randomBelow, seededRandom } from '../../src/base/random.js'
-import { until } from '../threads/cluster-helpers.js'
+import { until } from '../runtime/threads/cluster-helpers.js'
 import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))

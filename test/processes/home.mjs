@@ -1,6 +1,6 @@
 // The settings of a home in the memory of the holder, which is gone with it.
 
-import { SimulatedHome } from '../../dist/sim/home/simulated-home.js'
+import { SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
 
 const clock = {
   now: () => performance.now(),

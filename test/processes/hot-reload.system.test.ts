@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { limits } from '../../dist/base/limits.js'
 import { type AnyCluster, Cluster, type SharedClusterOptions, type Tier } from '../../dist/index.js'
 import { expectRefused } from '../client/helpers.js'
-import { all, quick, temporary, until } from '../threads/cluster-helpers.js'
+import { all, quick, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { holderOf, isRunning, killHolder, sharedDirectory } from './members.js'
 
 const patient = { timeout: 60_000 }

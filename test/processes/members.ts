@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished } from 'vitest'
 import type { SharedClusterOptions } from '../../dist/index.js'
-import { temporary, until } from '../threads/cluster-helpers.js'
+import { temporary, until } from '../runtime/threads/cluster-helpers.js'
 
 const script = fileURLToPath(new URL('./member.mjs', import.meta.url))
 const url = new URL('../../dist/ringspun.js', import.meta.url).href

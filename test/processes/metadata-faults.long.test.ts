@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { temporary } from '../threads/cluster-helpers.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { sharedDirectory } from './members.js'
 
 const beside = (name: string) => fileURLToPath(new URL(name, import.meta.url))

@@ -8,8 +8,8 @@ import { basename, dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { BucketProperties, ClusterStatus } from '../../dist/index.js'
 import { Cluster } from '../../dist/index.js'
+import { openCluster, quick, refusalOf, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../storage/replace-file.js'
-import { openCluster, quick, refusalOf, temporary, until } from '../threads/cluster-helpers.js'
 import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
 
 type Two = [Member, Member]

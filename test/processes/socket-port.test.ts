@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { lineOf, readLine } from '../../src/processes/greeting.js'
 import { SocketPort } from '../../src/processes/socket-port.js'
-import { temporary } from '../threads/cluster-helpers.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
 
 const memories = {
   nameOf: (memory: SharedArrayBuffer) => memory.byteLength,

@@ -3,13 +3,13 @@
 
 import { seededRandom } from '../../src/base/random.js'
 import type { Key, Millis } from '../../src/base/units.js'
-import { createObjectBuffer } from '../../src/buffer/layout.js'
-import type { Lifetimes } from '../../src/buffer/live-entries.js'
-import { ObjectBuffer } from '../../src/buffer/object-buffer.js'
-import type { Envelope } from '../../src/protocol/envelope.js'
+import type { Envelope } from '../../src/core/protocol/envelope.js'
 import { Trees } from '../../src/runtime/commit/trees.js'
 import type { HighWater, HostPorts, HostStorage, Life } from '../../src/runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../src/runtime/shared/decider-table.js'
+import { createObjectBuffer } from '../../src/storage/buffer/layout.js'
+import type { Lifetimes } from '../../src/storage/buffer/live-entries.js'
+import { ObjectBuffer } from '../../src/storage/buffer/object-buffer.js'
 import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../../src/storage/store.js'
 
 export interface PendingCommit {

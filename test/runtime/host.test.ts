@@ -3,9 +3,9 @@
 
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../src/base/limits.js'
-import { type Address, singleAddress, vnodeAddress } from '../../src/protocol/address.js'
-import type { Envelope, Message } from '../../src/protocol/envelope.js'
-import { createRing, hashOf } from '../../src/ring/ring.js'
+import { type Address, singleAddress, vnodeAddress } from '../../src/core/protocol/address.js'
+import type { Envelope, Message } from '../../src/core/protocol/envelope.js'
+import { createRing, hashOf } from '../../src/core/ring/ring.js'
 import { Host } from '../../src/runtime/host.js'
 import type { HostPorts, Posted } from '../../src/runtime/ports.js'
 import { handDriven, key } from './hand-driven.js'

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Envelope } from '../../src/protocol/envelope.js'
+import type { Envelope } from '../../src/core/protocol/envelope.js'
 import { Inbox } from '../../src/runtime/timers.js'
 
 const envelope = (request: number) => ({ request }) as Envelope

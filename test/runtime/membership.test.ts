@@ -4,11 +4,11 @@
 import { describe, expect, it } from 'vitest'
 import type { GossipOptions } from '../../src/actors/gossip/gossip.js'
 import { gossipDefaults } from '../../src/actors/gossip/gossip.js'
-import { appendChange, membersOf } from '../../src/membership/history.js'
-import { type Address, singleAddress } from '../../src/protocol/address.js'
-import type { Message } from '../../src/protocol/envelope.js'
+import { appendChange, membersOf } from '../../src/core/membership/history.js'
+import { type Address, singleAddress } from '../../src/core/protocol/address.js'
+import type { Message } from '../../src/core/protocol/envelope.js'
 import { Host } from '../../src/runtime/host.js'
-import { founded, joining } from '../membership/histories.js'
+import { founded, joining } from '../core/membership/histories.js'
 import { handDriven } from './hand-driven.js'
 
 const begun = founded([1, 2])

@@ -3,14 +3,14 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { createObjectBuffer } from '../../src/buffer/layout.js'
-import { ObjectBuffer } from '../../src/buffer/object-buffer.js'
-import { singleAddress, vnodeAddress } from '../../src/protocol/address.js'
-import { createRing, hashOf, partitionOf } from '../../src/ring/ring.js'
+import { singleAddress, vnodeAddress } from '../../src/core/protocol/address.js'
+import { createRing, hashOf, partitionOf } from '../../src/core/ring/ring.js'
+import { withMode } from '../../src/core/versions/mode.js'
+import { encodeObject } from '../../src/core/versions/object-codec.js'
 import { Trees } from '../../src/runtime/commit/trees.js'
 import { Host } from '../../src/runtime/host.js'
-import { withMode } from '../../src/versions/mode.js'
-import { encodeObject } from '../../src/versions/object-codec.js'
+import { createObjectBuffer } from '../../src/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../src/storage/buffer/object-buffer.js'
 import { handDriven, key } from './hand-driven.js'
 
 const hashes = fc.array(fc.integer({ min: 0, max: 0xffff_ffff }), { minLength: 1, maxLength: 128 })

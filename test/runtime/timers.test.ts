@@ -3,8 +3,8 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { singleAddress } from '../../src/protocol/address.js'
-import type { Envelope } from '../../src/protocol/envelope.js'
+import { singleAddress } from '../../src/core/protocol/address.js'
+import type { Envelope } from '../../src/core/protocol/envelope.js'
 import { Timers } from '../../src/runtime/timers.js'
 
 const self = singleAddress('host', 1)

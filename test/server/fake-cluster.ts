@@ -23,9 +23,9 @@ import type { KeyCount } from '../../src/client/bucket/count.js'
 import type { WithDatabases } from '../../src/client/databases.js'
 import { plainValue } from '../../src/client/types/handles.js'
 import type { Held } from '../../src/client/types/typed-keys.js'
-import { apply, withExpiry } from '../../src/types/apply.js'
-import { decodeResult, type Result, type Operation as TypedOperation } from '../../src/types/operation.js'
-import { type DataType, isEmptied } from '../../src/types/typed-value.js'
+import { apply, withExpiry } from '../../src/core/crdt/apply.js'
+import { decodeResult, type Result, type Operation as TypedOperation } from '../../src/core/crdt/operation.js'
+import { type DataType, isEmptied } from '../../src/core/crdt/typed-value.js'
 import { type FakeEvents, fakeEvents } from './fake-events.js'
 
 interface Version {

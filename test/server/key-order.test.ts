@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { KeyOrder, type Lane, type Ticket } from '../../src/server/key-order.js'
-import { runs } from '../runs.js'
+import { runs } from '../support/runs.js'
 
 class TestTicket implements Ticket<TestTicket> {
   blockedOn = 0

@@ -11,7 +11,7 @@ import { createClient } from 'redis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Passwords } from '../../src/server/passwords.js'
 import { TlsIdentity } from '../../src/server/tls-identity.js'
-import { Authority, hasOpenssl } from '../certificates.js'
+import { Authority, hasOpenssl } from '../support/certificates.js'
 import { request, startServer } from './harness.js'
 
 const run = promisify(execFile)

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { symlinkSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { type Built, build } from '../threads/object-buffer-build.js'
+import { type Built, build } from '../runtime/threads/object-buffer-build.js'
 
 export function buildStorage(): Built {
   const built = build(['src/storage/rocksdb/rocksdb-store.ts', 'src/storage/data-directory.ts'])

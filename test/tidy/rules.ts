@@ -1,42 +1,43 @@
-// The tables behind test/tidy.test.ts: which folder may import which, and what the pure folders must not
+// The tables behind test/tidy/tidy.test.ts: which folder may import which, and what the pure folders must not
 // touch. To change a rule, change it here and say why in docs/internals/.
 
 /** A folder may import itself and what stands before it. The longest match names a file's folder. */
 export const layers = [
   'src/version.ts',
-  'src/system',
+  'src/base/system',
   'src/base',
   'src/program.ts',
-  'src/ring',
-  'src/types',
-  'src/versions',
-  'src/order',
-  'src/backup',
-  'src/quorum',
-  'src/home',
-  'src/merkle',
-  'src/membership',
-  'src/protocol',
+  'src/core/ring',
+  'src/core/crdt',
+  'src/core/versions',
+  'src/core/indexing',
+  'src/core/quorum',
+  'src/core/merkle',
+  'src/core/membership',
+  'src/core/protocol',
+  'src/replication',
   'src/actors',
-  'src/buffer',
+  'src/storage/backup',
+  'src/storage/buffer',
   'src/storage',
   'src/runtime',
   'src/runtime/threads',
-  'src/processes/relay',
+  'src/runtime/relay',
   'src/client',
+  'src/client/testing',
   'src/processes',
-  'src/testing',
   'src/adapters',
-  'src/exchange',
+  'src/server/import-export',
   'src/server',
-  'src/sim/home',
-  'src/sim',
-  'src/sim/hosts',
-  'src/load',
-  'src/tune',
-  'src/charts',
-  'src/paper',
+  'src/server/redis-client',
+  'src/monitor/charts',
   'src/monitor',
+  'src/lab/sim/home',
+  'src/lab/sim',
+  'src/lab/sim/hosts',
+  'src/lab/load',
+  'src/lab/tune',
+  'src/lab/paper',
   'src/cli',
   'src/index.ts',
 ] as const
@@ -55,21 +56,21 @@ export function layerOf(path: string): Layer | undefined {
 const pureLayers: readonly Layer[] = [
   'src/version.ts',
   'src/base',
-  'src/ring',
-  'src/types',
-  'src/versions',
-  'src/order',
-  'src/backup',
-  'src/quorum',
-  'src/home',
-  'src/merkle',
-  'src/membership',
-  'src/protocol',
+  'src/core/ring',
+  'src/core/crdt',
+  'src/core/versions',
+  'src/core/indexing',
+  'src/storage/backup',
+  'src/core/quorum',
+  'src/replication',
+  'src/core/merkle',
+  'src/core/membership',
+  'src/core/protocol',
   'src/actors',
   'src/runtime',
-  'src/sim/home',
-  'src/sim',
-  'src/sim/hosts',
+  'src/lab/sim/home',
+  'src/lab/sim',
+  'src/lab/sim/hosts',
 ]
 
 /** No clock, randomness, timer, thread, file or socket except through what is handed in. */
@@ -79,7 +80,7 @@ export function isPure(path: string): boolean {
 }
 
 /** Pure folders that speak with a home by promises. A test settles these in virtual time. */
-const waitingLayers: readonly Layer[] = ['src/home', 'src/sim/home', 'src/sim/hosts']
+const waitingLayers: readonly Layer[] = ['src/replication', 'src/lab/sim/home', 'src/lab/sim/hosts']
 
 export function mayWait(path: string): boolean {
   const layer = layerOf(path)
@@ -118,36 +119,37 @@ export const impureMembers: readonly (readonly [string, string, string])[] = [
 ]
 
 /** What one file alone may do, for all of src/. So other processes can later share the same memory and the same wake-ups. */
-export const sharedMemoryFile = 'src/system/shared-memory.ts'
-export const wakingFile = 'src/system/waking.ts'
+export const sharedMemoryFile = 'src/base/system/shared-memory.ts'
+export const wakingFile = 'src/base/system/waking.ts'
 export const wakingMembers: readonly string[] = ['wait', 'waitAsync', 'notify']
 
 /** Modules and files that only some folders may import. Modules not named here are free outside the pure folders. */
 export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   // The metronome of the load generator sleeps until a request is due.
-  [wakingFile]: ['src/system', 'src/runtime/threads', 'src/load'],
-  'node:worker_threads': ['src/runtime/threads', 'src/load'],
+  [wakingFile]: ['src/base/system', 'src/runtime/threads', 'src/lab/load'],
+  'node:worker_threads': ['src/runtime/threads', 'src/lab/load'],
   // The load generator keeps client threads; tuning reads on a second thread; the command line runs seeds of the simulated world
   // side by side.
-  piscina: ['src/runtime/threads', 'src/load', 'src/tune', 'src/cli'],
-  comlink: ['src/runtime/threads', 'src/load'],
+  piscina: ['src/runtime/threads', 'src/lab/load', 'src/lab/tune', 'src/cli'],
+  comlink: ['src/runtime/threads', 'src/lab/load'],
   rocksdb: ['src/storage'],
   'fs-native-extensions': ['src/storage'],
   // Large pages: what the kernel allows is read there.
   'node:fs': [
     'src/program.ts',
-    'src/system',
-    'src/buffer',
+    'src/base/system',
+    'src/storage/buffer',
     'src/storage',
     'src/processes',
-    'src/exchange',
-    'src/load',
+    'src/server/import-export',
+    'src/server/redis-client',
+    'src/lab/load',
     'src/monitor',
-    'src/paper',
+    'src/lab/paper',
     'src/cli',
   ],
   'node:fs/promises': ['src/storage', 'src/cli'],
-  'node:net': ['src/system', 'src/processes', 'src/server', 'src/load', 'src/cli'],
+  'node:net': ['src/base/system', 'src/processes', 'src/server', 'src/server/redis-client', 'src/cli'],
   'node:tls': ['src/server'],
   'node:http': ['src/monitor'],
   'node:https': ['src/monitor'],
@@ -155,7 +157,7 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
 }
 
 /** What the package exports: `ringspun` and `ringspun/load`. */
-export const publicFaces: readonly string[] = ['src/index.ts', 'src/load/index.ts']
+export const publicFaces: readonly string[] = ['src/index.ts', 'src/lab/load/index.ts']
 
 /** A file is cut where a concept ends, long before this. */
 export const fileLinesMax = 500

@@ -1,4 +1,4 @@
-// Reads all sources once and answers what the rules of test/tidy.test.ts ask about them. It uses vitest's parser, so
+// Reads all sources once and answers what the rules of test/tidy/tidy.test.ts ask about them. It uses vitest's parser, so
 // that a word in a comment or a text is never taken for code.
 
 import { readdirSync, readFileSync } from 'node:fs'

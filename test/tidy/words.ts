@@ -80,7 +80,7 @@ function blotted(code: string): string {
   return code.trim() === '' ? code : '¦'.repeat(code.length)
 }
 
-/** Files that comments name, with or without folders: `put.ts`, `docs/reference/limits.md`, `src/ring/ring`, `client/codec`. */
+/** Files that comments name, with or without folders: `put.ts`, `docs/reference/limits.md`, `src/core/ring/ring`, `client/codec`. */
 export function filesNamed(comments: string, folders: readonly string[]): Found[] {
   const name = /[\w-]+(?:\.test|\.system|\.long)*/.source
   const withEnding = `(?:${name}/)*${name}\\.(?:ts|mjs|md)`

@@ -2,10 +2,10 @@
 // be lost at any time: a new life begins with the first partition again.
 
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
-import type { Address } from '../../protocol/address.js'
-import type { NodeView } from '../../protocol/nodes.js'
-import type { SyncReport } from '../../protocol/sync.js'
-import type { Ring } from '../../ring/ring.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { NodeView } from '../../core/protocol/nodes.js'
+import type { SyncReport } from '../../core/protocol/sync.js'
+import type { Ring } from '../../core/ring/ring.js'
 import type { PageWalk } from '../page-walk.js'
 
 /** This node's replica of a partition is compared with the peer's. */

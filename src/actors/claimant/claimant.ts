@@ -6,12 +6,17 @@
 
 import { unreachable } from '../../base/assert.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
-import { type Address, singleAddress, supervisorThread, vnodeAddress } from '../../protocol/address.js'
-import type { ClaimantMessage, Envelope } from '../../protocol/envelope.js'
-import type { ChangeOwners, TransferDone, TransferFailed, TransferProgress } from '../../protocol/handoff.js'
-import type { NodesChanged, NodeView, RingChanged } from '../../protocol/nodes.js'
-import { beginChange, type Ring, withMoved } from '../../ring/ring.js'
-import { type Transfer, transfersOf } from '../../ring/transfers.js'
+import { type Address, singleAddress, supervisorThread, vnodeAddress } from '../../core/protocol/address.js'
+import type { ClaimantMessage, Envelope } from '../../core/protocol/envelope.js'
+import type {
+  ChangeOwners,
+  TransferDone,
+  TransferFailed,
+  TransferProgress,
+} from '../../core/protocol/handoff.js'
+import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/nodes.js'
+import { beginChange, type Ring, withMoved } from '../../core/ring/ring.js'
+import { type Transfer, transfersOf } from '../../core/ring/transfers.js'
 import { isAlive } from '../active-preference.js'
 import { type Actor, generationOf, type Turn } from '../actor.js'
 

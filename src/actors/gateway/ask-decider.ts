@@ -2,18 +2,18 @@
 // node, and handles its answer.
 
 import { crc32 } from '../../base/crc.js'
-import { vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import type { Get } from '../../protocol/read.js'
+import { vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { Get } from '../../core/protocol/read.js'
 import {
   coordinatorSilentMs,
   type PriorRead,
   type Put,
   putForCoordinator,
   readOperation,
-} from '../../protocol/write.js'
-import { countBits } from '../../quorum/tally.js'
-import { partitionOf, type Ring } from '../../ring/ring.js'
+} from '../../core/protocol/write.js'
+import { countBits } from '../../core/quorum/tally.js'
+import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { open } from './open-requests.js'
 import type { Choice, GatewayState, PendingDecision, PendingRead } from './state.js'

@@ -2,10 +2,10 @@
 // a third are equal.
 
 import type { NodeId } from '../../base/units.js'
-import { type Address, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import { type Audit, addReports, emptyReport, type Synced } from '../../protocol/sync.js'
-import { preferenceList } from '../../ring/preference.js'
+import { type Address, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import { type Audit, addReports, emptyReport, type Synced } from '../../core/protocol/sync.js'
+import { preferenceList } from '../../core/ring/preference.js'
 import { hasLost, takesWrites } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { fail, open, type RequestKind } from './open-requests.js'

@@ -8,8 +8,8 @@
 
 import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
 import type { Incarnation, NodeId, RequestId } from '../../base/units.js'
-import { type Address, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
+import { type Address, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
 import {
   coordinatorSilentMs,
   isDecided,
@@ -20,13 +20,13 @@ import {
   type PutAnswered,
   type PutFailed,
   putForCoordinator,
-} from '../../protocol/write.js'
-import { preferenceList } from '../../ring/preference.js'
-import { partitionOf, type Ring } from '../../ring/ring.js'
-import { attemptsBefore, isFirstAttempt } from '../../versions/attempts.js'
-import type { Context, Stamp } from '../../versions/object.js'
-import { join } from '../../versions/vector.js'
-import { nextWriteStamp } from '../../versions/write.js'
+} from '../../core/protocol/write.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import { partitionOf, type Ring } from '../../core/ring/ring.js'
+import { attemptsBefore, isFirstAttempt } from '../../core/versions/attempts.js'
+import type { Context, Stamp } from '../../core/versions/object.js'
+import { join } from '../../core/versions/vector.js'
+import { nextWriteStamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasLost, isHealthy } from '../active-preference.js'
 import { fullAmong, generationOf, nextRequest, type Turn } from '../actor.js'
 import { fail, isOver, open, type RequestKind } from './open-requests.js'

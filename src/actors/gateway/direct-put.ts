@@ -11,8 +11,8 @@
 
 import { errorTable } from '../../base/errors.js'
 import type { NodeId, RequestId } from '../../base/units.js'
-import { type Address, singleAddress, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
+import { type Address, singleAddress, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
 import {
   Copy,
   type Level,
@@ -21,15 +21,15 @@ import {
   type Replicated,
   type ReplicateFailed,
   StampedAnswer,
-} from '../../protocol/write.js'
-import { countBits, noteFailed, noteStored, writeVerdict } from '../../quorum/tally.js'
-import { preferenceList } from '../../ring/preference.js'
-import { partitionOf, type Ring } from '../../ring/ring.js'
-import { withMode } from '../../versions/mode.js'
-import type { Sibling } from '../../versions/object.js'
-import { decodeObject, encodeFresh, hasValidChecksum } from '../../versions/object-codec.js'
-import { stampSeconds } from '../../versions/stamp.js'
-import { nextWriteStamp } from '../../versions/write.js'
+} from '../../core/protocol/write.js'
+import { countBits, noteFailed, noteStored, writeVerdict } from '../../core/quorum/tally.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import { partitionOf, type Ring } from '../../core/ring/ring.js'
+import { withMode } from '../../core/versions/mode.js'
+import type { Sibling } from '../../core/versions/object.js'
+import { decodeObject, encodeFresh, hasValidChecksum } from '../../core/versions/object-codec.js'
+import { stampSeconds } from '../../core/versions/stamp.js'
+import { nextWriteStamp } from '../../core/versions/write.js'
 import { isHealthy, nextFallback, takesWrites } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { putByCoordinator } from './coordinated-put.js'

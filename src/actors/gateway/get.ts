@@ -2,11 +2,11 @@
 // reads do while no answer comes, for gets and for puts.
 
 import type { NodeId, RequestId } from '../../base/units.js'
-import type { Address } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import type { Get } from '../../protocol/read.js'
-import { isExact } from '../../protocol/write.js'
-import { countBits } from '../../quorum/tally.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { Get } from '../../core/protocol/read.js'
+import { isExact } from '../../core/protocol/write.js'
+import { countBits } from '../../core/quorum/tally.js'
 import { hasLost, isAlive } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import { decide } from './decided.js'

@@ -7,8 +7,8 @@
 // so that new puts do not wait for a log that is stuck.
 
 import type { Millis, NodeId } from '../../base/units.js'
-import { threadsMax } from '../../protocol/address.js'
-import type { Ring } from '../../ring/ring.js'
+import { threadsMax } from '../../core/protocol/address.js'
+import type { Ring } from '../../core/ring/ring.js'
 
 const putsPerShift = 1024
 const silentMsMax = 10

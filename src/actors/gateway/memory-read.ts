@@ -7,12 +7,12 @@
 // may have lost it.
 
 import { onlyMalformed } from '../../base/bytes.js'
-import type { Get } from '../../protocol/read.js'
-import type { PriorRead, Put } from '../../protocol/write.js'
-import { latestStamp } from '../../versions/encoded-object.js'
-import { merge } from '../../versions/merge.js'
-import type { StoredObject } from '../../versions/object.js'
-import { decodeObject, encodeObject } from '../../versions/object-codec.js'
+import type { Get } from '../../core/protocol/read.js'
+import type { PriorRead, Put } from '../../core/protocol/write.js'
+import { latestStamp } from '../../core/versions/encoded-object.js'
+import { merge } from '../../core/versions/merge.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import type { Turn } from '../actor.js'
 import type { SettledTerm } from '../deciders.js'
 

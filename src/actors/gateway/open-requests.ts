@@ -4,7 +4,7 @@
 import { unreachable } from '../../base/assert.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { RequestId } from '../../base/units.js'
-import type { Address } from '../../protocol/address.js'
+import type { Address } from '../../core/protocol/address.js'
 import type { Turn } from '../actor.js'
 import type { GatewayState, Pending } from './state.js'
 

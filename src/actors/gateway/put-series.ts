@@ -1,10 +1,10 @@
-// Assigns each coordinated put its number in a series (versions/attempts.ts). Every series that has written
+// Assigns each coordinated put its number in a series (core/versions/attempts.ts). Every series that has written
 // a key adds an entry to the key's clock, so the gateway reuses the same few series for the same keys.
 //
 // Invariant: a series has at most one put in flight, and continues only if that put was never retried.
 
 import type { Incarnation } from '../../base/units.js'
-import { isFirstAttempt, nextInSeries, nextSeries } from '../../versions/attempts.js'
+import { isFirstAttempt, nextInSeries, nextSeries } from '../../core/versions/attempts.js'
 
 /** Keys are grouped by their hash. With this many groups, concurrent puts of different keys rarely meet. */
 const groups = 1024

@@ -1,12 +1,12 @@
 // The end of a read: enough replicas have answered, or too many cannot. A get is answered, a put goes on to its decider or coordinator.
 
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
-import { type Address, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import { isDecided, isExact, type Put } from '../../protocol/write.js'
-import { countBits, exactVerdict, type ReadTally, readVerdict } from '../../quorum/tally.js'
-import { partitionOf } from '../../ring/ring.js'
-import { encodeObject } from '../../versions/object-codec.js'
+import { type Address, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import { isDecided, isExact, type Put } from '../../core/protocol/write.js'
+import { countBits, exactVerdict, type ReadTally, readVerdict } from '../../core/quorum/tally.js'
+import { partitionOf } from '../../core/ring/ring.js'
+import { encodeObject } from '../../core/versions/object-codec.js'
 import { hasLost, isReadable, takesWrites } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import { askDecider } from './ask-decider.js'

@@ -5,10 +5,10 @@
 // Invariant: a page is answered only if r replicas that lack nothing had its sum after the request came.
 
 import type { Millis, RequestId } from '../../base/units.js'
-import { type Address, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import type { PageFetched, Scan } from '../../protocol/pages.js'
-import { preferenceList } from '../../ring/preference.js'
+import { type Address, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { PageFetched, Scan } from '../../core/protocol/pages.js'
+import { preferenceList } from '../../core/ring/preference.js'
 import { hasLost, isReadable } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { answer, mergedPageFailed, mergedPageFetched, readAllReplicas, readablePage } from './merged-scan.js'

@@ -5,11 +5,16 @@
 // Plain loops over numbers, because the first counts of a process run before V8 has compiled this.
 
 import type { NodeId, Partition, RequestId } from '../../base/units.js'
-import { type Address, singleAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import { type AccountsFetched, accountNumbers, type Tally, unknownKeys } from '../../protocol/key-list.js'
-import { preferenceList } from '../../ring/preference.js'
-import type { Ring } from '../../ring/ring.js'
+import { type Address, singleAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import {
+  type AccountsFetched,
+  accountNumbers,
+  type Tally,
+  unknownKeys,
+} from '../../core/protocol/key-list.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import type { Ring } from '../../core/ring/ring.js'
 import { isReadable } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { fail, open, type RequestKind } from './open-requests.js'

@@ -6,12 +6,23 @@
 import { unreachable } from '../../base/assert.js'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
-import { appendChange, digestOf, type History, membersOf, mergeHistories } from '../../membership/history.js'
-import { type Address, singleAddress } from '../../protocol/address.js'
-import type { Envelope, GossipMessage } from '../../protocol/envelope.js'
-import type { ChangeMembership, Gossip, GossipHistory, MembershipPersisted } from '../../protocol/gossip.js'
-import type { NodesChanged, RingChanged } from '../../protocol/nodes.js'
-import type { Ring } from '../../ring/ring.js'
+import {
+  appendChange,
+  digestOf,
+  type History,
+  membersOf,
+  mergeHistories,
+} from '../../core/membership/history.js'
+import { type Address, singleAddress } from '../../core/protocol/address.js'
+import type { Envelope, GossipMessage } from '../../core/protocol/envelope.js'
+import type {
+  ChangeMembership,
+  Gossip,
+  GossipHistory,
+  MembershipPersisted,
+} from '../../core/protocol/gossip.js'
+import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
+import type { Ring } from '../../core/ring/ring.js'
 import type { Actor, Turn } from '../actor.js'
 
 // State of gossip: the history of membership, the nodes to exchange it with, and clients whose change is not on disk yet.

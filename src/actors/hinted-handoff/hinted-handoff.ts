@@ -5,17 +5,17 @@ import { unreachable } from '../../base/assert.js'
 import { copyBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key, NodeId } from '../../base/units.js'
-import type { Address } from '../../protocol/address.js'
-import type { Envelope, HintedHandoffMessage } from '../../protocol/envelope.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { Envelope, HintedHandoffMessage } from '../../core/protocol/envelope.js'
 import {
   type DropHints,
   type FetchHint,
   hintKey,
   type PauseHints,
   type StoreHint,
-} from '../../protocol/hint.js'
-import type { RowsRead } from '../../protocol/pages.js'
-import { partitionOf, type Ring } from '../../ring/ring.js'
+} from '../../core/protocol/hint.js'
+import type { RowsRead } from '../../core/protocol/pages.js'
+import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { firstRequest, nextRequest, type ObjectActor, readsNothing, type Turn, unreadable } from '../actor.js'
 import { askPage, awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
 import { storeCopy } from '../vnode/replicate.js'

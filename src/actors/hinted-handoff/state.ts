@@ -1,12 +1,12 @@
 // State of hinted handoff: how much the node keeps for each owner, and which hints are under way. The hints themselves are
-// objects in the node's buffer and store, under keys of their own (protocol/hint.ts).
+// objects in the node's buffer and store, under keys of their own (core/protocol/hint.ts).
 
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
-import { type Address, singleAddress } from '../../protocol/address.js'
-import { keyOfHint } from '../../protocol/hint.js'
-import type { NodeView } from '../../protocol/nodes.js'
-import type { WalkedRow } from '../../protocol/pages.js'
-import { hashOf, partitionOf, type Ring } from '../../ring/ring.js'
+import { type Address, singleAddress } from '../../core/protocol/address.js'
+import { keyOfHint } from '../../core/protocol/hint.js'
+import type { NodeView } from '../../core/protocol/nodes.js'
+import type { WalkedRow } from '../../core/protocol/pages.js'
+import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isHealthy } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'

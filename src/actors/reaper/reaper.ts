@@ -1,6 +1,6 @@
 // The reaper deletes tombstones and expired values for good. Each node has one, for the partitions of which it is the first
 // replica. Most stores delete a tombstone after some time, and old values come back from a replica that was away for longer; here
-// time alone is never a reason. protocol/reap.ts shows the steps.
+// time alone is never a reason. core/protocol/reap.ts shows the steps.
 //
 // Invariant: a dead object is deleted only when all its replicas hold just this object, fsynced, and no other node, no hint and no
 // message holds an older version. When a node or the ring changes meanwhile, the steps begin again.
@@ -9,19 +9,19 @@ import { unreachable } from '../../base/assert.js'
 import { onlyMalformed } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
-import { type Signature, sign } from '../../merkle/tree.js'
-import { type Address, singleAddress, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope, ReaperMessage } from '../../protocol/envelope.js'
-import type { NodesChanged, NodeView, RingChanged } from '../../protocol/nodes.js'
-import type { RowsRead } from '../../protocol/pages.js'
-import type { HintsChecked, ReapVoted } from '../../protocol/reap.js'
-import { preferenceList } from '../../ring/preference.js'
-import { hashOf, type Ring } from '../../ring/ring.js'
-import { copiesOf, isVolatile } from '../../versions/mode.js'
-import type { Stamp, StoredObject } from '../../versions/object.js'
-import { decodeObject } from '../../versions/object-codec.js'
-import { contextOf } from '../../versions/read.js'
-import { stampMillis } from '../../versions/stamp.js'
+import { type Signature, sign } from '../../core/merkle/tree.js'
+import { type Address, singleAddress, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope, ReaperMessage } from '../../core/protocol/envelope.js'
+import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/nodes.js'
+import type { RowsRead } from '../../core/protocol/pages.js'
+import type { HintsChecked, ReapVoted } from '../../core/protocol/reap.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import { hashOf, type Ring } from '../../core/ring/ring.js'
+import { copiesOf, isVolatile } from '../../core/versions/mode.js'
+import type { Stamp, StoredObject } from '../../core/versions/object.js'
+import { decodeObject } from '../../core/versions/object-codec.js'
+import { contextOf } from '../../core/versions/read.js'
+import { stampMillis } from '../../core/versions/stamp.js'
 import { takesWrites } from '../active-preference.js'
 import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
 import { awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
@@ -41,7 +41,7 @@ export interface Candidate {
   readonly partition: Partition
   readonly key: Key
   readonly hash: number
-  /** Signature of the dead object (merkle/tree.ts). */
+  /** Signature of the dead object (core/merkle/tree.ts). */
   readonly high: number
   readonly low: number
   readonly stamp: Stamp

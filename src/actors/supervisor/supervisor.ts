@@ -7,9 +7,9 @@
 import { unreachable } from '../../base/assert.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { singleAddress, supervisorThread } from '../../protocol/address.js'
-import type { Envelope, SupervisorMessage } from '../../protocol/envelope.js'
-import type { NodeExited, NodeState, NodeView } from '../../protocol/nodes.js'
+import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
+import type { Envelope, SupervisorMessage } from '../../core/protocol/envelope.js'
+import type { NodeExited, NodeState, NodeView } from '../../core/protocol/nodes.js'
 import type { Actor, Turn } from '../actor.js'
 
 interface NodeLife {

@@ -1,11 +1,11 @@
 // Answers to the requests of this vnode. An answer finds its pending request by its number, and the record of that kind of request says
 // what the answer does. An answer without a request is late: its request has ended, and it is ignored.
 
-import type { Envelope } from '../../protocol/envelope.js'
-import type { PageFailed, PageFetched, RowsRead } from '../../protocol/pages.js'
-import type { Fetched, FetchFailed } from '../../protocol/read.js'
-import type { ListingRead, Synced } from '../../protocol/sync.js'
-import type { Replicated, ReplicateFailed } from '../../protocol/write.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { PageFailed, PageFetched, RowsRead } from '../../core/protocol/pages.js'
+import type { Fetched, FetchFailed } from '../../core/protocol/read.js'
+import type { ListingRead, Synced } from '../../core/protocol/sync.js'
+import type { Replicated, ReplicateFailed } from '../../core/protocol/write.js'
 import type { Turn } from '../actor.js'
 import { endWalk } from './catch-up.js'
 import { versionRefused, versionStored } from './coordinate.js'

@@ -3,7 +3,7 @@
 //
 // Invariant: `complete` is false until every peer has been asked, or was given up. Meanwhile the replica's answers do not count toward r.
 
-import { preferenceAfter } from '../../ring/preference.js'
+import { preferenceAfter } from '../../core/ring/preference.js'
 import type { Turn } from '../actor.js'
 import { allCopied } from './handoff/receiver.js'
 import { continueWalk, startWalk } from './peer-walk.js'

@@ -8,9 +8,9 @@
 import { copyBytes } from '../../base/bytes.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
-import { type Address, singleAddress, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import { replicatedMessage } from '../../protocol/replicated-codec.js'
+import { type Address, singleAddress, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import { replicatedMessage } from '../../core/protocol/replicated-codec.js'
 import {
   Copy,
   isDecided,
@@ -20,7 +20,7 @@ import {
   type PutFailed,
   type Replicated,
   type ReplicateFailed,
-} from '../../protocol/write.js'
+} from '../../core/protocol/write.js'
 import {
   countBits,
   noteFailed,
@@ -28,12 +28,12 @@ import {
   noteStored,
   WriteTally,
   writeVerdict,
-} from '../../quorum/tally.js'
-import { isSamePut } from '../../versions/attempts.js'
-import type { Context, StoredObject } from '../../versions/object.js'
-import { encodeObject } from '../../versions/object-codec.js'
-import { liveSiblings } from '../../versions/read.js'
-import { seen } from '../../versions/vector.js'
+} from '../../core/quorum/tally.js'
+import { isSamePut } from '../../core/versions/attempts.js'
+import type { Context, StoredObject } from '../../core/versions/object.js'
+import { encodeObject } from '../../core/versions/object-codec.js'
+import { liveSiblings } from '../../core/versions/read.js'
+import { seen } from '../../core/versions/vector.js'
 import { isHealthy, nextFallback, takesWrites } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { inLogOrder } from '../deciders.js'
@@ -56,7 +56,7 @@ export interface NewVersion {
   readonly context: Context
   /** The stored object before this put, as far as the coordinator knows. */
   readonly local: StoredObject | undefined
-  /** Of an operation (types/operation.ts). */
+  /** Of an operation (core/crdt/operation.ts). */
   readonly result?: Uint8Array | undefined
   /** The primaries, then the nodes that can be fallbacks. */
   readonly list: readonly NodeId[]

@@ -3,14 +3,14 @@
 // have replaced it. In both cases nothing is written again. Otherwise the coordinator creates a new version,
 // which replaces the versions of earlier attempts.
 
-import { coordinatorSilentMs, type Put } from '../../protocol/write.js'
-import { attemptsBefore, coversRetry, isFirstAttempt, isSamePut } from '../../versions/attempts.js'
-import { latestOf } from '../../versions/merge.js'
-import type { Context, Sibling, Stamp, StoredObject } from '../../versions/object.js'
-import { contextOf } from '../../versions/read.js'
-import { stampMillis } from '../../versions/stamp.js'
-import { join } from '../../versions/vector.js'
-import { contextAfter } from '../../versions/write.js'
+import { coordinatorSilentMs, type Put } from '../../core/protocol/write.js'
+import { attemptsBefore, coversRetry, isFirstAttempt, isSamePut } from '../../core/versions/attempts.js'
+import { latestOf } from '../../core/versions/merge.js'
+import type { Context, Sibling, Stamp, StoredObject } from '../../core/versions/object.js'
+import { contextOf } from '../../core/versions/read.js'
+import { stampMillis } from '../../core/versions/stamp.js'
+import { join } from '../../core/versions/vector.js'
+import { contextAfter } from '../../core/versions/write.js'
 import type { Turn } from '../actor.js'
 
 /** The client's context after the put, when an earlier attempt has done it here; undefined when this attempt must. */

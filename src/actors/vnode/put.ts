@@ -9,22 +9,22 @@ import { crc32 } from '../../base/crc.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Key, NodeId } from '../../base/units.js'
-import { type Address, vnodeAddress } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import { hintKey } from '../../protocol/hint.js'
-import { isDecided, type Put } from '../../protocol/write.js'
-import { preferenceAfter } from '../../ring/preference.js'
-import type { Refused } from '../../types/apply.js'
-import { decodeOperation } from '../../types/operation.js'
-import { replacementType } from '../../types/replacement.js'
-import { latestOf, merge } from '../../versions/merge.js'
-import { codecOf, conflictsOf, withMode } from '../../versions/mode.js'
-import { createDot, type Dot, type Sibling, type StoredObject } from '../../versions/object.js'
-import { decodeObject, encodeObject } from '../../versions/object-codec.js'
-import { operate } from '../../versions/operate.js'
-import { contextOf, inLine, liveSiblings } from '../../versions/read.js'
-import { stampSeconds } from '../../versions/stamp.js'
-import { contextAfter, nextWriteStamp, write } from '../../versions/write.js'
+import type { Refused } from '../../core/crdt/apply.js'
+import { decodeOperation } from '../../core/crdt/operation.js'
+import { replacementType } from '../../core/crdt/replacement.js'
+import { type Address, vnodeAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import { hintKey } from '../../core/protocol/hint.js'
+import { isDecided, type Put } from '../../core/protocol/write.js'
+import { preferenceAfter } from '../../core/ring/preference.js'
+import { latestOf, merge } from '../../core/versions/merge.js'
+import { codecOf, conflictsOf, withMode } from '../../core/versions/mode.js'
+import { createDot, type Dot, type Sibling, type StoredObject } from '../../core/versions/object.js'
+import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
+import { operate } from '../../core/versions/operate.js'
+import { contextOf, inLine, liveSiblings } from '../../core/versions/read.js'
+import { stampSeconds } from '../../core/versions/stamp.js'
+import { contextAfter, nextWriteStamp, write } from '../../core/versions/write.js'
 import { primariesReached, replicasReached, takesWrites } from '../active-preference.js'
 import { fullAmong, type Turn, unreadable } from '../actor.js'
 import { answerFromStored, answerWithoutWrite, isRead, readAnswer, restsOnDisk } from './conditional-puts.js'
@@ -301,7 +301,7 @@ function newVersion(
 // The coordinator's part of an operation on a counter, a map, a set or text: it applies the operation to what the key holds.
 // Everything else is as with a put that depends on the stored value.
 //
-// Invariant: an event of a node is later than all its earlier ones on the key, and has seen them (types/typed-value.ts). A replica that
+// Invariant: an event of a node is later than all its earlier ones on the key, and has seen them (core/crdt/typed-value.ts). A replica that
 // is complete holds all acknowledged events of its node. So only such a replica operates: not a fallback, whose hints come and go.
 
 export interface Refusal {

@@ -2,11 +2,11 @@
 //
 // Invariant: a vote leaves when what it says is on disk. Otherwise a power cut could bring back a version that the vote denied.
 
-import { type Signature, sign } from '../../merkle/tree.js'
-import type { Address } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import type { Reap, ReapVoted, RequestReapVote } from '../../protocol/reap.js'
-import { hasValidChecksum } from '../../versions/object-codec.js'
+import { type Signature, sign } from '../../core/merkle/tree.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { Reap, ReapVoted, RequestReapVote } from '../../core/protocol/reap.js'
+import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { type Turn, unreadable } from '../actor.js'
 import type { VnodeState } from './state.js'
 

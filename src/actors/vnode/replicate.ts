@@ -5,11 +5,11 @@ import { assert } from '../../base/assert.js'
 import { onlyMalformed } from '../../base/bytes.js'
 import type { ErrorCode } from '../../base/errors.js'
 import type { Key, Partition } from '../../base/units.js'
-import { type Address, threadName } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import type { RaiseCopies } from '../../protocol/raise-copies.js'
-import { replicatedMessage } from '../../protocol/replicated-codec.js'
-import type { Level, Replicate, Replicated, ReplicateFailed } from '../../protocol/write.js'
+import { type Address, threadName } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { RaiseCopies } from '../../core/protocol/raise-copies.js'
+import { replicatedMessage } from '../../core/protocol/replicated-codec.js'
+import type { Level, Replicate, Replicated, ReplicateFailed } from '../../core/protocol/write.js'
 import {
   isLive,
   isTombstone,
@@ -17,12 +17,12 @@ import {
   modeOf,
   replaces,
   stampOf,
-} from '../../versions/encoded-object.js'
-import { isLater as isLaterSibling, latestOf, merge } from '../../versions/merge.js'
-import { conflictsOf, isVolatile, withCopies } from '../../versions/mode.js'
-import type { StoredObject } from '../../versions/object.js'
-import { decodeObject, encodeObject, hasValidChecksum } from '../../versions/object-codec.js'
-import { liveSiblings } from '../../versions/read.js'
+} from '../../core/versions/encoded-object.js'
+import { isLater as isLaterSibling, latestOf, merge } from '../../core/versions/merge.js'
+import { conflictsOf, isVolatile, withCopies } from '../../core/versions/mode.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { decodeObject, encodeObject, hasValidChecksum } from '../../core/versions/object-codec.js'
+import { liveSiblings } from '../../core/versions/read.js'
 import { type Turn, unreadable } from '../actor.js'
 import { catchUpAfterDamage } from './catch-up.js'
 import { forwardToReceivers, isFromSuccessor, relay, successorFor } from './handoff/giver.js'
@@ -112,7 +112,7 @@ export function storeCopy(
   // A gateway has no copy of its own to see that from.
   const isForGateway = isDirect(envelope)
   const overtaken = isForGateway && local !== undefined && isLater(local, incoming)
-  // A put replaces operations that it has not seen (versions/merge.ts). A coordinator gives it a later stamp than theirs, for which this
+  // A put replaces operations that it has not seen (core/versions/merge.ts). A coordinator gives it a later stamp than theirs, for which this
   // replica keeps them. Hints have no coordinator.
   const isHint = envelope.message.type === 'store-hint'
   if (overtaken && !isHint && merged === incoming) merged = local

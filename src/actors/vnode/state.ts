@@ -5,11 +5,11 @@
 
 import type { NumberMap } from '../../base/number-map.js'
 import type { Incarnation, Key, Millis, NodeId, RequestId } from '../../base/units.js'
-import type { Address } from '../../protocol/address.js'
-import type { NodeView } from '../../protocol/nodes.js'
-import type { Ring } from '../../ring/ring.js'
-import type { Dot, Stamp } from '../../versions/object.js'
-import type { LineEnds } from '../../versions/read.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { NodeView } from '../../core/protocol/nodes.js'
+import type { Ring } from '../../core/ring/ring.js'
+import type { Dot, Stamp } from '../../core/versions/object.js'
+import type { LineEnds } from '../../core/versions/read.js'
 import type { DeciderWord } from '../deciders.js'
 import type { LeftoverRun, Receiving, Transfer } from './handoff/state.js'
 import type { Patience } from './patience.js'
@@ -71,7 +71,7 @@ export interface VnodeState {
    * that are in memory alone. By the key of the copy.
    */
   readonly lastDots: Map<Key, Dot>
-  /** The last event of each line that this vnode has issued (versions/read.ts). */
+  /** The last event of each line that this vnode has issued (core/versions/read.ts). */
   readonly lineEnds: LineEnds
   /** In which this node decides about the partition. */
   readonly term: Term

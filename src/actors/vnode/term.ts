@@ -6,11 +6,11 @@
 // says, because it may lack what the last life has decided.
 
 import type { Millis } from '../../base/units.js'
-import type { Address } from '../../protocol/address.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import type { Put } from '../../protocol/write.js'
-import type { Stamp } from '../../versions/object.js'
-import { nextStamp } from '../../versions/stamp.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { Put } from '../../core/protocol/write.js'
+import type { Stamp } from '../../core/versions/object.js'
+import { nextStamp } from '../../core/versions/stamp.js'
 import type { Turn } from '../actor.js'
 import { type DeciderWord, deciderWord, nodeIn, noneYet, stampIn } from '../deciders.js'
 import type { PendingPut } from './pending.js'

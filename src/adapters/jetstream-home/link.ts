@@ -13,8 +13,8 @@ import {
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/keys.js'
-import type { Revision } from '../../home/home.js'
-import { answerMsMax, backOff } from '../../home/owed-keys.js'
+import type { Revision } from '../../replication/home.js'
+import { answerMsMax, backOff } from '../../replication/owed-keys.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../runtime/threads/clock.js'
 import { isOvertaken, type Message, type NatsConnection, newInbox, notEnabled } from './stream.js'
 

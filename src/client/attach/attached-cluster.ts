@@ -5,7 +5,7 @@
 // parts are replaced. Nothing keeps a part of it for later: that would keep the memory of nodes that have ended.
 
 import { RingspunError } from '../../base/errors.js'
-import type { Ring } from '../../ring/ring.js'
+import type { Ring } from '../../core/ring/ring.js'
 import { exchangeOver } from '../../runtime/threads/exchange.js'
 import { call, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import type { AnyCluster, BucketProperties, RequestOptions } from '../api.js'

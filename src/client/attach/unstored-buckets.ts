@@ -6,7 +6,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
-import { type Envelope, PlainEnvelope } from '../../protocol/envelope.js'
+import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
 import type { BucketProperties } from '../api.js'
 import type { Buckets } from '../buckets.js'
 import { isPlainCache } from '../cache/bucket-properties.js'

@@ -5,8 +5,8 @@
 // entry has its type, and the entries hold a type that it is easily mistaken for.
 
 import { RingspunError } from '../../base/errors.js'
-import { type Bounds, end } from '../../order/pages.js'
-import { firstOrdered, keyAt, type TermType, termsOfType, typeOfTerm } from '../../order/terms.js'
+import { type Bounds, end } from '../../core/indexing/pages.js'
+import { firstOrdered, keyAt, type TermType, termsOfType, typeOfTerm } from '../../core/indexing/terms.js'
 import type { ClusterCore } from '../core.js'
 import type { GivenTerm, Query } from './range-query.js'
 import { isPassing } from './tally.js'

@@ -3,9 +3,9 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
-import { encodeContext } from '../../versions/context-codec.js'
-import { mergeAll } from '../../versions/merge-function.js'
-import type { Context, StoredObject } from '../../versions/object.js'
+import { encodeContext } from '../../core/versions/context-codec.js'
+import { mergeAll } from '../../core/versions/merge-function.js'
+import type { Context, StoredObject } from '../../core/versions/object.js'
 import type {
   Bucket,
   BucketOptions,

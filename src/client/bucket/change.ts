@@ -2,7 +2,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import type { Put } from '../../protocol/write.js'
+import type { Put } from '../../core/protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { DeleteOptions, PutOptions, WriteOptions } from '../api.js'
 import { describe } from '../keys.js'

@@ -1,11 +1,11 @@
-// Counts the keys of a bucket. The nodes know how many live (protocol/key-list.ts), so that takes as long for ten million keys as for
+// Counts the keys of a bucket. The nodes know how many live (core/protocol/key-list.ts), so that takes as long for ten million keys as for
 // none. Partitions of which the replicas tell different things are asked for again, and then read. So are keys with a prefix.
 
 import type { Millis, Partition } from '../../base/units.js'
-import type { TallyAnswered } from '../../protocol/key-list.js'
+import type { TallyAnswered } from '../../core/protocol/key-list.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { liveSiblings } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
-import type { StoredObject } from '../../versions/object.js'
-import { liveSiblings } from '../../versions/read.js'
 import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import type { Scanned } from './scan.js'

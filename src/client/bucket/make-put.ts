@@ -2,7 +2,7 @@
 
 import { crc32 } from '../../base/crc.js'
 import type { Millis } from '../../base/units.js'
-import { ClientPut, type Put } from '../../protocol/write.js'
+import { ClientPut, type Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { readSeen } from '../home/homed-requests.js'

@@ -6,9 +6,9 @@
 
 import { refusalCodes } from '../../actors/vnode/put.js'
 import { crc32 } from '../../base/crc.js'
-import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../protocol/write.js'
+import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../core/crdt/sequence.js'
+import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../core/protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
-import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../types/sequence.js'
 
 type Outcome = PutAnswered | PutFailed
 

@@ -1,7 +1,7 @@
 // What the parts of a bucket see of each other.
 
 import type { Key } from '../../base/units.js'
-import type { Put } from '../../protocol/write.js'
+import type { Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions, WriteResult } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import type { WriteReader } from '../requests/requests.js'

@@ -1,9 +1,9 @@
 // A delete without a context in a bucket of siblings. It deletes the siblings that a read returns, so it reads
 // only when its turn has come. A value that another writer adds in the meantime stays.
 
-import { ClientPut, type Put } from '../../protocol/write.js'
+import { ClientPut, type Put } from '../../core/protocol/write.js'
+import { contextOf } from '../../core/versions/read.js'
 import { now } from '../../runtime/threads/clock.js'
-import { contextOf } from '../../versions/read.js'
 import type { KeyInput, RequestOptions, WriteResult } from '../api.js'
 import { copyKey } from '../call-arguments.js'
 import { QueuedWrite, timeLeftOf } from '../requests/queued-write.js'

@@ -2,7 +2,7 @@
 // where possible (merge-puts.ts), so that a hot key costs one round trip per group and not per call.
 
 import { RingspunError } from '../../base/errors.js'
-import type { Put, PutAnswered, PutFailed } from '../../protocol/write.js'
+import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'

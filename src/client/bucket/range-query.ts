@@ -1,11 +1,11 @@
 // Validates the options of `range` and `count`, and translates them into bounds on index entries
-// (order/terms.ts).
+// (core/indexing/terms.ts).
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
-import { type Bounds, end } from '../../order/pages.js'
-import { beginningOf, type Field, fieldOf, firstOrdered, termsOf } from '../../order/terms.js'
+import { type Bounds, end } from '../../core/indexing/pages.js'
+import { beginningOf, type Field, fieldOf, firstOrdered, termsOf } from '../../core/indexing/terms.js'
 import type { KeyInput, KeyTypes, RequestOptions } from '../api.js'
 import type { RangeBounds, RangeOptions } from '../api-listings.js'
 import { isBytes } from '../call-arguments.js'

@@ -1,4 +1,4 @@
-// Ranges of a bucket. The nodes propose keys in order (protocol/range.ts), and the client reads each key as
+// Ranges of a bucket. The nodes propose keys in order (core/protocol/range.ts), and the client reads each key as
 // a get would. Entries that the read does not confirm are left out.
 //
 // Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent writes.
@@ -6,14 +6,14 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
-import type { Bounds } from '../../order/pages.js'
-import { keyAt, siblingsEntry } from '../../order/terms.js'
-import { textsIn } from '../../protocol/key-list.js'
-import type { RangeAnswered } from '../../protocol/range.js'
+import type { Bounds } from '../../core/indexing/pages.js'
+import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
+import { textsIn } from '../../core/protocol/key-list.js'
+import type { RangeAnswered } from '../../core/protocol/range.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { liveSiblings } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
-import type { StoredObject } from '../../versions/object.js'
-import { liveSiblings } from '../../versions/read.js'
 import type { KeyTypes, ListedEntry, RequestOptions, ScanPage } from '../api.js'
 import type { RangeBounds, RangeOptions, RangeResult } from '../api-listings.js'
 import type { ClusterCore } from '../core.js'

@@ -1,10 +1,10 @@
 // The gets of a bucket. They read shared memory where it can answer, and use messages otherwise.
 
 import { Malformed } from '../../base/bytes.js'
-import { absent } from '../../buffer/reader.js'
-import type { Get, GetAnswered } from '../../protocol/read.js'
-import type { KeyWords } from '../../ring/hash.js'
-import { findOnly, ValuePlace } from '../../versions/encoded-object.js'
+import type { Get, GetAnswered } from '../../core/protocol/read.js'
+import type { KeyWords } from '../../core/ring/hash.js'
+import { findOnly, ValuePlace } from '../../core/versions/encoded-object.js'
+import { absent } from '../../storage/buffer/reader.js'
 import type { BucketProperties, GetResult, KeyInput, ReadOptions } from '../api.js'
 import { copyKey, copyKeys } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'

@@ -9,13 +9,13 @@ import { isDeepStrictEqual } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { ObjectCopy } from '../../buffer/object-copy.js'
-import type { PutAnswered } from '../../protocol/write.js'
+import type { PutAnswered } from '../../core/protocol/write.js'
+import { decodeContext } from '../../core/versions/context-codec.js'
+import type { Context, Stamp, StoredObject } from '../../core/versions/object.js'
+import { decodeObject, decodeVerified } from '../../core/versions/object-codec.js'
+import { contextOf, earliestExpiry } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
-import { decodeContext } from '../../versions/context-codec.js'
-import type { Context, Stamp, StoredObject } from '../../versions/object.js'
-import { decodeObject, decodeVerified } from '../../versions/object-codec.js'
-import { contextOf, earliestExpiry } from '../../versions/read.js'
+import type { ObjectCopy } from '../../storage/buffer/object-copy.js'
 import type { ContextToken, GetResult, KeyTypes, ListedEntry, WriteResult } from '../api.js'
 import { describe } from '../keys.js'
 
@@ -206,7 +206,7 @@ export class PutResult<T> implements WriteResult<T> {
   }
 }
 
-// A context token consists of an encoded context (versions/context-codec.ts), a dot, and the node that answered
+// A context token consists of an encoded context (core/versions/context-codec.ts), a dot, and the node that answered
 // the read first. The next write prefers that node as its coordinator (Dynamo 5). The node is only a hint.
 
 export type Secret = readonly [number, number]

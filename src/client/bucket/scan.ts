@@ -4,10 +4,10 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
-import { keysIn } from '../../protocol/key-list.js'
-import type { PageForm, Scan, ScanAnswered } from '../../protocol/pages.js'
+import { keysIn } from '../../core/protocol/key-list.js'
+import type { PageForm, Scan, ScanAnswered } from '../../core/protocol/pages.js'
+import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
-import type { StoredObject } from '../../versions/object.js'
 import type {
   Bucket,
   KeyInput,

@@ -1,9 +1,9 @@
-// Asks the nodes how many keys of a bucket live in each partition (protocol/key-list.ts). They know without reading any.
+// Asks the nodes how many keys of a bucket live in each partition (core/protocol/key-list.ts). They know without reading any.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { TallyAnswered } from '../../protocol/key-list.js'
+import type { TallyAnswered } from '../../core/protocol/key-list.js'
 import type { BucketProperties, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'

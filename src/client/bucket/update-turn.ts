@@ -6,10 +6,10 @@
 // Otherwise the function runs again.
 
 import type { Millis } from '../../base/units.js'
-import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../protocol/write.js'
+import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../core/protocol/write.js'
+import type { Context } from '../../core/versions/object.js'
+import { contextOf } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
-import type { Context } from '../../versions/object.js'
-import { contextOf } from '../../versions/read.js'
 import type { ContextToken, KeyInput } from '../api.js'
 import { traced } from '../diagnostics.js'
 import { markUnsent, sendForAll, timeLeftOf } from '../requests/queued-write.js'

@@ -5,7 +5,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import type { Put, PutAnswered } from '../../protocol/write.js'
+import type { Put, PutAnswered } from '../../core/protocol/write.js'
 import type {
   DeleteOptions,
   KeyInput,

@@ -8,11 +8,11 @@
 // the same entry, still fresh. `bytes` is the sum of all values, and at most `bytesMax`.
 
 import type { Millis } from '../../base/units.js'
-import { placeWord, placeWords } from '../../buffer/reader.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import type { Invalidations } from '../../runtime/shared/invalidations.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import { hitWall } from '../../runtime/threads/clock.js'
+import { placeWord, placeWords } from '../../storage/buffer/reader.js'
 import type { KeyInput } from '../api.js'
 import type { Requests } from '../requests/requests.js'
 import type { Entry } from './entry.js'

@@ -3,7 +3,7 @@
 // Invariant: different keys stay different. Keys of a namespace begin with NUL and its name; another key that begins with NUL gets a
 // second NUL in front. Keys that begin with NUL and 1 are the cache's own (entries.ts).
 
-import { hashKey } from '../../ring/hash.js'
+import { hashKey } from '../../core/ring/hash.js'
 import type { LeaseKey } from '../../runtime/threads/leases.js'
 import type { KeyInput } from '../api.js'
 import type { Secret } from '../bucket/results.js'

@@ -2,8 +2,8 @@
 
 import type { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { ClientRelay } from '../../processes/relay/client-relay.js'
-import type { RelayedLeases } from '../../processes/relay/relayed-tables.js'
+import type { ClientRelay } from '../../runtime/relay/client-relay.js'
+import type { RelayedLeases } from '../../runtime/relay/relayed-tables.js'
 import { CacheOptionsTable } from '../../runtime/shared/cache-options.js'
 import type { Counters } from '../../runtime/shared/counters.js'
 import { Invalidations } from '../../runtime/shared/invalidations.js'

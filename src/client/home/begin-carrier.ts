@@ -1,8 +1,8 @@
 // Makes the carrier. Only clusters with a home load this module, and all that it needs.
 
-import { Carrier } from '../../home/carrier.js'
-import type { LocalCopies } from '../../home/home.js'
-import type { CarrierOptions } from '../../home/parts.js'
+import { Carrier } from '../../replication/carrier.js'
+import type { LocalCopies } from '../../replication/home.js'
+import type { CarrierOptions } from '../../replication/parts.js'
 
 export function makeCarrier(options: CarrierOptions): Carrier {
   return new Carrier({ ...options, local: toldCopies(options.local, options.log) })

@@ -1,7 +1,7 @@
 // What the buckets of one thread use of the home of their cluster. The thread that has opened the cluster has the carrier (host-home.ts), and
 // the others ask it (attach/attachment.ts).
 
-import type { HomedKey } from '../../home/home.js'
+import type { HomedKey } from '../../replication/home.js'
 import type { HomeStatus } from '../api-reports.js'
 import type { Secret } from '../bucket/results.js'
 

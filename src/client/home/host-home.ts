@@ -6,9 +6,9 @@
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import type { Carrier } from '../../home/carrier.js'
-import type { HomedKey } from '../../home/home.js'
-import { type HostRecord, hostText, parseHostText } from '../../home/record.js'
+import type { Carrier } from '../../replication/carrier.js'
+import type { HomedKey } from '../../replication/home.js'
+import { type HostRecord, hostText, parseHostText } from '../../replication/record.js'
 import {
   clearInterval,
   clearTimeout,

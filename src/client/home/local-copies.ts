@@ -1,4 +1,4 @@
-// What the carrier needs of its own cluster (src/home/home.ts), in the thread that opened it. Make it before the nodes begin: until
+// What the carrier needs of its own cluster (src/replication/home.ts), in the thread that opened it. Make it before the nodes begin: until
 // then their reapers do not know which buckets have a home.
 //
 // Invariants: `read` and `merge` answer with each write that `follow` had told for the last time before the call. Objects come and go without
@@ -8,13 +8,13 @@ import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
-import type { HomedKey, LocalCopies } from '../../home/home.js'
-import { keysIn } from '../../protocol/key-list.js'
-import type { KeyWords } from '../../ring/hash.js'
-import { merge } from '../../versions/merge.js'
-import { conflictsOf, withPlace } from '../../versions/mode.js'
-import type { Stamp, StoredObject } from '../../versions/object.js'
-import { encodeObject } from '../../versions/object-codec.js'
+import { keysIn } from '../../core/protocol/key-list.js'
+import type { KeyWords } from '../../core/ring/hash.js'
+import { merge } from '../../core/versions/merge.js'
+import { conflictsOf, withPlace } from '../../core/versions/mode.js'
+import type { Stamp, StoredObject } from '../../core/versions/object.js'
+import { encodeObject } from '../../core/versions/object-codec.js'
+import type { HomedKey, LocalCopies } from '../../replication/home.js'
 import type { BucketOptions, BucketProperties } from '../api.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { mergeObject } from '../bucket/make-put.js'
@@ -90,7 +90,7 @@ export class ClusterCopies implements LocalCopies {
     // Mostly memory answers, at once.
     const { object: found } = answer instanceof Promise ? await answer : answer
     if (found === undefined) return undefined
-    // The last write may come from a host on which the bucket has the other mode, which then decides (versions/mode.ts).
+    // The last write may come from a host on which the bucket has the other mode, which then decides (core/versions/mode.ts).
     const conflicts = conflictsOf(found)
     if (conflicts === properties.conflicts) return withoutBytes(found)
     const { object } = await this.readAs(key, { ...properties, conflicts })

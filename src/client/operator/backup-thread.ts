@@ -1,9 +1,9 @@
 // The thread that makes a backup. Reading and compressing a million objects takes seconds of CPU time, which
 // the application's threads need for requests. It runs the holder's program, which contains all of this code.
 
-import type { Summary } from '../../backup/frames.js'
 import { givePieces } from '../../runtime/threads/aside.js'
 import type { MessagePort } from '../../runtime/threads/rendezvous.js'
+import type { Summary } from '../../storage/backup/frames.js'
 import type { ClusterHandle, ClusterOptions } from '../api.js'
 import { type BackedUp, backupOf } from './backup.js'
 

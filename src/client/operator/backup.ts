@@ -1,22 +1,22 @@
-// Makes a backup of a cluster that goes on (backup/frames.ts has its format). One bucket after the other is read as r replicas hold it, a
+// Makes a backup of a cluster that goes on (storage/backup/frames.ts has its format). One bucket after the other is read as r replicas hold it, a
 // page at a time.
 //
 // Invariants: every write that was acknowledged before the beginning is in the backup, in its bucket's w copies or more. A bucket that is
 // cleared meanwhile begins anew, so none is there by half.
 
 import { constants, deflateSync } from 'node:zlib'
-import { Rows } from '../../backup/contents.js'
-import { FrameWriter, type Summary } from '../../backup/frames.js'
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Partition } from '../../base/units.js'
-import type { ScanAnswered } from '../../protocol/pages.js'
-import type { Ring } from '../../ring/ring.js'
+import type { ScanAnswered } from '../../core/protocol/pages.js'
+import type { Ring } from '../../core/ring/ring.js'
+import { encodeObject } from '../../core/versions/object-codec.js'
+import { liveSiblings } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
+import { Rows } from '../../storage/backup/contents.js'
+import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
 import { version } from '../../version.js'
-import { encodeObject } from '../../versions/object-codec.js'
-import { liveSiblings } from '../../versions/read.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../api.js'
 import { patientPages, readPatiently } from '../bucket/scan.js'
 import { partitionsFrom, tally } from '../bucket/tally.js'

@@ -2,7 +2,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { type AuditAnswered, addReports, emptyReport } from '../../protocol/sync.js'
+import { type AuditAnswered, addReports, emptyReport } from '../../core/protocol/sync.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'
 import type { Comparison } from '../api-reports.js'

@@ -2,7 +2,7 @@
 
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { supervisorThread } from '../../protocol/address.js'
+import { supervisorThread } from '../../core/protocol/address.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import type { Links } from '../../runtime/threads/shared-state.js'
 import type { Faults } from '../api-operator.js'

@@ -8,8 +8,8 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { Change } from '../../membership/change.js'
-import { nextOwners, ringOf } from '../../membership/fold.js'
+import type { Change } from '../../core/membership/change.js'
+import { nextOwners, ringOf } from '../../core/membership/fold.js'
 import {
   appendChange,
   decodeHistory,
@@ -18,9 +18,9 @@ import {
   type History,
   membersOf,
   mergeHistories,
-} from '../../membership/history.js'
-import { describePlan, rebalance } from '../../ring/planning/rebalance.js'
-import { type Ring, ringFromJson, ringToJson } from '../../ring/ring.js'
+} from '../../core/membership/history.js'
+import { describePlan, rebalance } from '../../core/ring/planning/rebalance.js'
+import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
 import { clearTimeout, setImmediate, setTimeout, wall } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import { type DataDirectory, damagedFile, ringFile } from '../../storage/data-directory.js'

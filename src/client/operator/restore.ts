@@ -4,17 +4,17 @@
 // Invariant: if a bucket or a value does not fit the requested cluster, the restore fails before it writes
 // any object, and the error names that bucket or value.
 
-import { type BackupBucket, type BackupHead, type BackupRow, rowsIn } from '../../backup/contents.js'
 import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
-import { mergedMarginBytes, objectBytesMaxOf } from '../../buffer/layout.js'
+import { copiesOf, withPlace } from '../../core/versions/mode.js'
+import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { now, setTimeout } from '../../runtime/threads/clock.js'
+import { type BackupBucket, type BackupHead, type BackupRow, rowsIn } from '../../storage/backup/contents.js'
+import { mergedMarginBytes, objectBytesMaxOf } from '../../storage/buffer/layout.js'
 import { openDataDirectory } from '../../storage/data-directory.js'
 import { version } from '../../version.js'
-import { copiesOf, withPlace } from '../../versions/mode.js'
-import { decodeObject, encodeObject } from '../../versions/object-codec.js'
 import type { BucketOptions, ClusterOptions } from '../api.js'
 import { mergeObject } from '../bucket/make-put.js'
 import { isPassing } from '../bucket/tally.js'

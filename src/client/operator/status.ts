@@ -1,8 +1,8 @@
 // `cluster.status()`, read from shared memory: no message is sent, so a blocked node cannot delay it.
 
 import type { Millis, NodeId } from '../../base/units.js'
-import { preferenceList } from '../../ring/preference.js'
-import type { Ring } from '../../ring/ring.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import type { Ring } from '../../core/ring/ring.js'
 import type { Counters } from '../../runtime/shared/counters.js'
 import type { StatusTable } from '../../runtime/shared/status-table.js'
 import { now } from '../../runtime/threads/clock.js'

@@ -2,11 +2,11 @@
 
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import type { Summary } from '../../backup/frames.js'
 import { RingspunError } from '../../base/errors.js'
 import { holderRest } from '../../program.js'
 import { takePieces } from '../../runtime/threads/aside.js'
 import { now, wall } from '../../runtime/threads/clock.js'
+import type { Summary } from '../../storage/backup/frames.js'
 import type { Cluster } from '../api.js'
 import type { BackupReport, ByteStream } from '../api-operator.js'
 import { describe } from '../keys.js'

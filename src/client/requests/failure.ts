@@ -3,8 +3,8 @@
 
 import { type ErrorCode, type ErrorDetails, errorTable, RingspunError } from '../../base/errors.js'
 import type { Key } from '../../base/units.js'
-import type { Message } from '../../protocol/envelope.js'
-import type { Put } from '../../protocol/write.js'
+import type { Message } from '../../core/protocol/envelope.js'
+import type { Put } from '../../core/protocol/write.js'
 import { splitKey } from '../keys.js'
 
 /** The number of characters of a key that a message shows. `details` contains the whole key. */

@@ -5,7 +5,7 @@
 
 import { type ErrorCode, errorTable } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { Message } from '../../protocol/envelope.js'
+import type { Message } from '../../core/protocol/envelope.js'
 import {
   type Counters,
   fieldsOf,

@@ -2,8 +2,8 @@
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { ClientMessage, Envelope } from '../../protocol/envelope.js'
-import type { Put, PutFailed } from '../../protocol/write.js'
+import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
+import type { Put, PutFailed } from '../../core/protocol/write.js'
 import type { KeyQueue } from './write-queue.js'
 
 /** Not a failure, which has a code. `receive` does not compile without a case for each failure. */

@@ -5,7 +5,7 @@
 import { onAbort } from '../../base/abort.js'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import type { Key, Millis } from '../../base/units.js'
-import type { Put } from '../../protocol/write.js'
+import type { Put } from '../../core/protocol/write.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'

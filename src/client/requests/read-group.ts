@@ -1,11 +1,11 @@
 // Reads gets together that were called together. A read mostly waits for main memory, and the memory of sixty reads can be
-// prefetched in a few times the wait of one (buffer/prefetch.ts). So a get waits until the current microtasks are done, long
+// prefetched in a few times the wait of one (storage/buffer/prefetch.ts). So a get waits until the current microtasks are done, long
 // before the event loop turns, and is read with all gets that were called until then. An application that awaits each get does
 // not wait for others.
 //
 // Invariant: a get sees its key as it was at some instant between call and result, and its options as they were at the call.
 
-import { KeyWords } from '../../ring/hash.js'
+import { KeyWords } from '../../core/ring/hash.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import type { BucketProperties, GetResult, ReadOptions } from '../api.js'
 import type { Meter } from './meter.js'

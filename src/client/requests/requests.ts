@@ -10,7 +10,7 @@ import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/err
 import { limits } from '../../base/limits.js'
 import { NumberMap } from '../../base/number-map.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
-import { type Address, singleAddress } from '../../protocol/address.js'
+import { type Address, singleAddress } from '../../core/protocol/address.js'
 import {
   type ClientMessage,
   type Envelope,
@@ -18,8 +18,8 @@ import {
   type Message,
   PlainEnvelope,
   type Protocol,
-} from '../../protocol/envelope.js'
-import type { Put, PutFailed } from '../../protocol/write.js'
+} from '../../core/protocol/envelope.js'
+import type { Put, PutFailed } from '../../core/protocol/write.js'
 import { clearInterval, now, setImmediate, setInterval } from '../../runtime/threads/clock.js'
 import { failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'

@@ -2,17 +2,17 @@
 // of the Redis protocol are built on it.
 
 import { RingspunError } from '../../base/errors.js'
-import type { Put, PutAnswered } from '../../protocol/write.js'
-import { wall } from '../../runtime/threads/clock.js'
 import {
   decodeResult,
   encodeOperation,
   type Operation,
   type Result,
   textActions,
-} from '../../types/operation.js'
-import type { Sibling, StoredObject } from '../../versions/object.js'
-import { liveSiblings } from '../../versions/read.js'
+} from '../../core/crdt/operation.js'
+import type { Put, PutAnswered } from '../../core/protocol/write.js'
+import type { Sibling, StoredObject } from '../../core/versions/object.js'
+import { liveSiblings } from '../../core/versions/read.js'
+import { wall } from '../../runtime/threads/clock.js'
 import type { BucketProperties, KeyInput, ReadOptions } from '../api.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { valueChange } from '../bucket/change.js'

@@ -3,8 +3,8 @@
 
 import { copyBytes, Malformed, textOf, viewIn } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
-import { codecOf } from '../../versions/mode.js'
-import type { Sibling } from '../../versions/object.js'
+import { codecOf } from '../../core/versions/mode.js'
+import type { Sibling } from '../../core/versions/object.js'
 import { checkNotTransferred, isBytes } from '../call-arguments.js'
 import { describe } from '../keys.js'
 import { pack } from './pack.js'

@@ -3,10 +3,10 @@
 
 import { bucketPrefix, withoutGeneration } from '../../base/internal-key.js'
 import type { Key, Millis } from '../../base/units.js'
-import { readChanges } from '../../protocol/changes-codec.js'
-import type { Changes, Follow } from '../../protocol/watch.js'
+import { readChanges } from '../../core/protocol/changes-codec.js'
+import type { Changes, Follow } from '../../core/protocol/watch.js'
+import type { Stamp } from '../../core/versions/object.js'
 import type { Generations } from '../../runtime/shared/generations.js'
-import type { Stamp } from '../../versions/object.js'
 import type { Timing } from './event-queue.js'
 import { type Change, ToldChanges } from './follower.js'
 

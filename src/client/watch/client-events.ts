@@ -5,15 +5,15 @@ import { crc32 } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
 import { globMatches } from '../../base/glob.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { singleAddress } from '../../protocol/address.js'
-import { type Envelope, PlainEnvelope } from '../../protocol/envelope.js'
-import type { NodesChanged } from '../../protocol/nodes.js'
+import { singleAddress } from '../../core/protocol/address.js'
+import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
+import type { NodesChanged } from '../../core/protocol/nodes.js'
 import type {
   Published,
   SubscriberCount,
   SubscribersCounted,
   SubscriptionKind,
-} from '../../protocol/watch.js'
+} from '../../core/protocol/watch.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import { clearTimeout, queueMicrotask, setTimeout } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'

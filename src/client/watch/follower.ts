@@ -1,14 +1,14 @@
-// Keeps the nodes told what this client follows (protocol/watch.ts): when that changes, and when a node begins a new life. It repeats
+// Keeps the nodes told what this client follows (core/protocol/watch.ts): when that changes, and when a node begins a new life. It repeats
 // what a node has not answered.
 //
 // Invariant: `whenTold` resolves when every running node tells the client all that it follows. After the end of a node's life `missed`
 // is called, and once more when its next life tells the client: what was on its way is lost.
 
 import type { Key, Millis, NodeId } from '../../base/units.js'
-import type { ChangeKind, ToldChange } from '../../protocol/changes-codec.js'
-import type { NodeState, NodesChanged, NodeView } from '../../protocol/nodes.js'
-import type { Follow, SubscriberCount } from '../../protocol/watch.js'
-import type { Stamp } from '../../versions/object.js'
+import type { ChangeKind, ToldChange } from '../../core/protocol/changes-codec.js'
+import type { NodeState, NodesChanged, NodeView } from '../../core/protocol/nodes.js'
+import type { Follow, SubscriberCount } from '../../core/protocol/watch.js'
+import type { Stamp } from '../../core/versions/object.js'
 import type { Timing } from './event-queue.js'
 
 const repeatAfterMs: Millis = 1_000

@@ -2,7 +2,7 @@
 //
 // Invariant: data becomes text nodes and numbers, never markup.
 
-import { type LiveChart, openChart } from '../../charts/charts.js'
+import { type LiveChart, openChart } from '../charts/charts.js'
 import type { Panel, Sample, Table } from '../source.js'
 import { dot, drawCopies } from './copies.js'
 import { openKeys } from './keys.js'

@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib'
 import { Reader, Writer } from '../../base/bytes.js'
 import type { Incarnation, Millis, Partition } from '../../base/units.js'
-import type { Signature } from '../../merkle/tree.js'
+import type { Signature } from '../../core/merkle/tree.js'
 import type { RowKey } from '../../storage/store.js'
 
 export const never: Millis = Number.POSITIVE_INFINITY

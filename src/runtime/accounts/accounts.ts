@@ -7,14 +7,14 @@
 import { latin1Slice } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { EntryPlace } from '../../buffer/live-entries.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
-import { type Signature, signAt } from '../../merkle/tree.js'
-import { hintByte } from '../../protocol/hint.js'
-import { type AccountsFetched, type FetchAccounts, unknownKeys } from '../../protocol/key-list.js'
+import { type Signature, signAt } from '../../core/merkle/tree.js'
+import { hintByte } from '../../core/protocol/hint.js'
+import { type AccountsFetched, type FetchAccounts, unknownKeys } from '../../core/protocol/key-list.js'
+import { isMortal, isMortalAt, type Located, modeAt } from '../../core/versions/encoded-object.js'
+import { endOf } from '../../core/versions/lifetime.js'
+import type { EntryPlace } from '../../storage/buffer/live-entries.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import type { Write } from '../../storage/store.js'
-import { isMortal, isMortalAt, type Located, modeAt } from '../../versions/encoded-object.js'
-import { endOf } from '../../versions/lifetime.js'
 import type { VolatileKeys } from '../background/volatile-keys.js'
 import {
   Account,
@@ -457,7 +457,7 @@ function startsAt(bytes: Uint8Array, start: number, prefix: string): boolean {
   return true
 }
 
-// Answers a gateway that counts a bucket (protocol/key-list.ts).
+// Answers a gateway that counts a bucket (core/protocol/key-list.ts).
 
 /** `isServing`: the node lacks no write of the partition. */
 export function tellAccounts(

@@ -5,8 +5,8 @@
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
-import { vnodeAddress } from '../../protocol/address.js'
-import type { RowsRead } from '../../protocol/pages.js'
+import { vnodeAddress } from '../../core/protocol/address.js'
+import type { RowsRead } from '../../core/protocol/pages.js'
 import type { Walks } from '../background/walks.js'
 import type { Warming } from '../background/warming.js'
 import type { HostPorts } from '../ports.js'

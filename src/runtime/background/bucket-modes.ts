@@ -7,14 +7,14 @@
 import { onlyMalformed } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
-import { hashOf, type Ring } from '../../ring/ring.js'
+import { hashOf, type Ring } from '../../core/ring/ring.js'
+import { latestOf } from '../../core/versions/merge.js'
+import { conflictsOf } from '../../core/versions/mode.js'
+import type { Conflicts, Stamp } from '../../core/versions/object.js'
+import { decodeObject } from '../../core/versions/object-codec.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { keyOfRow, objectRow, partitionBounds, partitionOfRow } from '../../storage/row-keys.js'
 import type { RowKey, Store } from '../../storage/store.js'
-import { latestOf } from '../../versions/merge.js'
-import { conflictsOf } from '../../versions/mode.js'
-import type { Conflicts, Stamp } from '../../versions/object.js'
-import { decodeObject } from '../../versions/object-codec.js'
 
 export interface BucketMode {
   readonly bucket: string

@@ -7,7 +7,7 @@
 
 import { HashList, unique } from '../../base/hash-list.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
 /** Steps of `ObjectBuffer.findKeys` in one turn: about a millisecond. */
 const stepsPerTurn = 64

@@ -6,9 +6,9 @@
 
 import { HashList, unique } from '../../base/hash-list.js'
 import type { Key, NodeId, Partition } from '../../base/units.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
-import { hintByte, isHintKey, ownerOfHint } from '../../protocol/hint.js'
-import { modeAt } from '../../versions/encoded-object.js'
+import { hintByte, isHintKey, ownerOfHint } from '../../core/protocol/hint.js'
+import { modeAt } from '../../core/versions/encoded-object.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
 /** Hashes of a list before it is looked through for the first time. */
 const dueMin = 64

@@ -9,9 +9,9 @@ import { copyBytes } from '../../base/bytes.js'
 import { HashList } from '../../base/hash-list.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { Envelope } from '../../protocol/envelope.js'
-import { isHintKey, keyOfHint } from '../../protocol/hint.js'
-import type { ReplicaSum, RowsRead, WalkedRow } from '../../protocol/pages.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import { isHintKey, keyOfHint } from '../../core/protocol/hint.js'
+import type { ReplicaSum, RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import { hintBounds, hintKeyOfRow, keyOfRow, objectRow } from '../../storage/row-keys.js'
 import type { Row, RowKey } from '../../storage/store.js'
 import { isDamage } from '../../storage/store.js'
@@ -348,7 +348,7 @@ function nextPartition(partition: Partition): string {
   return String.fromCharCode(next >>> 8, next & 0xff)
 }
 
-// The sums by which replicas vouch for each other's pages (protocol/pages.ts).
+// The sums by which replicas vouch for each other's pages (core/protocol/pages.ts).
 
 /** Of the objects that this node holds of a partition, as replica of a bucket with this n. */
 export function replicaSum(

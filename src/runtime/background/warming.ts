@@ -9,10 +9,10 @@
 // its own may evict all the time: that concerns only the rows of such buckets.
 
 import type { Key, Millis } from '../../base/units.js'
-import { keyOfHint } from '../../protocol/hint.js'
+import { keyOfHint } from '../../core/protocol/hint.js'
+import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { type Bounds, hintKeyOfRow, isObjectRow, keyOfRow } from '../../storage/row-keys.js'
 import type { Row, RowKey } from '../../storage/store.js'
-import { hasValidChecksum } from '../../versions/object-codec.js'
 import type { Journal } from '../commit/journal.js'
 import type { HostPorts, HostStorage } from '../ports.js'
 import type { Admission } from './admission.js'

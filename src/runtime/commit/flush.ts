@@ -11,7 +11,7 @@
 // Invariant: a flush visits every object that was unflushed when it began, and the log is deleted only after it has ended.
 
 import type { Millis } from '../../base/units.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
 /** From one flush to the next. A longer interval keeps more of the log, and saves more rows. */
 const flushEveryMs = 10_000

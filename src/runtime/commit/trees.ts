@@ -20,7 +20,8 @@ import {
   sign,
   signAt,
   VersionTree,
-} from '../../merkle/tree.js'
+} from '../../core/merkle/tree.js'
+import { type Located, type Mode, modeAt, modeOf } from '../../core/versions/encoded-object.js'
 import type { RowKey, Write } from '../../storage/store.js'
 import {
   changesRow,
@@ -32,7 +33,6 @@ import {
   treeMarkerRow,
   unsoundRow,
 } from '../../storage/tree-rows.js'
-import { type Located, type Mode, modeAt, modeOf } from '../../versions/encoded-object.js'
 
 /** Logged changes that start a checkpoint. A start reads them, 14 bytes each. */
 const changesMax = 128 * 1024

@@ -6,13 +6,13 @@
 // the rows that the store holds after the last batch. The other partitions are recounted (row-census.ts).
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
-import { type Signature, sign } from '../../merkle/tree.js'
+import { type Signature, sign } from '../../core/merkle/tree.js'
+import { isMortal, isMortalAt, type Located } from '../../core/versions/encoded-object.js'
+import { endOf } from '../../core/versions/lifetime.js'
+import type { Stamp } from '../../core/versions/object.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import type { HashedKey } from '../../storage/derived-rows.js'
 import type { Write } from '../../storage/store.js'
-import { isMortal, isMortalAt, type Located } from '../../versions/encoded-object.js'
-import { endOf } from '../../versions/lifetime.js'
-import type { Stamp } from '../../versions/object.js'
 import { gone, never } from '../accounts/account.js'
 import { type Counted, Coverage } from '../accounts/coverage.js'
 import type { Flushed } from '../commit/trees.js'

@@ -6,10 +6,10 @@
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
+import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { expiryBounds } from '../../storage/derived-rows.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
 import type { Row, RowKey, Store } from '../../storage/store.js'
-import { hasValidChecksum } from '../../versions/object-codec.js'
 import type { Admission } from '../background/admission.js'
 import type { HostPorts } from '../ports.js'
 import type { DerivedRows } from './derived-rows.js'

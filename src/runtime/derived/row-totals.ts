@@ -6,7 +6,7 @@
 // release maintains those trees, so a start detects totals that an earlier release has left behind.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { Signature } from '../../merkle/tree.js'
+import type { Signature } from '../../core/merkle/tree.js'
 import { prefixOfTotalsRow, totalsRow } from '../../storage/derived-rows.js'
 import { partitionOfRow } from '../../storage/row-keys.js'
 import type { RowKey, Write } from '../../storage/store.js'

@@ -1,17 +1,17 @@
-// Answers a gateway that asks for a page or a count of a range (protocol/range.ts). A request that reaches a
+// Answers a gateway that asks for a page or a count of a range (core/protocol/range.ts). A request that reaches a
 // part of a list that is not in memory waits until those rows are loaded, and then starts over.
 //
 // Invariant: an answer is computed from memory in one step, so it shows the list as it was at one instant.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { Bounds } from '../../order/pages.js'
-import type { Gap } from '../../order/sorted-list.js'
-import type { Slots } from '../../order/tally.js'
-import { listOf } from '../../protocol/key-list.js'
-import type { EntriesFailed, EntriesFetched, EntriesWanted } from '../../protocol/range.js'
-import { preferenceList } from '../../ring/preference.js'
-import { hashOf, partitionOf, type Ring } from '../../ring/ring.js'
+import type { Bounds } from '../../core/indexing/pages.js'
+import type { Gap } from '../../core/indexing/sorted-list.js'
+import type { Slots } from '../../core/indexing/tally.js'
+import { listOf } from '../../core/protocol/key-list.js'
+import type { EntriesFailed, EntriesFetched, EntriesWanted } from '../../core/protocol/range.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { entryBounds, entryOfRow } from '../../storage/list-rows.js'
 import { isDamage, type Row } from '../../storage/store.js'
 import type { HostPorts, HostStorage } from '../ports.js'

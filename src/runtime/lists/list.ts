@@ -8,13 +8,13 @@
 // partitions that were built. For a key with a pending change, memory holds its entry and its row is ignored.
 
 import type { Key, Millis } from '../../base/units.js'
-import type { Bounds } from '../../order/pages.js'
-import { entryBytes, SortedList } from '../../order/sorted-list.js'
-import { type Field, fieldOf, keyAt, keyEntry, objectEntry } from '../../order/terms.js'
+import type { Bounds } from '../../core/indexing/pages.js'
+import { entryBytes, SortedList } from '../../core/indexing/sorted-list.js'
+import { type Field, fieldOf, keyAt, keyEntry, objectEntry } from '../../core/indexing/terms.js'
+import { type Located, modeAt } from '../../core/versions/encoded-object.js'
+import { endOf } from '../../core/versions/lifetime.js'
 import { entryDeletion, entryOfRow, entryWrite, type ListHeader, listRow } from '../../storage/list-rows.js'
 import type { Row, RowKey, Write } from '../../storage/store.js'
-import { type Located, modeAt } from '../../versions/encoded-object.js'
-import { endOf } from '../../versions/lifetime.js'
 
 /** The end of a deleted or absent object. */
 const gone: Millis = Number.NEGATIVE_INFINITY

@@ -5,11 +5,11 @@
 // wrote to the store last, or whether the store has lost rows.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import { sign } from '../../merkle/tree.js'
+import { sign } from '../../core/merkle/tree.js'
+import { endOf } from '../../core/versions/lifetime.js'
+import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { recentBounds, totalsBounds } from '../../storage/derived-rows.js'
 import type { Row, Store } from '../../storage/store.js'
-import { endOf } from '../../versions/lifetime.js'
-import { hasValidChecksum } from '../../versions/object-codec.js'
 import { BucketAccounts, gone, type RowAccounts } from '../accounts/account.js'
 import type { Trees } from '../commit/trees.js'
 import type { DerivedRows } from '../derived/derived-rows.js'

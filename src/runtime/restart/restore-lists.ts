@@ -8,9 +8,11 @@
 
 import { latin1Slice, onlyMalformed, viewOf } from '../../base/bytes.js'
 import type { Incarnation, Key } from '../../base/units.js'
-import type { VisitEntry } from '../../buffer/live-entries.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
-import { partitionOf, type Ring } from '../../ring/ring.js'
+import { partitionOf, type Ring } from '../../core/ring/ring.js'
+import { modeAt } from '../../core/versions/encoded-object.js'
+import { hasValidChecksum } from '../../core/versions/object-codec.js'
+import type { VisitEntry } from '../../storage/buffer/live-entries.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import {
   allListRows,
   decodeHeader,
@@ -23,8 +25,6 @@ import type { Meta } from '../../storage/meta.js'
 import { objectRow } from '../../storage/row-keys.js'
 import type { Row, Store } from '../../storage/store.js'
 import { unsoundBounds } from '../../storage/tree-rows.js'
-import { modeAt } from '../../versions/encoded-object.js'
-import { hasValidChecksum } from '../../versions/object-codec.js'
 import { List, locate } from '../lists/list.js'
 
 export interface ListSources {

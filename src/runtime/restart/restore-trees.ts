@@ -3,9 +3,10 @@
 
 import { latin1Slice, Malformed, viewOf } from '../../base/bytes.js'
 import type { Key, Partition } from '../../base/units.js'
-import type { VisitEntry } from '../../buffer/live-entries.js'
-import type { ObjectBuffer } from '../../buffer/object-buffer.js'
-import { hintByte } from '../../protocol/hint.js'
+import { hintByte } from '../../core/protocol/hint.js'
+import { modeAt } from '../../core/versions/encoded-object.js'
+import type { VisitEntry } from '../../storage/buffer/live-entries.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { type Bounds, keyOfRow, objectRow, partitionBounds } from '../../storage/row-keys.js'
 import type { Row, RowKey, Store } from '../../storage/store.js'
 import {
@@ -17,7 +18,6 @@ import {
   treeBounds,
   treeMarkerRow,
 } from '../../storage/tree-rows.js'
-import { modeAt } from '../../versions/encoded-object.js'
 import type { Trees } from '../commit/trees.js'
 
 export interface TreeSources {

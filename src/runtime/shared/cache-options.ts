@@ -6,8 +6,8 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { hashKey } from '../../ring/hash.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
+import { hashKey } from '../../core/ring/hash.js'
 
 /** `keep`: 1 for 'process', 2 for 'restart'. `tier`: 1 when a thread has given one. */
 const fields = [

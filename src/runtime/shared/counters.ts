@@ -8,9 +8,9 @@
 // Invariant: only its thread writes a row, with plain stores. So counting costs one addition, and no count is lost.
 
 import type { Outcome } from '../../base/errors.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { threadsMax } from '../../protocol/address.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
+import { threadsMax } from '../../core/protocol/address.js'
 
 // The buckets of a histogram of latencies: four for each doubling, from a quarter of a microsecond to 16 seconds. So a percentile is
 // wrong by a quarter at most, mostly by much less, and a histogram is a short row of counters that can be added up over threads.

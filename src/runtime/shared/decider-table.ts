@@ -12,9 +12,9 @@ import {
   type SettledTerm,
   stampIn,
 } from '../../actors/deciders.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis, Partition } from '../../base/units.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
-import type { Stamp } from '../../versions/object.js'
+import type { Stamp } from '../../core/versions/object.js'
 
 /** A cache line for each word: partitions have different deciders. */
 const wordBytes = 64

@@ -6,9 +6,9 @@
 // Invariant: a thread takes a number first, and then writes that line alone. Readers skip a line without its number, which is being written.
 
 import { latin1Slice, latin1Write } from '../../base/bytes.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { threadName } from '../../protocol/address.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
+import { threadName } from '../../core/protocol/address.js'
 
 const linesMax = 1_000
 const lineBytes = 256

@@ -7,10 +7,10 @@
 import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { bucketOf, generationOfPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
+import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'
 import type { Key } from '../../base/units.js'
-import { isHintKey } from '../../protocol/hint.js'
-import { createSharedMemory, loadWord } from '../../system/shared-memory.js'
-import type { Stamp } from '../../versions/object.js'
+import { isHintKey } from '../../core/protocol/hint.js'
+import type { Stamp } from '../../core/versions/object.js'
 
 const changesWord = 0
 

@@ -5,9 +5,9 @@
 // Invariant: numbers in slots only grow. Names that share a slot are invalidated together: too much, never too little.
 
 import { float64At } from '../../base/bytes.js'
+import { createSharedMemory, loadWord, takeOverMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
-import { hashKey } from '../../ring/hash.js'
-import { createSharedMemory, loadWord, takeOverMemory } from '../../system/shared-memory.js'
+import { hashKey } from '../../core/ring/hash.js'
 
 export type How = 'stale' | 'gone'
 

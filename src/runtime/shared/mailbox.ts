@@ -8,7 +8,7 @@
 // either has ended (the fence). See docs/internals/threads.md.
 
 import { assert } from '../../base/assert.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
 
 const headerBytes = 256
 export const tailWord = 0

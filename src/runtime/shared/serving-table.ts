@@ -8,8 +8,8 @@
 // and cleared after the owner has the write.
 
 import { limits } from '../../base/limits.js'
+import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'
 import type { NodeId, Partition } from '../../base/units.js'
-import { createSharedMemory, loadWord } from '../../system/shared-memory.js'
 
 const epochWord = 0
 const changesWord = 1

@@ -7,9 +7,9 @@
 // When the process of the nodes has ended, the next one fills the table with the greatest numbers (lives-file.ts): no thread is alive then.
 
 import { limits } from '../../base/limits.js'
+import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { threadsMax } from '../../protocol/address.js'
-import { createSharedMemory, loadWord } from '../../system/shared-memory.js'
+import { threadsMax } from '../../core/protocol/address.js'
 import { type CounterName, Counters } from './counters.js'
 
 export type ThreadState = 'none' | 'starting' | 'up' | 'slow' | 'draining' | 'dead' | 'failed' | 'full'

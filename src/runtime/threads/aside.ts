@@ -7,8 +7,8 @@
 
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
+import { loadPackage } from '../../base/system/load-package.js'
 import { findProgram } from '../../program.js'
-import { loadPackage } from '../../system/load-package.js'
 import type { MessagePort } from './rendezvous.js'
 import { threadFlags } from './thread-flags.js'
 

@@ -4,9 +4,9 @@
 
 import * as timers from 'node:timers'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
+import { runtime } from '../../base/system/node-process.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
-import { runtime } from '../../system/node-process.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
 
 const { hrtime } = process
 

@@ -10,11 +10,11 @@
 // processes are woken through a pipe (wake-pipe.ts).
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { createSharedMemory, describeMemory, isOpenedMemory } from '../../base/system/shared-memory.js'
+import { listenForWakes, PipeWriters } from '../../base/system/wake-pipe.js'
+import { wakeWaiters, whenWoken } from '../../base/system/waking.js'
 import type { Millis } from '../../base/units.js'
-import { threadsMax } from '../../protocol/address.js'
-import { createSharedMemory, describeMemory, isOpenedMemory } from '../../system/shared-memory.js'
-import { listenForWakes, PipeWriters } from '../../system/wake-pipe.js'
-import { wakeWaiters, whenWoken } from '../../system/waking.js'
+import { threadsMax } from '../../core/protocol/address.js'
 import { clearInterval, now, setInterval } from './clock.js'
 import type { Exchange } from './exchange.js'
 

@@ -3,7 +3,7 @@
 // unflushed. Nodes on one disk do this one after the other, so that the others answer meanwhile.
 
 import type { Millis, NodeId, Partition } from '../../base/units.js'
-import type { RingJson } from '../../ring/ring.js'
+import type { RingJson } from '../../core/ring/ring.js'
 import { hasDiskSpace } from '../../storage/directories.js'
 import type { HostPorts } from '../ports.js'
 import type { StatusTable, ThreadState } from '../shared/status-table.js'

@@ -11,11 +11,11 @@
 
 import { onAbort } from '../../base/abort.js'
 import { limits } from '../../base/limits.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
+import { prepareWaits, SharedWaits, waitWords } from '../../base/system/shared-waits.js'
+import { blockUntilWoken } from '../../base/system/waking.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { threadsMax } from '../../protocol/address.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
-import { prepareWaits, SharedWaits, waitWords } from '../../system/shared-waits.js'
-import { blockUntilWoken } from '../../system/waking.js'
+import { threadsMax } from '../../core/protocol/address.js'
 import { clearTimeout, now, setTimeout } from './clock.js'
 
 const slotsPerSet = 16

@@ -4,7 +4,7 @@
 
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { Envelope } from '../../protocol/envelope.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Host } from '../host.js'
 import { clearTimeout, now, queueMicrotask, setImmediate, setTimeout } from './clock.js'
 import { Bell } from './doorbell.js'

@@ -3,7 +3,7 @@
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
 import type { Piscina } from 'piscina'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { Ring } from '../../ring/ring.js'
+import type { Ring } from '../../core/ring/ring.js'
 import { type RemoteControl, type StartReport, wrapControl } from './control.js'
 import { createNativeGate, NativeGate } from './native-gate.js'
 import type { Experiment } from './node-task.js'

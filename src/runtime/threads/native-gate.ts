@@ -9,10 +9,10 @@
 // Invariant: once `shut` has resolved, the thread is in no native call and no walk, and blocks before the next one. Outside of
 // native calls a thread may be ended at any instruction.
 
+import { nodeProcess } from '../../base/system/node-process.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
+import { blockUntilWoken } from '../../base/system/waking.js'
 import type { NativeGuard } from '../../storage/rocksdb/binding.js'
-import { nodeProcess } from '../../system/node-process.js'
-import { createSharedMemory } from '../../system/shared-memory.js'
-import { blockUntilWoken } from '../../system/waking.js'
 import { now, setTimeout } from './clock.js'
 
 const inside = 1

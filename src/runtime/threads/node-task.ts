@@ -2,11 +2,11 @@
 
 import type { MessagePort } from 'node:worker_threads'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { RingJson } from '../../ring/ring.js'
+import type { RingJson } from '../../core/ring/ring.js'
 import type { Fault } from '../../storage/faulty-store.js'
 import type { SharedState } from './shared-state.js'
 
-/** What measurements change in the nodes of a cluster (src/paper). Applications cannot. */
+/** What measurements change in the nodes of a cluster (src/lab/paper). Applications cannot. */
 export interface Experiment {
   /** Faults of every disk, such as delays. */
   readonly disk?: readonly Fault[]

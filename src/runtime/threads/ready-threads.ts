@@ -5,9 +5,9 @@
 
 import { getEnvironmentData, setEnvironmentData, type Worker } from 'node:worker_threads'
 import type { Piscina } from 'piscina'
+import { loadPackage } from '../../base/system/load-package.js'
+import { availableBytes } from '../../base/system/machine-memory.js'
 import { findProgram, nodeProgram } from '../../program.js'
-import { loadPackage } from '../../system/load-package.js'
-import { availableBytes } from '../../system/machine-memory.js'
 import { threadFlags } from './thread-flags.js'
 
 const heapMiBMax = 1_024
@@ -79,7 +79,7 @@ export async function endReadyThreads(): Promise<void> {
   await Promise.all(left.map(({ pool }) => pool.destroy()))
 }
 
-// Where the threads of this process find the code that V8 has made of their program in earlier processes (src/system/kept-code.ts). Node
+// Where the threads of this process find the code that V8 has made of their program in earlier processes (src/base/system/kept-code.ts). Node
 // hands the path to each new thread.
 
 const name = 'ringspun code'

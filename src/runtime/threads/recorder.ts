@@ -1,16 +1,16 @@
-// Notes the messages for some keys that a thread sends and receives, for requests that are explained (protocol/explain.ts).
+// Notes the messages for some keys that a thread sends and receives, for requests that are explained (core/protocol/explain.ts).
 //
 // Invariant: without a recording no line of this runs. It takes the place of two methods of the transport meanwhile, and gives it back.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
-import type { Address } from '../../protocol/address.js'
-import { describeMessage, nameOf } from '../../protocol/describe.js'
-import type { Envelope, Message } from '../../protocol/envelope.js'
-import type { Explain, Step, Version } from '../../protocol/explain.js'
-import type { StoredObject } from '../../versions/object.js'
-import { decodeObject } from '../../versions/object-codec.js'
-import { stampMillis } from '../../versions/stamp.js'
+import type { Address } from '../../core/protocol/address.js'
+import { describeMessage, nameOf } from '../../core/protocol/describe.js'
+import type { Envelope, Message } from '../../core/protocol/envelope.js'
+import type { Explain, Step, Version } from '../../core/protocol/explain.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { decodeObject } from '../../core/versions/object-codec.js'
+import { stampMillis } from '../../core/versions/stamp.js'
 import { now } from './clock.js'
 import type { Transport } from './transport.js'
 

@@ -8,8 +8,8 @@ import type { MessagePort } from 'node:worker_threads'
 // As a namespace: Node 22.0 to 22.4 lacks one of these exports, and an import by name would fail to load the whole library.
 import * as workers from 'node:worker_threads'
 import { RingspunError } from '../../base/errors.js'
+import { nodeProcess, runtime } from '../../base/system/node-process.js'
 import type { Millis } from '../../base/units.js'
-import { nodeProcess, runtime } from '../../system/node-process.js'
 import { clearInterval, queueMicrotask, setInterval } from './clock.js'
 
 export type { MessagePort }

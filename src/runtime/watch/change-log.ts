@@ -6,14 +6,14 @@
 import { latin1Slice, Writer } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
-import type { EntryPlace } from '../../buffer/live-entries.js'
-import { type Signature, signAt } from '../../merkle/tree.js'
-import { type ToldChange, writeChange, writeCopy } from '../../protocol/changes-codec.js'
-import { isHintKey, keyOfHint, ownerOfHint } from '../../protocol/hint.js'
-import type { Changes, Follow } from '../../protocol/watch.js'
-import { latestStamp, modeOf } from '../../versions/encoded-object.js'
-import { endOf } from '../../versions/lifetime.js'
-import { stampMillis } from '../../versions/stamp.js'
+import { type Signature, signAt } from '../../core/merkle/tree.js'
+import { type ToldChange, writeChange, writeCopy } from '../../core/protocol/changes-codec.js'
+import { isHintKey, keyOfHint, ownerOfHint } from '../../core/protocol/hint.js'
+import type { Changes, Follow } from '../../core/protocol/watch.js'
+import { latestStamp, modeOf } from '../../core/versions/encoded-object.js'
+import { endOf } from '../../core/versions/lifetime.js'
+import { stampMillis } from '../../core/versions/stamp.js'
+import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 
 /** The end of an object without a value. Given to `endOf`, it makes tombstones end at once. */
 const gone: Millis = Number.NEGATIVE_INFINITY

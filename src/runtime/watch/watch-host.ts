@@ -1,11 +1,16 @@
-// The part of a node's host that tells clients what they follow: changes of buckets, and messages of channels (protocol/watch.ts).
+// The part of a node's host that tells clients what they follow: changes of buckets, and messages of channels (core/protocol/watch.ts).
 // Without such clients it costs a turn one look at a field.
 
 import { globMatches } from '../../base/glob.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { type Address, singleAddress } from '../../protocol/address.js'
-import { type Envelope, type Message, PlainEnvelope, type WatchMessage } from '../../protocol/envelope.js'
-import type { CountSubscribers, Follow, Publish, SubscribersCounted } from '../../protocol/watch.js'
+import { type Address, singleAddress } from '../../core/protocol/address.js'
+import {
+  type Envelope,
+  type Message,
+  PlainEnvelope,
+  type WatchMessage,
+} from '../../core/protocol/envelope.js'
+import type { CountSubscribers, Follow, Publish, SubscribersCounted } from '../../core/protocol/watch.js'
 import type { HostTurn } from '../turn.js'
 import { ChangeLog } from './change-log.js'
 

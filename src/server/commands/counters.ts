@@ -2,7 +2,7 @@
 // changed is a counter, whose additions all count. The others write text, of which the last write stays.
 
 import { RingspunError } from '../../base/errors.js'
-import { type Operation, operation, type Result } from '../../types/operation.js'
+import { type Operation, operation, type Result } from '../../core/crdt/operation.js'
 import type { Reply } from '../resp/reply.js'
 import { integer, largeInteger, namedOptions } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'

@@ -2,11 +2,11 @@
 // additions count. The hash is stored as one value, so each change writes it whole.
 
 import { globMatches } from '../../base/glob.js'
-import type { Field } from '../../types/map.js'
-import { codecs, integerOf } from '../../types/numbers.js'
-import { operation } from '../../types/operation.js'
-import { fieldOf, fieldsOf, namesOf } from '../../types/read.js'
-import { dataTypes } from '../../types/typed-value.js'
+import type { Field } from '../../core/crdt/map.js'
+import { codecs, integerOf } from '../../core/crdt/numbers.js'
+import { operation } from '../../core/crdt/operation.js'
+import { fieldOf, fieldsOf, namesOf } from '../../core/crdt/read.js'
+import { dataTypes } from '../../core/crdt/typed-value.js'
 import { map, ok, type Reply } from '../resp/reply.js'
 import { largeInteger, word } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'

@@ -2,9 +2,9 @@
 // read them at different moments.
 
 import { globMatches } from '../../base/glob.js'
-import { operation } from '../../types/operation.js'
-import { hasName, namesOf } from '../../types/read.js'
-import { dataTypes } from '../../types/typed-value.js'
+import { operation } from '../../core/crdt/operation.js'
+import { hasName, namesOf } from '../../core/crdt/read.js'
+import { dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
 import { integer, word } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'

@@ -6,8 +6,8 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
+import { runtime } from '../../base/system/node-process.js'
 import { storeBinary } from '../../program.js'
-import { runtime } from '../../system/node-process.js'
 
 export interface WriteBatch {
   tryPut(key: Uint8Array, value: Uint8Array): void

@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest'
 import { bullmq } from '../../../src/adapters/bullmq.js'
-import { seeds } from '../../runs.js'
+import { seeds } from '../../support/runs.js'
 import { simulate } from './simulation.js'
 
 /** These seeds once failed. races.test.ts holds their interleavings, which a change of the backend can shift. */

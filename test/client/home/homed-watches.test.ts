@@ -5,9 +5,9 @@ import { Writer } from '../../../src/base/bytes.js'
 import type { Key } from '../../../src/base/units.js'
 import { HomedWatches } from '../../../src/client/home/local-copies.js'
 import { ClientEvents, type ClientEventsPorts } from '../../../src/client/watch/client-events.js'
-import { singleAddress } from '../../../src/protocol/address.js'
-import { writeCopy } from '../../../src/protocol/changes-codec.js'
-import { type Envelope, type Message, PlainEnvelope } from '../../../src/protocol/envelope.js'
+import { singleAddress } from '../../../src/core/protocol/address.js'
+import { writeCopy } from '../../../src/core/protocol/changes-codec.js'
+import { type Envelope, type Message, PlainEnvelope } from '../../../src/core/protocol/envelope.js'
 import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
 
 const thread = 200

@@ -1,9 +1,9 @@
 // Hosts that share buckets by one home in the memory of the test. Each is a cluster with a data directory of its own.
 
 import { type Bucket, Cluster, type ClusterOptions, type HomeSettings } from '../../../dist/index.js'
-import { SimulatedHome } from '../../../dist/sim/home/simulated-home.js'
-import { atEndOfFile, folderOfFile } from '../../end-of-file.js'
-import { quick, until } from '../../threads/cluster-helpers.js'
+import { SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
+import { quick, until } from '../../runtime/threads/cluster-helpers.js'
+import { atEndOfFile, folderOfFile } from '../../support/end-of-file.js'
 
 const clock = {
   now: () => performance.now(),

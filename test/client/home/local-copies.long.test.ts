@@ -3,9 +3,9 @@
 import { describe, expect, test, vi } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
 import { ClusterCopies } from '../../../dist/client/home/local-copies.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
 import type { BucketOptions, ClusterOptions } from '../../../dist/index.js'
-import type { StoredObject } from '../../../dist/versions/object.js'
-import { all, openCluster, temporary, until } from '../../threads/cluster-helpers.js'
+import { all, openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { expectRefused } from '../helpers.js'
 
 interface Host {

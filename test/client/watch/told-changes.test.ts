@@ -4,8 +4,8 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
 import { type Change, ToldChanges } from '../../../src/client/watch/follower.js'
-import type { ToldChange } from '../../../src/protocol/changes-codec.js'
-import { runs } from '../../runs.js'
+import type { ToldChange } from '../../../src/core/protocol/changes-codec.js'
+import { runs } from '../../support/runs.js'
 
 const key = 'b\0k' as Key
 

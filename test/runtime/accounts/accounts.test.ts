@@ -4,14 +4,14 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import type { Key } from '../../../src/base/units.js'
-import { createRing, hashOf, partitionOf } from '../../../src/ring/ring.js'
+import { createRing, hashOf, partitionOf } from '../../../src/core/ring/ring.js'
+import { endOf } from '../../../src/core/versions/lifetime.js'
+import { withMode } from '../../../src/core/versions/mode.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
 import { decodeAccounts } from '../../../src/runtime/accounts/account.js'
 import { Accounts } from '../../../src/runtime/accounts/accounts.js'
 import { Host } from '../../../src/runtime/host.js'
 import type { HostTurn } from '../../../src/runtime/turn.js'
-import { endOf } from '../../../src/versions/lifetime.js'
-import { withMode } from '../../../src/versions/mode.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
 import { handDriven } from '../hand-driven.js'
 
 const partitions = 16

@@ -3,14 +3,14 @@
 import { describe, expect, it } from 'vitest'
 import { bucketPrefix } from '../../../src/base/internal-key.js'
 import type { Key, Millis } from '../../../src/base/units.js'
-import type { ObjectBuffer } from '../../../src/buffer/object-buffer.js'
-import { hashKey } from '../../../src/ring/hash.js'
+import { hashKey } from '../../../src/core/ring/hash.js'
 import type { Accounts } from '../../../src/runtime/accounts/accounts.js'
 import { Admission } from '../../../src/runtime/background/admission.js'
 import { Drops } from '../../../src/runtime/background/drops.js'
 import type { Journal } from '../../../src/runtime/commit/journal.js'
 import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
 import type { HostTurn } from '../../../src/runtime/turn.js'
+import type { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { handDriven } from '../hand-driven.js'
 
 /** A node with keys of a bucket that is cleared now. */

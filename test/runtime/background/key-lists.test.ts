@@ -4,12 +4,12 @@
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
-import { keysIn } from '../../../src/protocol/key-list.js'
-import type { ListedForm, RowsRead } from '../../../src/protocol/pages.js'
+import { keysIn } from '../../../src/core/protocol/key-list.js'
+import type { ListedForm, RowsRead } from '../../../src/core/protocol/pages.js'
+import { withMode } from '../../../src/core/versions/mode.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
 import { KeyLists, type KeysWanted } from '../../../src/runtime/background/key-lists.js'
-import { withMode } from '../../../src/versions/mode.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
-import { runs } from '../../runs.js'
+import { runs } from '../../support/runs.js'
 import { handDriven } from '../hand-driven.js'
 
 const wall = 1_000_000

@@ -4,7 +4,7 @@
 import { crc32 } from 'node:zlib'
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Key, NodeId } from '../../../src/base/units.js'
-import { hintKey } from '../../../src/protocol/hint.js'
+import { hintKey } from '../../../src/core/protocol/hint.js'
 import { Admission } from '../../../src/runtime/background/admission.js'
 import { Warming } from '../../../src/runtime/background/warming.js'
 import { Journal } from '../../../src/runtime/commit/journal.js'

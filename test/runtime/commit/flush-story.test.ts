@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import { seeds } from '../../runs.js'
+import { seeds } from '../../support/runs.js'
 import { type End, RedoStory } from '../restart/redo-story.js'
 
 const MiB = 1024 * 1024

@@ -3,9 +3,9 @@
 
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
-import { createObjectBuffer } from '../../../src/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/buffer/object-buffer.js'
 import { Flush } from '../../../src/runtime/commit/flush.js'
+import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 
 let memory: ObjectBuffer
 

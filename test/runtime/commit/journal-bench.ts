@@ -1,8 +1,8 @@
 // A journal on a store that answers on command, with names for its writes, records and released answers.
 
 import { expect } from 'vitest'
-import { singleAddress } from '../../../src/protocol/address.js'
-import type { Envelope } from '../../../src/protocol/envelope.js'
+import { singleAddress } from '../../../src/core/protocol/address.js'
+import type { Envelope } from '../../../src/core/protocol/envelope.js'
 import { Journal } from '../../../src/runtime/commit/journal.js'
 import { decodeMeta, type Meta, metaRow } from '../../../src/storage/meta.js'
 import { readRedo, redoBounds } from '../../../src/storage/redo-log/redo-record.js'

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { runs } from '../../runs.js'
+import { runs } from '../../support/runs.js'
 import { type End, RedoStory } from './redo-story.js'
 
 const names = ['a', 'b', 'c', 'd']

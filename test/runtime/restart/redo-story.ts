@@ -3,21 +3,21 @@
 // must survive each kind of end.
 
 import type { Key } from '../../../src/base/units.js'
-import { createObjectBuffer } from '../../../src/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/buffer/object-buffer.js'
-import { singleAddress } from '../../../src/protocol/address.js'
-import type { Envelope } from '../../../src/protocol/envelope.js'
+import { singleAddress } from '../../../src/core/protocol/address.js'
+import type { Envelope } from '../../../src/core/protocol/envelope.js'
+import { isVolatile, withMode } from '../../../src/core/versions/mode.js'
+import { decodeVerified, encodeObject } from '../../../src/core/versions/object-codec.js'
 import { Journal } from '../../../src/runtime/commit/journal.js'
 import { Trees } from '../../../src/runtime/commit/trees.js'
 import type { HostPorts } from '../../../src/runtime/ports.js'
 import { restoreRedo } from '../../../src/runtime/restart/recover.js'
+import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { createMemoryStore, type MemoryStore } from '../../../src/storage/memory-store.js'
 import { decodeMeta, type Meta, metaRow } from '../../../src/storage/meta.js'
 import { readRedo, redoBounds } from '../../../src/storage/redo-log/redo-record.js'
 import { objectRow } from '../../../src/storage/row-keys.js'
 import type { CommitLevel, Done, Row, Store } from '../../../src/storage/store.js'
-import { isVolatile, withMode } from '../../../src/versions/mode.js'
-import { decodeVerified, encodeObject } from '../../../src/versions/object-codec.js'
 import { handDriven, key } from '../hand-driven.js'
 
 /** `stored`: what the thread's death leaves; `os`: what the process's does; `disk`: what a power cut does. */

@@ -1,14 +1,14 @@
 // The store has lost rows, and the memory of the last life has not: every object that counts as flushed has a row again.
 
 import { expect, test } from 'vitest'
-import { createObjectBuffer } from '../../../src/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/buffer/object-buffer.js'
+import { withMode } from '../../../src/core/versions/mode.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
 import { rewriteRows } from '../../../src/runtime/restart/recover.js'
+import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { createMemoryStore } from '../../../src/storage/memory-store.js'
 import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
 import { objectRow } from '../../../src/storage/row-keys.js'
-import { withMode } from '../../../src/versions/mode.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
 import { key } from '../hand-driven.js'
 
 const objects = 3_000

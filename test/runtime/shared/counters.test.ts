@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { threadsMax } from '../../../src/protocol/address.js'
+import { threadsMax } from '../../../src/core/protocol/address.js'
 import {
   Counters,
   createCounters,
@@ -11,7 +11,7 @@ import {
   latencyLimit,
   latencyPercentile,
 } from '../../../src/runtime/shared/counters.js'
-import { runs } from '../../runs.js'
+import { runs } from '../../support/runs.js'
 
 test('counts of all threads are added up, and seen through another view', () => {
   const memory = createCounters()

@@ -4,9 +4,9 @@ import { describe, expect, test } from 'vitest'
 import { bucketOf, bucketPrefix, withoutGeneration } from '../../../src/base/internal-key.js'
 import { limits } from '../../../src/base/limits.js'
 import type { Key } from '../../../src/base/units.js'
-import { hintKey } from '../../../src/protocol/hint.js'
-import { KeyWords } from '../../../src/ring/hash.js'
-import { createRing, hashOf, packAndHash } from '../../../src/ring/ring.js'
+import { hintKey } from '../../../src/core/protocol/hint.js'
+import { KeyWords } from '../../../src/core/ring/hash.js'
+import { createRing, hashOf, packAndHash } from '../../../src/core/ring/ring.js'
 import { ClearedKeys, createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
 
 const keyOf = (bucket: string, generation: number, key: string) =>

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { createMailbox } from '../../../src/runtime/shared/mailbox.js'
 import { MailboxReader } from '../../../src/runtime/shared/mailbox-reader.js'
 import { MailboxWriter } from '../../../src/runtime/shared/mailbox-writer.js'
-import { runs } from '../../runs.js'
+import { runs } from '../../support/runs.js'
 import { MailboxModel, type Message } from './mailbox-model.js'
 
 type Step =

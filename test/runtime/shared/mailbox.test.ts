@@ -1,5 +1,5 @@
 // A mailbox in one thread: messages arrive in order, for any offset, size and moment of death of either end. Real
-// threads are in test/threads.
+// threads are in test/runtime/threads.
 
 import { describe, expect, test } from 'vitest'
 import { createMailbox } from '../../../src/runtime/shared/mailbox.js'

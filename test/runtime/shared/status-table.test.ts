@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
-import { threadsMax } from '../../../src/protocol/address.js'
+import { threadsMax } from '../../../src/core/protocol/address.js'
 import { createCounters } from '../../../src/runtime/shared/counters.js'
 import { createStatusTable, StatusTable, type ThreadState } from '../../../src/runtime/shared/status-table.js'
 

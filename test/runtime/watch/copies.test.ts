@@ -3,13 +3,13 @@
 import { expect, test } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
 import { type BucketWatch, BucketWatches, type KeyEvent } from '../../../src/client/watch/bucket-watches.js'
-import type { Changes } from '../../../src/protocol/watch.js'
+import type { Changes } from '../../../src/core/protocol/watch.js'
+import { withPlace } from '../../../src/core/versions/mode.js'
+import type { Stamp } from '../../../src/core/versions/object.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
+import { clockStamp } from '../../../src/core/versions/stamp.js'
 import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
 import { ChangeLog } from '../../../src/runtime/watch/change-log.js'
-import { withPlace } from '../../../src/versions/mode.js'
-import type { Stamp } from '../../../src/versions/object.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
-import { clockStamp } from '../../../src/versions/stamp.js'
 
 const wall = Date.UTC(2026, 0, 1)
 const hash = 7

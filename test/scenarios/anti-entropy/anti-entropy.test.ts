@@ -3,15 +3,14 @@
 
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
-import { vnodeAddress } from '../../../src/protocol/address.js'
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
+import { vnodeAddress } from '../../../src/core/protocol/address.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import { withMode } from '../../../src/core/versions/mode.js'
+import type { Conflicts, StoredObject } from '../../../src/core/versions/object.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { objectRow } from '../../../src/storage/row-keys.js'
-import { withMode } from '../../../src/versions/mode.js'
-import type { Conflicts, StoredObject } from '../../../src/versions/object.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
-import { runs, seeds } from '../../runs.js'
 import {
   copyAt,
   mustPut,
@@ -24,8 +23,9 @@ import {
   takeDown,
   untilFlushed,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { audit, expectTrueTrees } from '../../sim/trees.js'
+} from '../../lab/sim/helpers.js'
+import { audit, expectTrueTrees } from '../../lab/sim/trees.js'
+import { runs, seeds } from '../../support/runs.js'
 
 const keys = Array.from({ length: 200 }, (_, index) => `k${index}`)
 const looking = { repairs: false, deep: false } as const

@@ -2,10 +2,18 @@
 // whose mailbox is full.
 
 import { describe, expect, it } from 'vitest'
-import { singleAddress, supervisorThread, vnodeAddress } from '../../../src/protocol/address.js'
-import { runs } from '../../runs.js'
-import { answerOf, mustPut, nodeOf, separate, settle, startWorld, valuesAtEach } from '../../sim/helpers.js'
-import { audit } from '../../sim/trees.js'
+import { singleAddress, supervisorThread, vnodeAddress } from '../../../src/core/protocol/address.js'
+import {
+  answerOf,
+  mustPut,
+  nodeOf,
+  separate,
+  settle,
+  startWorld,
+  valuesAtEach,
+} from '../../lab/sim/helpers.js'
+import { audit } from '../../lab/sim/trees.js'
+import { runs } from '../../support/runs.js'
 
 const latest = 'last-write-wins' as const
 

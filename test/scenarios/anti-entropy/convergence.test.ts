@@ -3,9 +3,9 @@
 
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/sim/client.js'
-import { seeds } from '../../runs.js'
-import { copyAt, hasNoHints, preference, settle, startWorld } from '../../sim/helpers.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import { copyAt, hasNoHints, preference, settle, startWorld } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 it.each([3, 5])('%s nodes: threads die, one at a time, and nothing else happens', (nodes) => {
   const bad: string[] = []

@@ -1,8 +1,7 @@
 // A ring with so many partitions that each hash tree has one level only.
 
 import { expect, it } from 'vitest'
-import type { AuditAnswered } from '../../../src/protocol/sync.js'
-import { runs } from '../../runs.js'
+import type { AuditAnswered } from '../../../src/core/protocol/sync.js'
 import {
   answerOf,
   mustPut,
@@ -11,8 +10,9 @@ import {
   settle,
   startWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { expectTrueTrees } from '../../sim/trees.js'
+} from '../../lab/sim/helpers.js'
+import { expectTrueTrees } from '../../lab/sim/trees.js'
+import { runs } from '../../support/runs.js'
 
 it.each((['md5', 'halfsip'] as const).slice(0, runs(2)))(
   'replicas of 1,040 partitions are compared and mended (hash %s)',

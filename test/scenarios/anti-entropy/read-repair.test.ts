@@ -3,9 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { seeds } from '../../runs.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   copyAt,
   fetchFrom,
@@ -19,8 +18,9 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+} from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { seeds } from '../../support/runs.js'
 
 /** Counts the copies that are sent while `act` runs and shortly after. */
 function copiesSent(world: World, act: () => void): number {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Done, Store } from '../../../src/storage/store.js'
-import { mustGet, mustPut, settle, startWorld, untilFlushed } from '../../sim/helpers.js'
+import { mustGet, mustPut, settle, startWorld, untilFlushed } from '../../lab/sim/helpers.js'
 
 describe('a key that all replicas have', () => {
   it.each([1, 2, 3])('read 1,000 times with r = %i writes nothing to any disk', (r) => {

@@ -7,8 +7,8 @@ import type { LocalCluster } from '../../../dist/client/cluster.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Store } from '../../../dist/storage/store.js'
-import { hashOf, partitionOf } from '../../../src/ring/ring.js'
-import { openCluster, quick, statesSeen, temporary, until } from '../../threads/cluster-helpers.js'
+import { hashOf, partitionOf } from '../../../src/core/ring/ring.js'
+import { openCluster, quick, statesSeen, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const keys = Array.from({ length: 2_000 }, (_, i) => `k${i}`)
 

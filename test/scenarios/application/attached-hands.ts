@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { expect, onTestFinished } from 'vitest'
 import type { ClusterHandle, ClusterOptions } from '../../../dist/index.js'
-import { openCluster } from '../../threads/cluster-helpers.js'
+import { openCluster } from '../../runtime/threads/cluster-helpers.js'
 
 const script = new URL('./attached.mjs', import.meta.url)
 export const url = new URL('../../../dist/ringspun.js', import.meta.url).href

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
 import type { ClusterStatus } from '../../../dist/index.js'
 import { limits } from '../../../src/base/limits.js'
-import { openCluster, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { attachedHands, Hand, url } from './attached-hands.js'
 
 /** The numbers of the threads that are attached. */

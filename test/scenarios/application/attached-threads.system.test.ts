@@ -13,7 +13,7 @@ import {
   type ClusterHandle,
   type ClusterStatus,
 } from '../../../dist/index.js'
-import { openCluster, quick, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, quick, temporary } from '../../runtime/threads/cluster-helpers.js'
 import { attachedHands, Hand } from './attached-hands.js'
 
 test('three threads read and write the same keys, each over its own connection', async () => {

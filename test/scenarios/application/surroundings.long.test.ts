@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { memoryDefault, nodesDefault } from '../../../src/client/default-sizes.js'
 import { threadFlags } from '../../../src/runtime/threads/thread-flags.js'
-import { temporary } from '../../threads/cluster-helpers.js'
+import { temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const program = fileURLToPath(new URL('./surroundings.mjs', import.meta.url))
 const command = fileURLToPath(new URL('../../../dist/cli/main.cjs', import.meta.url))

@@ -4,9 +4,16 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openDataDirectory } from '../../../dist/storage/data-directory.js'
-import { some } from '../../runs.js'
+import {
+  all,
+  openCluster,
+  refusalOf,
+  temporary,
+  textOf,
+  until,
+} from '../../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../../storage/replace-file.js'
-import { all, openCluster, refusalOf, temporary, textOf, until } from '../../threads/cluster-helpers.js'
+import { some } from '../../support/runs.js'
 import { attachedHands, type Hand } from '../application/attached-hands.js'
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => [`k${i}`, i] as const)

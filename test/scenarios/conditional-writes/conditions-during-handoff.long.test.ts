@@ -5,9 +5,9 @@
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/sim/world.js'
-import { seeds } from '../../runs.js'
-import { setNetwork, startWorld } from '../../sim/helpers.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { setNetwork, startWorld } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 const everyMs = 10
 const racers = 4

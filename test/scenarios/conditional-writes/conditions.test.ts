@@ -3,11 +3,10 @@
 // deletion are part of the version: no crash and no repair brings back what has expired or was deleted.
 
 import { describe, expect, it } from 'vitest'
-import type { Put } from '../../../src/protocol/write.js'
-import type { SimRequest, SimWrite } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { contextOf, liveSiblings } from '../../../src/versions/read.js'
-import { seeds } from '../../runs.js'
+import type { Put } from '../../../src/core/protocol/write.js'
+import { contextOf, liveSiblings } from '../../../src/core/versions/read.js'
+import type { SimRequest, SimWrite } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   copyAt,
@@ -25,7 +24,8 @@ import {
   startWorld,
   takeDown,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 function liveTexts(world: World, key: string, r = 3): string[] {
   const { object } = mustGet(world, key, { r })

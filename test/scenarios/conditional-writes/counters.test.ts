@@ -2,12 +2,12 @@
 // once, and a put that the deciding node has missed is not lost.
 
 import { describe, expect, it } from 'vitest'
-import type { ClientMessage } from '../../../src/protocol/envelope.js'
-import type { PutAnswered } from '../../../src/protocol/write.js'
-import type { SimWrite } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { decodeResult, encodeOperation, operation } from '../../../src/types/operation.js'
-import { numberOfCounter } from '../../../src/types/read.js'
+import { decodeResult, encodeOperation, operation } from '../../../src/core/crdt/operation.js'
+import { numberOfCounter } from '../../../src/core/crdt/read.js'
+import type { ClientMessage } from '../../../src/core/protocol/envelope.js'
+import type { PutAnswered } from '../../../src/core/protocol/write.js'
+import type { SimWrite } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   keyLedBy,
@@ -17,7 +17,7 @@ import {
   separate,
   settle,
   startWorld,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 

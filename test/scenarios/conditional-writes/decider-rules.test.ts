@@ -6,16 +6,16 @@ import { inLogOrder, nodeIn, stampIn } from '../../../src/actors/deciders.js'
 import { crc32 } from '../../../src/base/crc.js'
 import { limits } from '../../../src/base/limits.js'
 import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress, supervisorThread, vnodeAddress } from '../../../src/protocol/address.js'
-import type { Envelope, Message } from '../../../src/protocol/envelope.js'
-import type { Fetched } from '../../../src/protocol/read.js'
-import { type PriorRead, type Put, type Replicate, readOperation } from '../../../src/protocol/write.js'
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { merge } from '../../../src/versions/merge.js'
-import type { StoredObject } from '../../../src/versions/object.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
+import { singleAddress, supervisorThread, vnodeAddress } from '../../../src/core/protocol/address.js'
+import type { Envelope, Message } from '../../../src/core/protocol/envelope.js'
+import type { Fetched } from '../../../src/core/protocol/read.js'
+import { type PriorRead, type Put, type Replicate, readOperation } from '../../../src/core/protocol/write.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import { merge } from '../../../src/core/versions/merge.js'
+import type { StoredObject } from '../../../src/core/versions/object.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   copyAt,
   drainHints,
@@ -32,7 +32,7 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 const key = 'k'
 const exact = { exact: true, conflicts: 'last-write-wins', w: 2, dw: 2, pw: 2, level: 'disk' } as const

@@ -2,10 +2,9 @@
 
 import { expect, it } from 'vitest'
 import { inLogOrder } from '../../../src/actors/deciders.js'
-import { FaultyDisk, noDiskFaults } from '../../../src/sim/disk.js'
-import { World } from '../../../src/sim/world.js'
+import { FaultyDisk, noDiskFaults } from '../../../src/lab/sim/disk.js'
+import { World } from '../../../src/lab/sim/world.js'
 import type { MemoryStore } from '../../../src/storage/memory-store.js'
-import { seeds } from '../../runs.js'
 import {
   answerOf,
   mustPut,
@@ -17,7 +16,8 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 const exact = { exact: true, conflicts: 'last-write-wins', w: 2, dw: 2, pw: 2, level: 'disk' } as const
 const absent = { ...exact, condition: 'absent', timeoutMs: 250 } as const

@@ -7,7 +7,7 @@ import { expect, onTestFinished } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
 import type { Bucket, GetResult } from '../../../dist/index.js'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { openCluster, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const url = new URL('../../../dist/ringspun.js', import.meta.url).href
 

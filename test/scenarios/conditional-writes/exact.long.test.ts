@@ -4,8 +4,8 @@
 import { Redis } from 'ioredis'
 import { expect, it, onTestFinished } from 'vitest'
 import { startRedisServer } from '../../../dist/server/redis-server.js'
-import { runs } from '../../runs.js'
-import { openCluster, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
+import { runs } from '../../support/runs.js'
 import { raceForLocks, sellStock } from './exact-threads.js'
 
 it('each lock has one winner, while nodes die, stall and are cut off', { timeout: 3_600_000 }, async () => {

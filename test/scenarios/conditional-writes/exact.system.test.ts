@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import { expectRefused, openSmall } from '../../client/helpers.js'
-import { openCluster, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 import { raceForLocks } from './exact-threads.js'
 
 it('a put or delete on condition that nothing was written since is refused after a change', async () => {

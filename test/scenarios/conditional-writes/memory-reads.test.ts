@@ -4,9 +4,9 @@
 import { describe, expect, it } from 'vitest'
 import { deciderWord, nodeIn, stampIn } from '../../../src/actors/deciders.js'
 import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import type { WorldOptions } from '../../../src/sim/world-options.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
 import {
   answerOf,
   copyAt,
@@ -17,7 +17,7 @@ import {
   separate,
   startWorld,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 const exact = { exact: true, conflicts: 'last-write-wins', w: 2, dw: 2, pw: 2, level: 'disk' } as const
 const read = { conflicts: 'last-write-wins', w: 2 } as const

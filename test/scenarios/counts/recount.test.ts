@@ -4,11 +4,10 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
-import { internalKey } from '../../../src/sim/client.js'
-import { wrongAccount } from '../../../src/sim/recount.js'
-import { World } from '../../../src/sim/world.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import { wrongAccount } from '../../../src/lab/sim/recount.js'
+import { World } from '../../../src/lab/sim/world.js'
 import type { Store } from '../../../src/storage/store.js'
-import { runs } from '../../runs.js'
 import {
   answerOf,
   keyLedBy,
@@ -21,8 +20,9 @@ import {
   startWorld,
   untilFlushed,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { dropDerivedRows } from '../../sim/store-meter.js'
+} from '../../lab/sim/helpers.js'
+import { dropDerivedRows } from '../../lab/sim/store-meter.js'
+import { runs } from '../../support/runs.js'
 
 function expectRight(world: World): void {
   for (const node of world.nodes.values()) expect(wrongAccount(node, world.ring)).toBeUndefined()

@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { internalKey, textsOf } from '../../../src/sim/client.js'
+import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
 import { objectRow } from '../../../src/storage/row-keys.js'
 import {
   get,
@@ -16,7 +16,7 @@ import {
   separate,
   startWorld,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 test.each([1, 2, 3, 4, 5, 6])('a read of these two replicas does not miss the write (seed %i)', (seed) => {
   const world = startWorld({ seed, nodes: 3, warms: false, antiEntropyEveryMs: 0 })

@@ -2,8 +2,8 @@
 // any damage as malformed. An object in an answer has a checksum of its own, which the reader checks.
 
 import { describe, expect, it } from 'vitest'
-import { setNetwork, settle, startWorld } from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+import { setNetwork, settle, startWorld } from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
 
 describe('a network that damages messages', () => {
   it.each([1, 2, 3, 4])(

@@ -2,7 +2,7 @@
 // that was changed on its way, before it stores anything: no replica has a trace of it.
 
 import { describe, expect, it } from 'vitest'
-import type { Put } from '../../../src/protocol/write.js'
+import type { Put } from '../../../src/core/protocol/write.js'
 import {
   answerOf,
   askVnode,
@@ -11,7 +11,7 @@ import {
   startLedWorld,
   startWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 describe('a put that is damaged on its way', () => {
   const damages: readonly (readonly [string, (put: Put) => Put])[] = [

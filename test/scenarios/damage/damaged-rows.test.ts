@@ -5,9 +5,9 @@
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { Writer } from '../../../src/base/bytes.js'
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { objectRow } from '../../../src/storage/row-keys.js'
 import {
   answerOf,
@@ -22,8 +22,8 @@ import {
   untilFlushed,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { audit } from '../../sim/trees.js'
+} from '../../lab/sim/helpers.js'
+import { audit } from '../../lab/sim/trees.js'
 
 type Write = (writer: Writer) => void
 

@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { BucketProperties } from '../../../dist/index.js'
-import { openCluster, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const keys = Array.from({ length: 300 }, (_, i) => `k${i}`)
 const lastWins = { conflicts: 'last-write-wins' } as const

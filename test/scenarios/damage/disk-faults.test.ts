@@ -3,10 +3,9 @@
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
+import { contextOf } from '../../../src/core/versions/read.js'
 import { metaRow } from '../../../src/storage/meta.js'
 import type { Store } from '../../../src/storage/store.js'
-import { contextOf } from '../../../src/versions/read.js'
-import { runs, seeds } from '../../runs.js'
 import {
   fetchFrom,
   get,
@@ -20,8 +19,9 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+} from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { runs, seeds } from '../../support/runs.js'
 
 interface Faults {
   /** Whether the next commit fails, and whether it takes effect all the same. */

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Cluster as ClusterClass } from '../../../dist/index.js'
 import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
-import { quick, temporary, until } from '../../threads/cluster-helpers.js'
+import { quick, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const plants = new URL('./full-disk-plants.mjs', import.meta.url).href
 const keys = Array.from({ length: 200 }, (_, index) => `key ${index}`)

@@ -3,9 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
-import type { World } from '../../../src/sim/world.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import type { Store } from '../../../src/storage/store.js'
-import { runs, seeds } from '../../runs.js'
 import {
   drainHints,
   glance,
@@ -17,8 +16,9 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+} from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { runs, seeds } from '../../support/runs.js'
 
 const lastWins = { conflicts: 'last-write-wins' } as const
 

@@ -3,12 +3,11 @@
 // loss: the row in its store, the high-water mark beside it, and the memory of its peers.
 
 import { describe, expect, it } from 'vitest'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
+import { sameObject } from '../../../src/core/versions/read.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { createMemoryStore } from '../../../src/storage/memory-store.js'
 import { encodeMeta, type Meta, metaRow } from '../../../src/storage/meta.js'
-import { sameObject } from '../../../src/versions/read.js'
-import { seeds } from '../../runs.js'
 import {
   copyAt,
   fetchFrom,
@@ -24,7 +23,8 @@ import {
   startWorld,
   takeDown,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)
 

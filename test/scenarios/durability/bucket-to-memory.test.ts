@@ -3,7 +3,7 @@
 // stay.
 
 import { describe, expect, it } from 'vitest'
-import type { World } from '../../../src/sim/world.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   diskAt,
   mustPut,
@@ -13,7 +13,7 @@ import {
   untilFlushed,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 const latest = { conflicts: 'last-write-wins', w: 3 } as const
 const durable = { ...latest, level: 'disk', dw: 3 } as const

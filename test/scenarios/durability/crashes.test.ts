@@ -3,10 +3,10 @@
 
 import { describe, expect, it } from 'vitest'
 import { type Random, randomBelow } from '../../../src/base/random.js'
-import type { World } from '../../../src/sim/world.js'
-import { runs, seeds } from '../../runs.js'
-import { settle, startWorld } from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { settle, startWorld } from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { runs, seeds } from '../../support/runs.js'
 
 /** Kills a node now and then, at any moment, at most two at once. */
 function killer(world: World, random: Random): void {

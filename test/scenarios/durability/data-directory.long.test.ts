@@ -19,15 +19,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { hintKey, hostsOwner } from '../../../dist/core/protocol/hint.js'
 import { Cluster } from '../../../dist/index.js'
-import { hintKey, hostsOwner } from '../../../dist/protocol/hint.js'
 import { closeStore } from '../../../dist/runtime/threads/node-data.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Store } from '../../../dist/storage/store.js'
 import type { Key } from '../../../src/base/units.js'
-import { some } from '../../runs.js'
-import { replaceFile } from '../../storage/replace-file.js'
 import {
   all,
   openCluster,
@@ -36,7 +34,9 @@ import {
   temporary,
   textOf,
   until,
-} from '../../threads/cluster-helpers.js'
+} from '../../runtime/threads/cluster-helpers.js'
+import { replaceFile } from '../../storage/replace-file.js'
+import { some } from '../../support/runs.js'
 
 /** Names, sizes and times of all files, which a refusal must not change. */
 function pictureOf(dir: string): string[] {

@@ -7,9 +7,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
+import { temporary } from '../../runtime/threads/cluster-helpers.js'
 import { hasStrace } from '../../storage/built-storage.js'
 import { type Call, parseStrace, syncedWrites } from '../../storage/strace-log.js'
-import { temporary } from '../../threads/cluster-helpers.js'
 
 const puts = 12
 

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
 import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
-import { openCluster, quick, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, quick, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const home = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
 const program = join(home, 'first.mjs')

@@ -9,8 +9,8 @@ import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
 import { contexts, filesOfFormat3, unpackFormat3 } from '../../fixtures/format-3.js'
+import { openCluster, refusalOf, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../../storage/replace-file.js'
-import { openCluster, refusalOf, temporary, until } from '../../threads/cluster-helpers.js'
 
 function fromBefore(): string {
   const dir = temporary()

@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
 import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/sim/world.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import type { Store } from '../../../src/storage/store.js'
 import {
   copyAt,
@@ -17,7 +17,7 @@ import {
   put,
   separate,
   startWorld,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 

@@ -2,17 +2,17 @@
 // makes progress however slow the pages are.
 
 import { describe, expect, it } from 'vitest'
-import { internalKey } from '../../../src/sim/client.js'
-import { wrongDerivedRow } from '../../../src/sim/derived-check.js'
-import { planOf } from '../../../src/sim/plan.js'
-import { objectsOf } from '../../../src/sim/recount.js'
-import { runPlan } from '../../../src/sim/run.js'
-import type { World } from '../../../src/sim/world.js'
-import type { WorldOptions } from '../../../src/sim/world-options.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import { wrongDerivedRow } from '../../../src/lab/sim/derived-check.js'
+import { planOf } from '../../../src/lab/sim/plan.js'
+import { objectsOf } from '../../../src/lab/sim/recount.js'
+import { runPlan } from '../../../src/lab/sim/run.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
 import { totalsBounds } from '../../../src/storage/derived-rows.js'
-import { seeds } from '../../runs.js'
-import { answerOf, mustPut, nodeOf, separate, untilFlushed, valuesAtEach } from '../../sim/helpers.js'
-import { dropDerivedRows, meteredWorld } from '../../sim/store-meter.js'
+import { answerOf, mustPut, nodeOf, separate, untilFlushed, valuesAtEach } from '../../lab/sim/helpers.js'
+import { dropDerivedRows, meteredWorld } from '../../lab/sim/store-meter.js'
+import { seeds } from '../../support/runs.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 const logged = { ...latest, w: 2, dw: 1, level: 'os' } as const

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/sim/world.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { redoBounds } from '../../../src/storage/redo-log/redo-record.js'
 import {
   copyAt,
@@ -22,8 +22,8 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { expectTrueTrees } from '../../sim/trees.js'
+} from '../../lab/sim/helpers.js'
+import { expectTrueTrees } from '../../lab/sim/trees.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 const keys = Array.from({ length: 30 }, (_, index) => `k${index}`)

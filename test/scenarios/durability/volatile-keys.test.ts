@@ -1,8 +1,8 @@
 // The memory that a node uses for a bucket of level `memory` is bounded by the objects that its buffer holds.
 
 import { describe, expect, it } from 'vitest'
-import { startWorld } from '../../sim/helpers.js'
-import { keysListedAt, memoryAt } from '../../sim/looks.js'
+import { startWorld } from '../../lab/sim/helpers.js'
+import { keysListedAt, memoryAt } from '../../lab/sim/looks.js'
 
 describe('a bucket kept in memory that is used as a cache', () => {
   it('the node lists few more keys than it holds, of 20,000 that were mostly evicted', () => {

@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
-import { openCluster, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 type Node = ReturnType<LocalCluster['status']>['nodes'][number]
 

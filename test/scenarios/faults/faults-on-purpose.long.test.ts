@@ -1,7 +1,7 @@
 // Nodes are hurt through the public API, and recover by themselves, with and without a directory.
 
 import { describe } from 'vitest'
-import { openCluster, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 import { hurtNodes } from './hurt-nodes.js'
 
 describe('in memory only', () => hurtNodes((nodes) => openCluster({ nodes })))

@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest'
 import { now } from '../../../src/runtime/threads/clock.js'
-import { openCluster, statesSeen, until } from '../../threads/cluster-helpers.js'
+import { openCluster, statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
 import { count, expectEqual, fill, healed, nodeOf } from './hurt-nodes.js'
 
 test('an isolated node costs the few requests that it coordinates before it is suspected, and then none', async () => {

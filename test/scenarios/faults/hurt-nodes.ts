@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
-import { statesSeen, until } from '../../threads/cluster-helpers.js'
+import { statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
 
 export const count = 500
 

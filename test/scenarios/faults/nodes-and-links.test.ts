@@ -4,9 +4,8 @@
 import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../../src/base/errors.js'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { SimRequest } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { seeds } from '../../runs.js'
+import type { SimRequest } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   expectNoTrace,
@@ -20,7 +19,8 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 /** The margin after a deadline: the gateway's sweep interval and the delay of a message. */
 const marginMs = 150

@@ -4,9 +4,9 @@
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom, shuffled } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/sim/client.js'
-import { seeds } from '../../runs.js'
-import { drainHints, mustGet, startWorld, valuesAtEach } from '../../sim/helpers.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import { drainHints, mustGet, startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 describe('links that are clogged one by one and freed in another order', () => {
   it.each(seeds(1, 15))('cost nothing but time (seed %i)', (seed) => {

@@ -3,8 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/sim/world.js'
-import { seeds } from '../../runs.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   mustPut,
   partitionOfKey,
@@ -14,8 +13,9 @@ import {
   settle,
   startWorld,
   values,
-} from '../../sim/helpers.js'
-import { hasGivenAway, refuseCopies } from '../../sim/looks.js'
+} from '../../lab/sim/helpers.js'
+import { hasGivenAway, refuseCopies } from '../../lab/sim/looks.js'
+import { seeds } from '../../support/runs.js'
 
 const exact = { exact: true, conflicts: 'last-write-wins', w: 2, dw: 2, pw: 2, level: 'disk' } as const
 

@@ -3,12 +3,11 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { placeOwners } from '../../../src/ring/placement.js'
-import { preferenceList } from '../../../src/ring/preference.js'
-import type { SimRequest } from '../../../src/sim/client.js'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { seeds } from '../../runs.js'
+import { placeOwners } from '../../../src/core/ring/placement.js'
+import { preferenceList } from '../../../src/core/ring/preference.js'
+import type { SimRequest } from '../../../src/lab/sim/client.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   copyAt,
@@ -19,8 +18,9 @@ import {
   settle,
   startWorld,
   values,
-} from '../../sim/helpers.js'
-import { audit, expectTrueTrees } from '../../sim/trees.js'
+} from '../../lab/sim/helpers.js'
+import { audit, expectTrueTrees } from '../../lab/sim/trees.js'
+import { seeds } from '../../support/runs.js'
 
 const keys = Array.from({ length: 120 }, (_, index) => `k${index}`)
 

@@ -3,9 +3,9 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { Message } from '../../../src/protocol/envelope.js'
-import type { World } from '../../../src/sim/world.js'
-import { mustPut, preference, startWorld, values } from '../../sim/helpers.js'
+import type { Message } from '../../../src/core/protocol/envelope.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustPut, preference, startWorld, values } from '../../lab/sim/helpers.js'
 
 /** Loses the first `times` messages of this type from each vnode to each node. */
 function lose(world: World, type: Message['type'], times: number): { lost: number } {

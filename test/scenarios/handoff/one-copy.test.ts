@@ -3,15 +3,23 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress } from '../../../src/protocol/address.js'
-import { type AccountsFetched, unknownKeys } from '../../../src/protocol/key-list.js'
-import { internalKey } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import type { WorldOptions } from '../../../src/sim/world-options.js'
+import { singleAddress } from '../../../src/core/protocol/address.js'
+import { type AccountsFetched, unknownKeys } from '../../../src/core/protocol/key-list.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
 import type { Store } from '../../../src/storage/store.js'
-import { seeds } from '../../runs.js'
-import { ask, mustPut, nodeOf, partitionOfKey, preference, startWorld, values } from '../../sim/helpers.js'
-import { ringAt } from '../../sim/looks.js'
+import {
+  ask,
+  mustPut,
+  nodeOf,
+  partitionOfKey,
+  preference,
+  startWorld,
+  values,
+} from '../../lab/sim/helpers.js'
+import { ringAt } from '../../lab/sim/looks.js'
+import { seeds } from '../../support/runs.js'
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)
 

@@ -5,10 +5,10 @@
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { runs, seeds } from '../../runs.js'
-import { setNetwork, startWorld } from '../../sim/helpers.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { setNetwork, startWorld } from '../../lab/sim/helpers.js'
+import { runs, seeds } from '../../support/runs.js'
 
 const quorums = [
   [3, 2, 2],

@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { seeds } from '../../runs.js'
 import {
   hintsOf,
   keyLedBy,
@@ -16,8 +15,9 @@ import {
   startLedWorld,
   startWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { holdsHint, refuseCopies, timersOf } from '../../sim/looks.js'
+} from '../../lab/sim/helpers.js'
+import { holdsHint, refuseCopies, timersOf } from '../../lab/sim/looks.js'
+import { seeds } from '../../support/runs.js'
 
 describe('a hint of a bucket that is kept in memory only', () => {
   /** `lastAt`: when the last put begins, if there is one. */

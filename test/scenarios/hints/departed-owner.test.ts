@@ -1,10 +1,10 @@
 // A node that has died leaves the cluster. Other nodes keep hints for it, and deliver them to a node that has its keys now.
 
 import { describe, expect, it } from 'vitest'
-import { singleAddress } from '../../../src/protocol/address.js'
-import type { HintedHandoffMessage } from '../../../src/protocol/envelope.js'
-import { placeOwners } from '../../../src/ring/placement.js'
-import type { World } from '../../../src/sim/world.js'
+import { singleAddress } from '../../../src/core/protocol/address.js'
+import type { HintedHandoffMessage } from '../../../src/core/protocol/envelope.js'
+import { placeOwners } from '../../../src/core/ring/placement.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   hasNoHints,
   hintsOf,
@@ -14,7 +14,7 @@ import {
   settle,
   startWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 const keys = Array.from({ length: 300 }, (_, index) => `k${index}`)
 const members = [1, 2, 3, 4]

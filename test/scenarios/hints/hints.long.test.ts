@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
-import { openCluster, statesSeen, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, statesSeen, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 function hints(cluster: LocalCluster): number {
   return cluster.status().nodes.reduce((sum, node) => sum + node.hints, 0)

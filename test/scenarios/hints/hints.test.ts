@@ -4,10 +4,9 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { hintKey } from '../../../src/protocol/hint.js'
-import { internalKey } from '../../../src/sim/client.js'
+import { hintKey } from '../../../src/core/protocol/hint.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
 import { objectRow } from '../../../src/storage/row-keys.js'
-import { seeds } from '../../runs.js'
 import {
   copyAt,
   drainHints,
@@ -26,9 +25,10 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { fillHintsFor } from '../../sim/looks.js'
-import { Workload } from '../../sim/workload.js'
+} from '../../lab/sim/helpers.js'
+import { fillHintsFor } from '../../lab/sim/looks.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { seeds } from '../../support/runs.js'
 
 it('a primary that is back does not count in reads while a fallback keeps a hint for it', () => {
   const world = startWorld({ seed: 1, nodes: 4 })

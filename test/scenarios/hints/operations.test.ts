@@ -3,9 +3,17 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress } from '../../../src/protocol/address.js'
-import type { World } from '../../../src/sim/world.js'
-import { hintsOf, mustPut, nodeOf, preference, settle, startWorld, valuesAtEach } from '../../sim/helpers.js'
+import { singleAddress } from '../../../src/core/protocol/address.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import {
+  hintsOf,
+  mustPut,
+  nodeOf,
+  preference,
+  settle,
+  startWorld,
+  valuesAtEach,
+} from '../../lab/sim/helpers.js'
 
 function operate(world: World, owner: NodeId, what: 'pause' | 'resume' | 'drop'): void {
   for (const { node, host } of world.nodes.values()) {

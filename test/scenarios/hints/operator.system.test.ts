@@ -1,7 +1,7 @@
 // An operator pauses and drops the hints for a node that has left the cluster, on threads.
 
 import { expect, test } from 'vitest'
-import { openCluster, quick, statesSeen, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, quick, statesSeen, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 test('hints for a node that has left the cluster can be paused, resumed and dropped', async () => {
   const cluster = await openCluster({ ...quick, nodes: 4, dir: temporary() })

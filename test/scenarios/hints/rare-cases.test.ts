@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress } from '../../../src/protocol/address.js'
-import type { World } from '../../../src/sim/world.js'
+import { singleAddress } from '../../../src/core/protocol/address.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import type { Store } from '../../../src/storage/store.js'
 import {
   drainHints,
@@ -20,7 +20,7 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 interface Ills {
   /** The result of a read of a hint's row, in place of the stored value. */

@@ -3,7 +3,6 @@
 
 import { expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { seeds } from '../../runs.js'
 import {
   keyLedBy,
   mustPut,
@@ -12,8 +11,9 @@ import {
   settle,
   startLedWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { holdsHint } from '../../sim/looks.js'
+} from '../../lab/sim/helpers.js'
+import { holdsHint } from '../../lab/sim/looks.js'
+import { seeds } from '../../support/runs.js'
 
 function story(seed: number, lastAt?: number) {
   const world = startLedWorld({ seed, nodes: 5 })

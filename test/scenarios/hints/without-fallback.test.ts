@@ -13,7 +13,7 @@ import {
   settle,
   startWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 describe('a suspected primary without a fallback', () => {
   it('three nodes, the default: it gets the writes that were acknowledged while it was isolated', () => {

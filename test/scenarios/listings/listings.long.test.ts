@@ -1,7 +1,7 @@
 // A listing has each key once that exists from its beginning to its end, while other keys come and go and a node dies.
 
 import { expect, test } from 'vitest'
-import { all, openCluster, temporary, textOf } from '../../threads/cluster-helpers.js'
+import { all, openCluster, temporary, textOf } from '../../runtime/threads/cluster-helpers.js'
 
 const keys = (name: string, count: number) => Array.from({ length: count }, (_, i) => `${name}:${i}`)
 

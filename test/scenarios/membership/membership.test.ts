@@ -4,12 +4,12 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { Change } from '../../../src/membership/change.js'
-import { digestOf, membersOf } from '../../../src/membership/history.js'
-import { singleAddress, supervisorThread } from '../../../src/protocol/address.js'
-import type { Envelope, Message } from '../../../src/protocol/envelope.js'
-import type { World } from '../../../src/sim/world.js'
-import { mustPut, nodeOf, separate, setNetwork, settle, startWorld, values } from '../../sim/helpers.js'
+import type { Change } from '../../../src/core/membership/change.js'
+import { digestOf, membersOf } from '../../../src/core/membership/history.js'
+import { singleAddress, supervisorThread } from '../../../src/core/protocol/address.js'
+import type { Envelope, Message } from '../../../src/core/protocol/envelope.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustPut, nodeOf, separate, setNetwork, settle, startWorld, values } from '../../lab/sim/helpers.js'
 
 const keys = Array.from({ length: 60 }, (_, index) => `k${index}`)
 

@@ -2,8 +2,8 @@
 // something from node 1 only if it is an answer: node 2's own requests, probes and gossip do not end the suspicion.
 
 import { expect, it } from 'vitest'
-import type { World } from '../../../src/sim/world.js'
-import { answerOf, keyLedBy, nodeOf, preference, startLedWorld } from '../../sim/helpers.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { answerOf, keyLedBy, nodeOf, preference, startLedWorld } from '../../lab/sim/helpers.js'
 
 /** A key that `coordinator` is the first replica of, and `replica` another one. */
 function keyOf(world: World, coordinator: number, replica: number): string {

@@ -2,12 +2,12 @@
 // with weights, hosts and zones, with nodes that leave, and for a first ring.
 
 import { describe, expect, it } from 'vitest'
-import type { Member } from '../../../src/ring/planning/members.js'
-import { describePlan, rebalance } from '../../../src/ring/planning/rebalance.js'
-import { preferenceList } from '../../../src/ring/preference.js'
-import type { World } from '../../../src/sim/world.js'
-import { substitute } from '../../ring/planning/members.js'
-import { mustPut, settle, startWorld, values } from '../../sim/helpers.js'
+import type { Member } from '../../../src/core/ring/planning/members.js'
+import { describePlan, rebalance } from '../../../src/core/ring/planning/rebalance.js'
+import { preferenceList } from '../../../src/core/ring/preference.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { substitute } from '../../core/ring/planning/members.js'
+import { mustPut, settle, startWorld, values } from '../../lab/sim/helpers.js'
 
 const keys = Array.from({ length: 30 }, (_, index) => `k${index}`)
 const member = (node: number, more: Partial<Member> = {}): Member => ({

@@ -4,14 +4,14 @@
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { Writer } from '../../../src/base/bytes.js'
-import type { Change } from '../../../src/membership/change.js'
-import { digestOf, encodeHistory, type History, membersOf } from '../../../src/membership/history.js'
-import { singleAddress, supervisorThread } from '../../../src/protocol/address.js'
-import type { Envelope, Message } from '../../../src/protocol/envelope.js'
-import type { World } from '../../../src/sim/world.js'
+import type { Change } from '../../../src/core/membership/change.js'
+import { digestOf, encodeHistory, type History, membersOf } from '../../../src/core/membership/history.js'
+import { singleAddress, supervisorThread } from '../../../src/core/protocol/address.js'
+import type { Envelope, Message } from '../../../src/core/protocol/envelope.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { membershipRow } from '../../../src/storage/meta.js'
-import { mustPut, nodeOf, settle, startWorld, values } from '../../sim/helpers.js'
-import { replaceHistory } from '../../sim/looks.js'
+import { mustPut, nodeOf, settle, startWorld, values } from '../../lab/sim/helpers.js'
+import { replaceHistory } from '../../lab/sim/looks.js'
 
 let requests = 6_000_000
 

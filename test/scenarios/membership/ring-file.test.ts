@@ -2,10 +2,10 @@
 // with another ring, the cluster would look for its data in the wrong places.
 
 import { describe, expect, it } from 'vitest'
-import { rebalance } from '../../../src/ring/planning/rebalance.js'
-import { createRing } from '../../../src/ring/ring.js'
-import type { World } from '../../../src/sim/world.js'
-import { mustPut, settle, startWorld, values } from '../../sim/helpers.js'
+import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
+import { createRing } from '../../../src/core/ring/ring.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustPut, settle, startWorld, values } from '../../lab/sim/helpers.js'
 
 type Stored = Record<string, unknown> & { change: Record<string, unknown> }
 

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/sim/world.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   hintsOf,
   keyLedBy,
@@ -15,7 +15,7 @@ import {
   startLedWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 /** The state of `other` as `node` sees it (0: the client). It decides whether `node` uses a fallback. */
 function stateSeen(world: World, node: NodeId, other: NodeId): string | undefined {

@@ -1,8 +1,8 @@
 // A thread that has just started knows no ring yet. Its gateway refuses requests at once, and the client tries again.
 
 import { describe, expect, it } from 'vitest'
-import { World } from '../../../src/sim/world.js'
-import { answerOf, mustPut, values } from '../../sim/helpers.js'
+import { World } from '../../../src/lab/sim/world.js'
+import { answerOf, mustPut, values } from '../../lab/sim/helpers.js'
 
 describe('a gateway without a ring', () => {
   it('refuses every request as unavailable, and serves when it has one', () => {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../../dist/index.js'
-import { all, openCluster, quick, textOf } from '../../threads/cluster-helpers.js'
+import { all, openCluster, quick, textOf } from '../../runtime/threads/cluster-helpers.js'
 
 const kinds: readonly (readonly [string, { readonly stored: boolean } & Pick<ClusterOptions, 'routing'>])[] =
   [

@@ -3,13 +3,13 @@
 
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress, vnodeAddress } from '../../../src/protocol/address.js'
-import { Copy } from '../../../src/protocol/write.js'
-import { hashOf, partitionOf } from '../../../src/ring/ring.js'
-import { internalKey, textsOf } from '../../../src/sim/client.js'
-import { withMode } from '../../../src/versions/mode.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
-import { copyAt, preference, startWorld } from '../../sim/helpers.js'
+import { singleAddress, vnodeAddress } from '../../../src/core/protocol/address.js'
+import { Copy } from '../../../src/core/protocol/write.js'
+import { hashOf, partitionOf } from '../../../src/core/ring/ring.js'
+import { withMode } from '../../../src/core/versions/mode.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
+import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
+import { copyAt, preference, startWorld } from '../../lab/sim/helpers.js'
 
 test('a replica takes the copy, and any other node refuses it', () => {
   const world = startWorld({ seed: 4, nodes: 5 })

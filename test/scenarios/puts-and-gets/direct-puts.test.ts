@@ -6,11 +6,10 @@ import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../../src/base/errors.js'
 import { seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
-import type { PutAnswered, PutFailed } from '../../../src/protocol/write.js'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
+import type { PutAnswered, PutFailed } from '../../../src/core/protocol/write.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import type { Store } from '../../../src/storage/store.js'
-import { runs, seeds } from '../../runs.js'
 import {
   answerOf,
   copyAt,
@@ -30,7 +29,8 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { runs, seeds } from '../../support/runs.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { openCluster, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const lastWins = { conflicts: 'last-write-wins' } as const
 

@@ -4,8 +4,8 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/sim/world.js'
-import { mustPut, separate, startLedWorld, values } from '../../sim/helpers.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustPut, separate, startLedWorld, values } from '../../lab/sim/helpers.js'
 
 const inTurn = { via: 'turn', w: 2, conflicts: 'last-write-wins' } as const
 

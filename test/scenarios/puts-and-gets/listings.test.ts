@@ -1,8 +1,8 @@
 // A listing has every key that exists from its beginning to its end, whichever replicas answer its pages.
 
 import { describe, expect, it } from 'vitest'
-import { internalKey } from '../../../src/sim/client.js'
-import { askVnode, mustPut, partitionOfKey, preference, startWorld } from '../../sim/helpers.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import { askVnode, mustPut, partitionOfKey, preference, startWorld } from '../../lab/sim/helpers.js'
 
 describe('a page of a listing', () => {
   it('has the keys that are in memory only, also when another replica answered the first page', () => {

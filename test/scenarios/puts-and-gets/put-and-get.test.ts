@@ -2,8 +2,8 @@
 // always to a coordinator from the key's preference list.
 
 import { describe, expect, it } from 'vitest'
-import type { Put } from '../../../src/protocol/write.js'
-import { textsOf } from '../../../src/sim/client.js'
+import type { Put } from '../../../src/core/protocol/write.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
 import {
   askVnode,
   get,
@@ -15,7 +15,7 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 describe('client-driven', () => {
   it('a put reaches all n replicas, a get reads it, and the messages are those of the paper', () => {

@@ -1,9 +1,9 @@
 // The context in the answer of a put: with it a writer replaces the versions that it has seen, and no others.
 
 import { describe, expect, test } from 'vitest'
-import { type SimRequest, textsOf } from '../../../src/sim/client.js'
-import { World } from '../../../src/sim/world.js'
-import type { Context } from '../../../src/versions/object.js'
+import type { Context } from '../../../src/core/versions/object.js'
+import { type SimRequest, textsOf } from '../../../src/lab/sim/client.js'
+import { World } from '../../../src/lab/sim/world.js'
 
 const settle = (world: World, request: SimRequest) => {
   expect(world.runUntil(() => request.answer !== undefined)).toBe(true)

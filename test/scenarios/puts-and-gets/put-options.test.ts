@@ -2,12 +2,12 @@
 // not only from the coordinator's own copy.
 
 import { describe, expect, it } from 'vitest'
-import type { PutAnswered } from '../../../src/protocol/write.js'
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey, textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { decodeObject } from '../../../src/versions/object-codec.js'
-import { mustPut, preference, put, sendAway, startWorld, takeDown, values } from '../../sim/helpers.js'
+import type { PutAnswered } from '../../../src/core/protocol/write.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import { decodeObject } from '../../../src/core/versions/object-codec.js'
+import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustPut, preference, put, sendAway, startWorld, takeDown, values } from '../../lab/sim/helpers.js'
 
 const latest = 'last-write-wins' as const
 const seeds = [1, 2, 3]

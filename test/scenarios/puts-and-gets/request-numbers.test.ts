@@ -1,9 +1,9 @@
 // Request numbers have 32 bits. After the last one, a node begins from 1 again.
 
 import { describe, expect, it } from 'vitest'
-import { settle, startWorld } from '../../sim/helpers.js'
-import { firstAfterWrap, wrapSoon } from '../../sim/request-numbers.js'
-import { Workload } from '../../sim/workload.js'
+import { settle, startWorld } from '../../lab/sim/helpers.js'
+import { firstAfterWrap, wrapSoon } from '../../lab/sim/request-numbers.js'
+import { Workload } from '../../lab/sim/workload.js'
 
 describe('the numbers of requests', () => {
   it.each([1, 2, 3])(

@@ -3,12 +3,12 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { type SimWrite, textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { encodeOperation, operation } from '../../../src/types/operation.js'
-import { numberOfCounter } from '../../../src/types/read.js'
-import type { Context, StoredObject } from '../../../src/versions/object.js'
-import { contextOf } from '../../../src/versions/read.js'
+import { encodeOperation, operation } from '../../../src/core/crdt/operation.js'
+import { numberOfCounter } from '../../../src/core/crdt/read.js'
+import type { Context, StoredObject } from '../../../src/core/versions/object.js'
+import { contextOf } from '../../../src/core/versions/read.js'
+import { type SimWrite, textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   copyAt,
@@ -20,7 +20,7 @@ import {
   settle,
   startLedWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 interface Scenario {
   readonly world: World

@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { SimWrite } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
+import type { SimWrite } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   keyLedBy,
@@ -16,8 +16,8 @@ import {
   startLedWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { attemptsOf } from '../../sim/looks.js'
+} from '../../lab/sim/helpers.js'
+import { attemptsOf } from '../../lab/sim/looks.js'
 
 const client: NodeId = 0
 

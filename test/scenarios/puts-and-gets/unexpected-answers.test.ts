@@ -3,11 +3,16 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { type Address, singleAddress, supervisorThread, vnodeAddress } from '../../../src/protocol/address.js'
-import type { Message } from '../../../src/protocol/envelope.js'
-import { unknownSum } from '../../../src/protocol/pages.js'
-import { emptyReport } from '../../../src/protocol/sync.js'
-import type { World } from '../../../src/sim/world.js'
+import {
+  type Address,
+  singleAddress,
+  supervisorThread,
+  vnodeAddress,
+} from '../../../src/core/protocol/address.js'
+import type { Message } from '../../../src/core/protocol/envelope.js'
+import { unknownSum } from '../../../src/core/protocol/pages.js'
+import { emptyReport } from '../../../src/core/protocol/sync.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   keyLedBy,
@@ -18,7 +23,7 @@ import {
   settle,
   startWorld,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 function say(world: World, to: Address, from: Address, request: number, message: Message): void {
   const envelope = { to, from, request, deadline: world.now() + 5_000, message } as never

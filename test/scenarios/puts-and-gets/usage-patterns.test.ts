@@ -3,11 +3,10 @@
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import type { Context } from '../../../src/versions/object.js'
-import { contextOf } from '../../../src/versions/read.js'
-import { seeds } from '../../runs.js'
+import type { Context } from '../../../src/core/versions/object.js'
+import { contextOf } from '../../../src/core/versions/read.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   answerOf,
   keyLedBy,
@@ -21,7 +20,8 @@ import {
   takeDown,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 /** Reads a cart: the union of its siblings, and the context of all of them. */
 function readCart(

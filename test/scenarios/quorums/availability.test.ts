@@ -3,8 +3,8 @@
 // put reports how many replicas it needed and how many there were, and has had no effect at any node.
 
 import { describe, expect, it } from 'vitest'
-import type { PutFailed } from '../../../src/protocol/write.js'
-import type { World } from '../../../src/sim/world.js'
+import type { PutFailed } from '../../../src/core/protocol/write.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   copyAt,
   expectNoTrace,
@@ -14,7 +14,7 @@ import {
   put,
   startWorld,
   takeDown,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 interface Cell {
   readonly n: number

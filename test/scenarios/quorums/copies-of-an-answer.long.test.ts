@@ -2,7 +2,7 @@
 // their durability.
 
 import { describe, expect, test } from 'vitest'
-import { openCluster, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 describe('a write', () => {
   test('stands for at least w copies, dw of them on disk', async () => {

@@ -12,7 +12,7 @@ import {
   separate,
   startWorld,
   untilFlushed,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 describe('dw 2 of three nodes', () => {
   it('one node is slow: the other two write through', () => {

@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
-import { openCluster, quick, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, quick, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const keys = Array.from({ length: 300 }, (_, index) => `k${index}`)
 const four = { nodes: 4, conflicts: 'last-write-wins' } as const

@@ -3,9 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
-import type { World } from '../../../src/sim/world.js'
-import { copiesOf } from '../../../src/versions/mode.js'
-import { runs, seeds } from '../../runs.js'
+import { copiesOf } from '../../../src/core/versions/mode.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   copyAt,
   expectNoTrace,
@@ -19,8 +18,9 @@ import {
   untilFlushed,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { expectTrueTrees } from '../../sim/trees.js'
+} from '../../lab/sim/helpers.js'
+import { expectTrueTrees } from '../../lab/sim/trees.js'
+import { runs, seeds } from '../../support/runs.js'
 
 const keys = Array.from({ length: Math.max(100, runs(300)) }, (_, index) => `k${index}`)
 const one = { n: 1, w: 1 } as const

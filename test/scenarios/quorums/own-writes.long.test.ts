@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { RingspunError } from '../../../dist/index.js'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { openCluster } from '../../threads/cluster-helpers.js'
+import { openCluster } from '../../runtime/threads/cluster-helpers.js'
 
 type Harm = 'nothing' | 'kill' | 'stall'
 

@@ -2,8 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/sim/client.js'
-import { seeds } from '../../runs.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
 import {
   answerOf,
   get,
@@ -18,7 +17,8 @@ import {
   separate,
   startWorld,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 describe('all primaries of a key are down for a moment, and there is no hint', () => {
   it.each([

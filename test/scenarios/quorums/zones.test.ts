@@ -3,11 +3,11 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { rebalance } from '../../../src/ring/planning/rebalance.js'
-import { preferenceList } from '../../../src/ring/preference.js'
-import type { World } from '../../../src/sim/world.js'
-import { mustPut, sendAway, settle, startWorld, values, valuesAtEach } from '../../sim/helpers.js'
-import { audit } from '../../sim/trees.js'
+import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
+import { preferenceList } from '../../../src/core/ring/preference.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustPut, sendAway, settle, startWorld, values, valuesAtEach } from '../../lab/sim/helpers.js'
+import { audit } from '../../lab/sim/trees.js'
 
 const partitions = 36
 const zones = ['a', 'b', 'c']

@@ -2,15 +2,15 @@
 
 import { expect } from 'vitest'
 import { pack } from '../../../src/client/values/pack.js'
-import { keyAt } from '../../../src/order/terms.js'
-import { textsIn } from '../../../src/protocol/key-list.js'
-import type { Range } from '../../../src/protocol/range.js'
+import { keyAt } from '../../../src/core/indexing/terms.js'
+import { textsIn } from '../../../src/core/protocol/key-list.js'
+import type { Range } from '../../../src/core/protocol/range.js'
+import { internalKey, keyIn, type SimWrite, simBucket } from '../../../src/lab/sim/client.js'
+import { wrongList } from '../../../src/lab/sim/list-check.js'
+import { placeField } from '../../../src/lab/sim/oracle.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { ListMemory } from '../../../src/runtime/lists/list-memory.js'
-import { internalKey, keyIn, type SimWrite, simBucket } from '../../../src/sim/client.js'
-import { wrongList } from '../../../src/sim/list-check.js'
-import { placeField } from '../../../src/sim/oracle.js'
-import type { World } from '../../../src/sim/world.js'
-import { answerOf, mustPut } from '../../sim/helpers.js'
+import { answerOf, mustPut } from '../../lab/sim/helpers.js'
 
 export const latest: SimWrite = { conflicts: 'last-write-wins' }
 

@@ -4,13 +4,21 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
-import { termsOf } from '../../../src/order/terms.js'
-import type { Range } from '../../../src/protocol/range.js'
-import { internalKey, keyIn, simBucket } from '../../../src/sim/client.js'
-import { placedValue } from '../../../src/sim/oracle.js'
-import { World } from '../../../src/sim/world.js'
-import { runs } from '../../runs.js'
-import { keyLedBy, mustPut, preference, sendAway, separate, settle, startWorld } from '../../sim/helpers.js'
+import { termsOf } from '../../../src/core/indexing/terms.js'
+import type { Range } from '../../../src/core/protocol/range.js'
+import { internalKey, keyIn, simBucket } from '../../../src/lab/sim/client.js'
+import { placedValue } from '../../../src/lab/sim/oracle.js'
+import { World } from '../../../src/lab/sim/world.js'
+import {
+  keyLedBy,
+  mustPut,
+  preference,
+  sendAway,
+  separate,
+  settle,
+  startWorld,
+} from '../../lab/sim/helpers.js'
+import { runs } from '../../support/runs.js'
 import { ask, byPlace, expectRight, keys, latest, limitLists, place } from './helpers.js'
 
 describe('a range', () => {

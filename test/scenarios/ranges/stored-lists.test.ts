@@ -3,15 +3,15 @@
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { termsOf } from '../../../src/order/terms.js'
-import { simBucket } from '../../../src/sim/client.js'
-import { placedValue, placeField } from '../../../src/sim/oracle.js'
-import type { World } from '../../../src/sim/world.js'
-import type { WorldOptions } from '../../../src/sim/world-options.js'
+import { termsOf } from '../../../src/core/indexing/terms.js'
+import { simBucket } from '../../../src/lab/sim/client.js'
+import { placedValue, placeField } from '../../../src/lab/sim/oracle.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
 import { decodeMeta, encodeMeta, metaRow } from '../../../src/storage/meta.js'
 import type { Store } from '../../../src/storage/store.js'
-import { seeds } from '../../runs.js'
-import { answerOf, mustPut, nodeOf, settle, startWorld, untilFlushed } from '../../sim/helpers.js'
+import { answerOf, mustPut, nodeOf, settle, startWorld, untilFlushed } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 import { ask, byPlace, expectRight, keys, latest, limitLists, place, valueAt } from './helpers.js'
 
 const listsOf = (world: World) => [...world.nodes.values()].flatMap(({ host }) => host?.lists ?? [])

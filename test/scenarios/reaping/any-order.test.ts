@@ -4,13 +4,13 @@
 import { describe, expect, it } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
-import { rebalance } from '../../../src/ring/planning/rebalance.js'
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey, type SimRequest, textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import type { Conflicts } from '../../../src/versions/object.js'
-import { seeds } from '../../runs.js'
-import { diskAt, expectNoTrace, sendAway, separate, setNetwork, startWorld } from '../../sim/helpers.js'
+import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import type { Conflicts } from '../../../src/core/versions/object.js'
+import { internalKey, type SimRequest, textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { diskAt, expectNoTrace, sendAway, separate, setNetwork, startWorld } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 const nodes = 5
 const actions = 60

@@ -2,10 +2,17 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { simBucket } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { copyAt, expectNoTrace, mustPut, preference, startWorld, untilFlushed } from '../../sim/helpers.js'
-import { isForgetting } from '../../sim/looks.js'
+import { simBucket } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import {
+  copyAt,
+  expectNoTrace,
+  mustPut,
+  preference,
+  startWorld,
+  untilFlushed,
+} from '../../lab/sim/helpers.js'
+import { isForgetting } from '../../lab/sim/looks.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 

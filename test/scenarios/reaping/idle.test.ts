@@ -1,10 +1,10 @@
 // The reaper reads only the objects that are dead, so an idle cluster does not read its store at all.
 
 import { expect, it } from 'vitest'
-import { objectsOf } from '../../../src/sim/recount.js'
-import type { World } from '../../../src/sim/world.js'
-import { mustPut, nodeOf, untilFlushed } from '../../sim/helpers.js'
-import { dropDerivedRows, meteredWorld } from '../../sim/store-meter.js'
+import { objectsOf } from '../../../src/lab/sim/recount.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustPut, nodeOf, untilFlushed } from '../../lab/sim/helpers.js'
+import { dropDerivedRows, meteredWorld } from '../../lab/sim/store-meter.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 const minute = 60_000

@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
 import { type Bucket, RingspunError } from '../../../dist/index.js'
-import { openCluster, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const keys = Array.from({ length: 300 }, (_, index) => `k${index}`)
 

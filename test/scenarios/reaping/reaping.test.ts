@@ -4,13 +4,12 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { sign } from '../../../src/merkle/tree.js'
-import { singleAddress, vnodeAddress } from '../../../src/protocol/address.js'
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey, textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
-import { runs } from '../../runs.js'
+import { sign } from '../../../src/core/merkle/tree.js'
+import { singleAddress, vnodeAddress } from '../../../src/core/protocol/address.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
+import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   copyAt,
   diskAt,
@@ -29,7 +28,8 @@ import {
   startWorld,
   untilFlushed,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { runs } from '../../support/runs.js'
 
 const hour = 3_600_000
 /** Far more than any tombstone or message lasts here: an hour in the long run. */

@@ -1,11 +1,11 @@
 // Shared by scenarios with two hosts, which are two simulated worlds: carries an object from one to the other, without a home between them.
 
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey, type SimWrite } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import type { StoredObject } from '../../../src/versions/object.js'
-import { encodeObject } from '../../../src/versions/object-codec.js'
-import { answerOf, mustGet } from '../../sim/helpers.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import type { StoredObject } from '../../../src/core/versions/object.js'
+import { encodeObject } from '../../../src/core/versions/object-codec.js'
+import { internalKey, type SimWrite } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { answerOf, mustGet } from '../../lab/sim/helpers.js'
 
 /** The object as a host encodes it. The checksum belongs to the keys of that host. */
 export function encodedFor(world: World, key: string, { clock, siblings }: StoredObject): Uint8Array {

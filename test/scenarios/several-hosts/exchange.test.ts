@@ -3,13 +3,13 @@
 
 import { describe, expect, it } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/sim/client.js'
-import { planOf } from '../../../src/sim/plan.js'
-import { runPlan } from '../../../src/sim/run.js'
-import type { World } from '../../../src/sim/world.js'
-import { contextOf } from '../../../src/versions/read.js'
-import { seeds } from '../../runs.js'
-import { mustGet, mustPut, settle, startWorld, values, valuesAtEach } from '../../sim/helpers.js'
+import { contextOf } from '../../../src/core/versions/read.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import { planOf } from '../../../src/lab/sim/plan.js'
+import { runPlan } from '../../../src/lab/sim/run.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { mustGet, mustPut, settle, startWorld, values, valuesAtEach } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 import { carry } from './carried.js'
 
 const keys = ['a', 'b', 'c']

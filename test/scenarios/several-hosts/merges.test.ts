@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { StoredObject } from '../../../src/versions/object.js'
+import type { StoredObject } from '../../../src/core/versions/object.js'
 import {
   drainHints,
   fetchFrom,
@@ -16,7 +16,7 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 import { carry, encodedFor, merge } from './carried.js'
 
 const latest = { conflicts: 'last-write-wins' } as const

@@ -4,13 +4,13 @@
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
-import { keysIn } from '../../../src/protocol/key-list.js'
-import { rebalance } from '../../../src/ring/planning/rebalance.js'
-import { internalKey } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import type { Stamp } from '../../../src/versions/object.js'
-import { seeds } from '../../runs.js'
-import { answerOf, mustPut, startWorld } from '../../sim/helpers.js'
+import { keysIn } from '../../../src/core/protocol/key-list.js'
+import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
+import type { Stamp } from '../../../src/core/versions/object.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import { answerOf, mustPut, startWorld } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 const nodes = 5
 

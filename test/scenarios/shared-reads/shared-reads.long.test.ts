@@ -4,8 +4,8 @@
 import { expect, test } from 'vitest'
 import { RingspunError } from '../../../dist/index.js'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { some } from '../../runs.js'
-import { openCluster, temporary, until } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
+import { some } from '../../support/runs.js'
 
 test('a key in memory is read at once, and an absent key has a result too', async () => {
   const cluster = await openCluster()

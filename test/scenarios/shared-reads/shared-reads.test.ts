@@ -4,8 +4,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { World } from '../../../src/sim/world.js'
-import { runs, seeds } from '../../runs.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   fetchFrom,
   glance,
@@ -16,8 +15,9 @@ import {
   setNetwork,
   startWorld,
   values,
-} from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+} from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { runs, seeds } from '../../support/runs.js'
 
 /** Starts every vnode, and lets hinted handoff find that there are no hints: shared memory can be read from here on. */
 function settled(world: World, key: string): void {

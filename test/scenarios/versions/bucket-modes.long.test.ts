@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../../dist/index.js'
-import { openCluster, quick, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, quick, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const last = { conflicts: 'last-write-wins' } as const
 

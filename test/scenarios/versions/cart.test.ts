@@ -3,12 +3,21 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
-import type { Context } from '../../../src/versions/object.js'
-import { contextOf } from '../../../src/versions/read.js'
-import { runs, seeds } from '../../runs.js'
-import { get, mustGet, mustPut, put, separate, settle, startWorld, valuesAtEach } from '../../sim/helpers.js'
+import type { Context } from '../../../src/core/versions/object.js'
+import { contextOf } from '../../../src/core/versions/read.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
+import {
+  get,
+  mustGet,
+  mustPut,
+  put,
+  separate,
+  settle,
+  startWorld,
+  valuesAtEach,
+} from '../../lab/sim/helpers.js'
+import { runs, seeds } from '../../support/runs.js'
 
 const left: readonly NodeId[] = [1, 2]
 const right: readonly NodeId[] = [3, 4, 5]

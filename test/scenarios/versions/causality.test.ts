@@ -4,9 +4,9 @@
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
-import { runs, seeds } from '../../runs.js'
-import { setNetwork, startWorld } from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+import { setNetwork, startWorld } from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { runs, seeds } from '../../support/runs.js'
 
 describe('causality is exact', () => {
   it('with messages that are repeated and reordered', () => {

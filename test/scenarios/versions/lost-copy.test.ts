@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { internalKey } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { createFaultyStore } from '../../../src/storage/faulty-store.js'
 import { objectRow } from '../../../src/storage/row-keys.js'
 import type { Store } from '../../../src/storage/store.js'
@@ -19,8 +19,8 @@ import {
   separate,
   startWorld,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { memoryAt } from '../../sim/looks.js'
+} from '../../lab/sim/helpers.js'
+import { memoryAt } from '../../lab/sim/looks.js'
 
 describe('a coordinator that lost its copy of a key without a restart', () => {
   it('because one read of the disk failed: its next blind write loses no acknowledged one', () => {

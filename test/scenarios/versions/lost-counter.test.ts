@@ -3,12 +3,11 @@
 // values. A new incarnation in every life prevents this. Each test also runs with the bug planted, and must fail then.
 
 import { describe, expect, it } from 'vitest'
-import type { World } from '../../../src/sim/world.js'
+import type { Context } from '../../../src/core/versions/object.js'
+import { decodeObject } from '../../../src/core/versions/object-codec.js'
+import { contextOf } from '../../../src/core/versions/read.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import { decodeMeta, metaRow } from '../../../src/storage/meta.js'
-import type { Context } from '../../../src/versions/object.js'
-import { decodeObject } from '../../../src/versions/object-codec.js'
-import { contextOf } from '../../../src/versions/read.js'
-import { runs, seeds } from '../../runs.js'
 import {
   copyAt,
   keyLedBy,
@@ -20,8 +19,9 @@ import {
   startWorld,
   takeDown,
   valuesAtEach,
-} from '../../sim/helpers.js'
-import { Workload } from '../../sim/workload.js'
+} from '../../lab/sim/helpers.js'
+import { Workload } from '../../lab/sim/workload.js'
+import { runs, seeds } from '../../support/runs.js'
 
 interface Story {
   readonly world: World

@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/sim/client.js'
-import { copyAt, keyLedBy, mustGet, nodeOf, preference, startWorld } from '../../sim/helpers.js'
+import { textsOf } from '../../../src/lab/sim/client.js'
+import { copyAt, keyLedBy, mustGet, nodeOf, preference, startWorld } from '../../lab/sim/helpers.js'
 
 const memoryBytes = 1024 * 1024
 const large = memoryBytes / 16 - 100

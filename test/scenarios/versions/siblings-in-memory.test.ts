@@ -3,10 +3,18 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { hashOf } from '../../../src/ring/ring.js'
-import { internalKey } from '../../../src/sim/client.js'
-import { keyLedBy, mustPut, preference, separate, settle, startLedWorld, values } from '../../sim/helpers.js'
-import { memoryAt } from '../../sim/looks.js'
+import { hashOf } from '../../../src/core/ring/ring.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
+import {
+  keyLedBy,
+  mustPut,
+  preference,
+  separate,
+  settle,
+  startLedWorld,
+  values,
+} from '../../lab/sim/helpers.js'
+import { memoryAt } from '../../lab/sim/looks.js'
 
 describe('a coordinator that has evicted its copy', () => {
   it('loses no value that others hold, however many writes it coordinates afterwards', () => {

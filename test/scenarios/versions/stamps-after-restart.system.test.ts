@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { closeStore, openStore, readMeta } from '../../../dist/runtime/threads/node-data.js'
 import { encodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
-import { openCluster, temporary } from '../../threads/cluster-helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const hour = 3_600_000
 

@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import type { SimWrite } from '../../../src/sim/client.js'
-import type { World } from '../../../src/sim/world.js'
+import type { SimWrite } from '../../../src/lab/sim/client.js'
+import type { World } from '../../../src/lab/sim/world.js'
 import {
   copyAt,
   keyLedBy,
@@ -16,7 +16,7 @@ import {
   startLedWorld,
   startWorld,
   values,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 

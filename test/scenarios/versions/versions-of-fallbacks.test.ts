@@ -1,9 +1,8 @@
 // Versions made by fallbacks, and by coordinators that lost a copy without a restart.
 
 import { describe, expect, it } from 'vitest'
-import type { StoredObject } from '../../../src/versions/object.js'
-import { contextOf } from '../../../src/versions/read.js'
-import { seeds } from '../../runs.js'
+import type { StoredObject } from '../../../src/core/versions/object.js'
+import { contextOf } from '../../../src/core/versions/read.js'
 import {
   drainHints,
   get,
@@ -17,7 +16,8 @@ import {
   startWorld,
   values,
   valuesAtEach,
-} from '../../sim/helpers.js'
+} from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
 
 describe('while all three primaries are down', () => {
   it('a thousand read-modify-writes leave one value with a clock of about ten entries, not of a thousand', () => {

@@ -8,7 +8,7 @@ import { metaRow } from '../../../src/storage/meta.js'
 import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
 import { openRocksStoreToRead } from '../../../src/storage/rocksdb/rocksdb-store.js'
 import type { CommitLevel } from '../../../src/storage/store.js'
-import type { Built } from '../../threads/object-buffer-build.js'
+import type { Built } from '../../runtime/threads/object-buffer-build.js'
 import { buildStorage, Child, hasStrace, script } from '../built-storage.js'
 import {
   close,

@@ -5,12 +5,12 @@
 // Invariant: when `taken-over` leaves, the receiver has every write that this node has acknowledged for the position.
 
 import type { Millis, NodeId } from '../../../base/units.js'
-import { type Address, vnodeAddress } from '../../../protocol/address.js'
-import type { Envelope, Message, VnodeMessage } from '../../../protocol/envelope.js'
-import type { DropPartition, ForwardWrites } from '../../../protocol/handoff.js'
-import type { Replicate, Replicated, ReplicateFailed } from '../../../protocol/write.js'
-import { transfersOf } from '../../../ring/transfers.js'
-import { modeOf } from '../../../versions/encoded-object.js'
+import { type Address, vnodeAddress } from '../../../core/protocol/address.js'
+import type { Envelope, Message, VnodeMessage } from '../../../core/protocol/envelope.js'
+import type { DropPartition, ForwardWrites } from '../../../core/protocol/handoff.js'
+import type { Replicate, Replicated, ReplicateFailed } from '../../../core/protocol/write.js'
+import { transfersOf } from '../../../core/ring/transfers.js'
+import { modeOf } from '../../../core/versions/encoded-object.js'
 import { takesWrites } from '../../active-preference.js'
 import { generationOf, type Turn } from '../../actor.js'
 import { addPending, type ForwardedWrite, type RelayedRequest } from '../pending.js'

@@ -1,7 +1,7 @@
 // What the two sides of a transfer, and the return of leftovers, remember between two messages.
 
 import type { Millis, NodeId, RequestId } from '../../../base/units.js'
-import type { Envelope } from '../../../protocol/envelope.js'
+import type { Envelope } from '../../../core/protocol/envelope.js'
 import type { PageWalk } from '../../page-walk.js'
 import type { PeerWalk } from '../peer-walk-state.js'
 

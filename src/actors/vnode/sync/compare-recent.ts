@@ -6,9 +6,9 @@
 // listed keys alone, even while those keys are being written. All other leaves are listed in full.
 
 import type { Key } from '../../../base/units.js'
-import { leafOf, leavesOf } from '../../../merkle/tree.js'
-import type { Listing } from '../../../protocol/sync.js'
-import { hashOf, type Ring } from '../../../ring/ring.js'
+import { leafOf, leavesOf } from '../../../core/merkle/tree.js'
+import type { Listing } from '../../../core/protocol/sync.js'
+import { hashOf, type Ring } from '../../../core/ring/ring.js'
 import type { Turn } from '../../actor.js'
 import type { VnodeState } from '../state.js'
 import { askSyncPeer, listOwn, pause } from './run.js'

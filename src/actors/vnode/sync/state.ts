@@ -1,8 +1,8 @@
 // What a sync remembers between two messages.
 
 import type { Key, Millis, NodeId, RequestId } from '../../../base/units.js'
-import type { Address } from '../../../protocol/address.js'
-import type { Listing, Sync, SyncReport } from '../../../protocol/sync.js'
+import type { Address } from '../../../core/protocol/address.js'
+import type { Listing, Sync, SyncReport } from '../../../core/protocol/sync.js'
 
 /** A sync, and its requester: anti-entropy, a gateway, or this vnode itself while it catches up. */
 export interface SyncWanted {

@@ -7,9 +7,14 @@
 // or stops responding.
 
 import type { NodeId } from '../../../base/units.js'
-import { depthOf, differing, fanOut, leavesOf } from '../../../merkle/tree.js'
-import type { Envelope } from '../../../protocol/envelope.js'
-import { type ComparisonFailed, emptyReport, type HashesFetched, type Sync } from '../../../protocol/sync.js'
+import { depthOf, differing, fanOut, leavesOf } from '../../../core/merkle/tree.js'
+import type { Envelope } from '../../../core/protocol/envelope.js'
+import {
+  type ComparisonFailed,
+  emptyReport,
+  type HashesFetched,
+  type Sync,
+} from '../../../core/protocol/sync.js'
 import { takesWrites } from '../../active-preference.js'
 import { generationOf, type Turn } from '../../actor.js'
 import { noteLateAnswer } from '../patience.js'

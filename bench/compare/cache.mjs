@@ -1,0 +1,151 @@
+// How often must the origin load when the threads of a process share one cache? The shared cache next to lru-cache and cacheable in each
+// thread, and next to Redis, plain and with client-side caching, with equal bytes in all; by turns, each run in a process of its own.
+//
+// `--traces DIR`: recorded requests, a key a line, in files NAME.txt.gz. Without it keys are drawn from a Zipf distribution only. Requests go
+// to the threads at random, 16 at a time in each. A load takes 5 ms. Values are as long as lets a tenth of the keys fill `--mib` (8).
+// `--threads 1,2,4`, `--requests 100000` of each source at most, `--rounds 1`, `--seed 1`, `--only NAME,NAME` for a part of it.
+
+import { spawn } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { gunzipSync } from 'node:zlib'
+import { seededRandom } from '../../dist/base/random.js'
+import { names } from '../stores/caches.mjs'
+import { median, table } from '../tools.mjs'
+
+const worker = fileURLToPath(new URL('./cache-worker.mjs', import.meta.url))
+const zipf = { name: 'zipf 0.9', keys: 100_000, exponent: 0.9 }
+
+export async function run({ seconds, options }) {
+  const seed = Number(options.seed ?? 1)
+  const settings = {
+    seed,
+    seconds: seconds / 6,
+    requests: Number(options.requests ?? 100_000),
+    bytes: Number(options.mib ?? 8) * 2 ** 20,
+  }
+  const chosen = options.only?.split(',').filter((name) => name !== 'single') ?? names
+  const threads = (options.threads ?? '1,2,4').split(',').map(Number)
+  console.log(`seed ${seed}, at most ${settings.requests.toLocaleString('en')} requests of each source\n`)
+  const results = []
+  for (const source of sourcesIn(options.traces)) {
+    for (const count of threads) {
+      const found = await inTurns(chosen, Number(options.rounds ?? 1), (name) =>
+        runWorker({ ...settings, ...source, name, threads: count }),
+      )
+      results.push(...found.map((one) => ({ source: source.source, threads: count, ...one })))
+    }
+  }
+  if (results.length > 0) show(results)
+  const single = {}
+  for (const valueBytes of [100, 6_000])
+    single[valueBytes] = await runWorker({
+      name: 'single',
+      source: `values of ${valueBytes} bytes`,
+      valueBytes,
+    })
+  console.log(
+    '\nhits a second of the processor time of one thread, values of 100 and 6,000 bytes, and the ratio to lru-cache\n',
+  )
+  // Keys that are read once are measured with 100 bytes alone.
+  const ratioOf = (valueBytes, call) =>
+    call in single[valueBytes] ? (single[valueBytes][call] / single[valueBytes]['lru-cache']).toFixed(2) : ''
+  table(
+    Object.keys(single[100]).map((call) => ({
+      call,
+      ' ': '',
+      '100 bytes': single[100][call],
+      ratio: ratioOf(100, call),
+      '6,000 bytes': single[6_000][call] ?? '',
+      'ratio ': ratioOf(6_000, call),
+    })),
+  )
+  return { results, single }
+}
+
+/** The files of traces, and a draw. */
+function sourcesIn(directory) {
+  const draw = { source: zipf.name, zipf }
+  if (directory === undefined || !existsSync(directory)) {
+    console.log(`${directory ?? '--traces'}: no recorded requests, so only the draw is measured\n`)
+    return [draw]
+  }
+  const files = readdirSync(directory).filter((file) => file.endsWith('.txt.gz'))
+  const traces = files.map((file) => ({ source: file.slice(0, -7), file: join(directory, file) }))
+  return [...traces, draw]
+}
+
+/** The requests of a source, as text. The worker calls it. */
+export function requestsOf({ file, zipf: draw, requests, seed }) {
+  if (file !== undefined)
+    return gunzipSync(readFileSync(file)).toString().trim().split('\n').slice(0, requests)
+  const random = seededRandom(seed)
+  const sums = new Float64Array(draw.keys)
+  let sum = 0
+  for (let i = 0; i < draw.keys; i++) sums[i] = sum += (i + 1) ** -draw.exponent
+  return Array.from({ length: requests }, () => String(firstAbove(sums, random() * sum)))
+}
+
+function firstAbove(sums, wanted) {
+  let [low, high] = [0, sums.length - 1]
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if (sums[middle] < wanted) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
+/** Medians of the rounds, by name. A contestant that is not installed is left out. */
+async function inTurns(chosen, rounds, runOne) {
+  const found = new Map(chosen.map((name) => [name, []]))
+  for (let round = 0; round < rounds; round++) {
+    for (const name of chosen) {
+      const one = await runOne(name)
+      if (one !== undefined) found.get(name).push(one)
+    }
+  }
+  return [...found]
+    .filter(([, all]) => all.length > 0)
+    .map(([name, all]) => ({
+      name,
+      ...Object.fromEntries(Object.keys(all[0]).map((key) => [key, median(all.map((one) => one[key]))])),
+    }))
+}
+
+/** Answers what the process reports; undefined when a package or program is missing. */
+async function runWorker(config) {
+  const child = spawn(process.execPath, [worker, JSON.stringify(config)], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  let text = ''
+  child.stdout.on('data', (chunk) => {
+    text += chunk
+  })
+  const code = await new Promise((resolve) => child.once('close', resolve))
+  if (code !== 0) throw new Error(`${config.name} on ${config.source} ended with ${code}`)
+  const lines = text.trim().split('\n')
+  const result = JSON.parse(lines.pop())
+  for (const line of lines) console.log(line)
+  return result ?? undefined
+}
+
+function show(results) {
+  const loadsOfLru = ({ source, threads }) =>
+    results.find((one) => one.name === 'lru-cache' && one.source === source && one.threads === threads)?.loads
+  table(
+    results.map((one) => ({
+      'requests of': one.source,
+      cache: one.name,
+      threads: String(one.threads),
+      loads: one.loads,
+      'of lru-cache': loadsOfLru(one) === undefined ? '' : (one.loads / loadsOfLru(one)).toFixed(2),
+      'hits %': (100 * (1 - one.loads / one.requests)).toFixed(1),
+      'p50 us': one.p50.toFixed(1),
+      'p99 us': one.p99.toFixed(1),
+      'hits a second': one.perSecond,
+    })),
+  )
+  console.log('\nlru-cache has the quickest hit: it hands out a reference, which the caller must not change.')
+}

@@ -1,0 +1,275 @@
+// What would a user pick instead? Reads and writes with (n, r, w) = (3, 2, 2) from one thread of Node, next to other
+// key-value stores: Redis through ioredis (one server; a primary and two replicas with WAIT 1), lmdb, lru-cache and a
+// Map; in one process, on the same keys, in turn. After them, and next to ours again, NATS JetStream KV with three
+// replicas and etcd with three members: their servers exchange messages all the time, also while another store is
+// measured. A store that is not installed is left out, and the output says so. `--bytes 100` or `--depths 64,256` for a
+// part of it.
+//
+// What an answer means differs, and the table says it: "copies" that have a write when it is answered, and where. "us
+// of CPU" is the processor time of an operation over all processes and threads that serve it, later flushes included.
+// Other load on a shared machine changes it much less than the rates.
+
+import { seededRandom } from '../../dist/base/random.js'
+import { Cluster } from '../../dist/index.js'
+import { openLmdb, openLru, openMap } from '../stores/embedded.mjs'
+import { openEtcd } from '../stores/etcd.mjs'
+import { openNats } from '../stores/nats.mjs'
+import { openRedis, openRedisReplicated } from '../stores/redis.mjs'
+import {
+  alternate,
+  diskDirectory,
+  flushed,
+  priced,
+  rate,
+  rateSync,
+  ratio,
+  ratioText,
+  table,
+} from '../tools.mjs'
+
+const keys = 100_000
+/** The slowest stores get a hundredth of the keys; filling them would take longer than all the rest. */
+const keysOfSlow = 1_000
+const nameOf = (i) => `user${String((i * 7919) % keys).padStart(8, '0')}`
+const names = Array.from({ length: keys }, (_, i) => nameOf(i))
+/** Keys as in real requests: newly made strings, in random order. */
+const draws = 1 << 17
+const random = seededRandom(1)
+const drawn = new Map(
+  [keys, keysOfSlow].map((count) => [
+    count,
+    Array.from({ length: draws }, () => nameOf(Math.floor(random() * count))),
+  ]),
+)
+const fillAtOnce = 64
+const rounds = 3
+const warmUps = 3
+/** Rounds of reads are short, so there are more of them, to average out other load on the machine. */
+const readRounds = 7
+const one = { r: 1 }
+
+export async function run({ seconds, options }) {
+  const sizes = (options.bytes ?? '100,1024').split(',').map(Number)
+  const depths = (options.depths ?? '1,16,64,256').split(',').map(Number)
+  const { dir, remove } = diskDirectory(options.dir)
+  const cluster = await openOurs(dir)
+  const results = []
+  try {
+    for (const openPeers of [openQuiet, openTalkative]) {
+      const peers = await openPeers(dir, Math.max(fillAtOnce, ...depths))
+      try {
+        if (peers.length === 0) continue
+        const found = []
+        for (const bytes of sizes) found.push(...(await compare({ cluster, peers }, bytes, depths, seconds)))
+        print(found)
+        results.push(...found)
+      } finally {
+        for (const { close } of peers) await close()
+      }
+    }
+  } finally {
+    await cluster.close()
+    remove()
+  }
+  return results
+}
+
+function openOurs(dir) {
+  return Cluster.open({
+    dir: `${dir}/ringspun`,
+    n: 3,
+    r: 2,
+    w: 2,
+    dw: 0,
+    memory: 512 * 1024 * 1024,
+    log: () => {},
+  })
+}
+
+async function openQuiet(dir, depth) {
+  return here([
+    { store: await openRedis(dir), copies: '1, memory' },
+    ...(await openRedisReplicated(dir, depth)).map((store) => ({ store, copies: '2 of 3, memory' })),
+    { store: await openLmdb(dir, { durable: false }), copies: '1, file' },
+    { store: await openLru(2 * keys), copies: '1, memory' },
+    { store: openMap(), copies: '1, memory' },
+  ])
+}
+
+async function openTalkative(dir) {
+  return here([
+    { store: await openNats(dir), copies: '2 of 3, file', count: keysOfSlow },
+    { store: await openEtcd(dir), copies: '2 of 3, fsynced', count: keysOfSlow },
+  ])
+}
+
+/** Those that are installed. */
+function here(all) {
+  return all
+    .filter(({ store }) => store !== undefined)
+    .map(({ store, copies, count = keys }) => ({ ...store, copies, count }))
+}
+
+/** All contestants with values of this size, each filled first; reads before writes, which leave work behind. */
+async function compare({ cluster, peers }, bytes, depths, seconds) {
+  const value = Buffer.alloc(bytes, 'x')
+  const bucket = cluster.bucket('default')
+  const cache = cluster.bucket('cache', { conflicts: 'last-write-wins', durability: 'memory' })
+  const ours = { bucket, cache, cluster }
+  const entries = names.map((name) => [name, value])
+  await bucket.putMany(entries)
+  await cache.putMany(entries)
+  for (const peer of peers) await fill(peer, value)
+  await flushed(cluster)
+  // Every copy is in memory, and every vnode has started.
+  for (let i = 0; i < 3; i++) await bucket.getMany(names)
+  const results = await alternate(immediateReads(ours, peers, bytes, seconds / 6), readRounds, warmUps)
+  for (const depth of depths) {
+    results.push(...(await alternate(reads(ours, peers, bytes, depth, seconds / 6), readRounds, warmUps)))
+  }
+  for (const depth of depths) {
+    const contestants = writes(ours, peers, value, depth, seconds / 2)
+    // Ringspun runs in four threads, each of which compiles its own code; that takes longer than a round.
+    for (let i = 0; i < warmUps; i++) for (const { run } of contestants.slice(0, 2)) await run()
+    results.push(...(await alternate(contestants, rounds, 1)))
+  }
+  return results
+}
+
+async function fill({ set, count }, value) {
+  for (let at = 0; at < count; at += fillAtOnce) {
+    await Promise.all(names.slice(at, at + fillAtOnce).map((name) => set(name, value)))
+  }
+}
+
+function keyOf(i, count = keys) {
+  return drawn.get(count)[i & (draws - 1)]
+}
+
+function immediateReads({ bucket }, peers, bytes, seconds) {
+  const sync = (peer, copies, op) => ({
+    what: 'get',
+    peer,
+    copies,
+    bytes,
+    inFlight: 0,
+    run: () => priced(() => rateSync(op, seconds)),
+  })
+  return [
+    sync('ringspun getSync r=2', '2 of 3, memory', (i) => bucket.getSync(keyOf(i))),
+    sync('ringspun getSync r=1', '1 of 3, memory', (i) => bucket.getSync(keyOf(i), one)),
+    ...peers
+      .filter(({ getNow }) => getNow !== undefined)
+      .map(({ name, copies, count, getNow }) => sync(name, copies, (i) => getNow(keyOf(i, count)))),
+  ]
+}
+
+function reads({ bucket }, peers, bytes, inFlight, seconds) {
+  const read = (peer, copies, op, pids) => ({
+    what: 'get',
+    peer,
+    copies,
+    bytes,
+    inFlight,
+    run: () => priced(() => rate(op, inFlight, seconds), pids),
+  })
+  return [
+    read('ringspun r=2', '2 of 3, memory', (i) => bucket.get(keyOf(i))),
+    read('ringspun r=1', '1 of 3, memory', (i) => bucket.get(keyOf(i), one)),
+    ...peers
+      .filter(({ getNow, name }) => getNow === undefined && !name.includes('WAIT'))
+      .map(({ name, copies, count, get, pids }) => read(name, copies, (i) => get(keyOf(i, count)), pids)),
+    // It answers synchronously, so no request is in flight; measured in the same rounds as ringspun.
+    ...peers
+      .filter(({ name }) => name === 'lmdb')
+      .map(({ name, copies, getNow }) => ({
+        ...read(name, copies),
+        run: () => priced(() => rateSync((i) => getNow(keyOf(i)), seconds)),
+      })),
+  ]
+}
+
+/** Each cluster flushes before the next contestant begins, which would pay for a late flush. */
+function writes({ bucket, cache, cluster }, peers, value, inFlight, seconds) {
+  const write = (peer, copies, op, pids, settle) => ({
+    what: 'put',
+    peer,
+    copies,
+    bytes: value.length,
+    inFlight,
+    run: () => priced(() => rate(op, inFlight, seconds), pids, settle),
+  })
+  const settle = () => flushed(cluster)
+  return [
+    write('ringspun memory', '2 of 3, memory', (i) => cache.put(keyOf(i), value)),
+    write('ringspun dw=0', '2 of 3, memory', (i) => bucket.put(keyOf(i), value), [], settle),
+    ...peers
+      .filter(({ name }) => !['Map', 'lru-cache'].includes(name))
+      .map(({ name, copies, count, set, pids }) =>
+        write(name, copies, (i) => set(keyOf(i, count), value), pids),
+      ),
+  ]
+}
+
+/** Beside each rate: how many times slower or faster than ours it is, in the same rounds. */
+function print(results) {
+  const like = (one, peer) =>
+    results.find(
+      (other) =>
+        other.peer === peer &&
+        other.what === one.what &&
+        other.bytes === one.bytes &&
+        other.inFlight === one.inFlight,
+    )
+  table(
+    results.map((one) => {
+      const own =
+        one.what === 'put' ? 'ringspun dw=0' : one.inFlight === 0 ? 'ringspun getSync r=2' : 'ringspun r=2'
+      return {
+        what: one.what,
+        peer: one.peer,
+        copies: one.copies,
+        bytes: String(one.bytes),
+        'in flight': one.inFlight === 0 ? 'sync' : String(one.inFlight),
+        'per second': one.perSecond,
+        slowest: one.slowest,
+        fastest: one.fastest,
+        'us of CPU': one.cpu,
+        'ours / it': ratioText(ratio(like(one, own), one)),
+        'CPU: it / ours': ratioText(ratio(one, like(one, own), 'cpu')),
+      }
+    }),
+  )
+  console.log('\nours: put dw=0, get r=2, getSync r=2; median of the rounds, and the least and the most')
+  againstBest(results)
+  for (const one of results.filter(({ peer }) => peer.startsWith('ringspun') && peer.endsWith('r=1'))) {
+    const lmdb = like(one, 'lmdb')
+    if (lmdb !== undefined) {
+      console.log(
+        `get of ${one.bytes} bytes, times lmdb: ${one.peer} ${one.inFlight || 'sync'}: ${ratioText(ratio(one, lmdb))}`,
+      )
+    }
+  }
+}
+
+/** The goals compare with the best rate of ioredis and one Redis, at any number in flight. */
+function againstBest(results) {
+  for (const bytes of new Set(results.map((one) => one.bytes))) {
+    for (const what of ['get', 'put']) {
+      const of = (peer) =>
+        results.filter((one) => one.bytes === bytes && one.what === what && one.peer.startsWith(peer))
+      const best = Math.max(
+        ...of('redis')
+          .filter(({ peer }) => peer === 'redis')
+          .map((one) => one.perSecond),
+      )
+      if (best === -Infinity) continue
+      const own = of('ringspun').map(
+        ({ peer, inFlight, perSecond }) => `${peer} ${inFlight || 'sync'}: ${(perSecond / best).toFixed(2)}`,
+      )
+      console.log(
+        `${what} of ${bytes} bytes, times redis at its best (${Math.round(best)}): ${own.join(', ')}`,
+      )
+    }
+  }
+}

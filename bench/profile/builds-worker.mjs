@@ -1,0 +1,50 @@
+// One contestant of builds.mjs: opens a cluster of the given build, and runs a workload whenever it is asked to.
+
+import { pathToFileURL } from 'node:url'
+import { temporaryDirectory } from '../tools.mjs'
+
+const { Cluster } = await import(pathToFileURL(`${process.argv[2]}/dist/index.js`).href)
+const { dir, remove } = temporaryDirectory()
+const cluster = await Cluster.open({ dir, nodes: 3, memory: 64 * 1024 * 1024, log: () => {} })
+const bucket = cluster.bucket('memory', { conflicts: 'last-write-wins', durability: 'memory', dw: 0 })
+const exact = cluster.bucket('exact', { exact: true })
+const keys = Array.from({ length: 10_000 }, (_, at) => `user${at}`)
+const keyOf = (at) => keys[(at * 7919) % keys.length]
+const value = Buffer.alloc(100, 'x')
+const large = Buffer.alloc(2_000, 'x')
+const patient = { timeout: 60_000 }
+const increment = (count = 0) => count + 1
+
+/** For each workload: operations per round, operations in flight, and the operation. */
+const workloads = {
+  'get, 1 in flight': [100_000, 1, async (at) => (await bucket.get(keyOf(at))).value],
+  'get, 64': [100_000, 64, async (at) => (await bucket.get(keyOf(at))).value],
+  'get with options, 64': [100_000, 64, async (at) => (await bucket.get(keyOf(at), patient)).value],
+  'put, 1 in flight': [500, 1, (at) => bucket.put(keyOf(at), value)],
+  'put, 64': [10_000, 64, (at) => bucket.put(keyOf(at), value)],
+  'put of 2 kB, 64': [5_000, 64, (at) => bucket.put(`large${at % 1_000}`, large)],
+  'put, 64 on one key': [10_000, 64, () => bucket.put('hot', value)],
+  'counter, 64 on one key': [2_000, 64, () => bucket.counter('sum').add(1, patient)],
+  'exact update, 64 keys': [640, 64, (at) => exact.update(keys[at % 64], increment, patient)],
+  'exact update, 64 on one key': [128, 64, () => exact.update('hot', increment, patient)],
+}
+
+async function measure([count, inFlight, operation]) {
+  let next = 0
+  const before = process.cpuUsage()
+  const startedAt = performance.now()
+  const loop = async () => {
+    while (next < count) await operation(next++)
+  }
+  await Promise.all(Array.from({ length: inFlight }, loop))
+  const { user, system } = process.cpuUsage(before)
+  return { micros: (user + system) / count, perSecond: (1000 * count) / (performance.now() - startedAt) }
+}
+
+await bucket.putMany(
+  keys.map((key) => [key, value]),
+  { ...patient, w: 3 },
+)
+process.on('message', async (name) => process.send(await measure(workloads[name])))
+process.once('disconnect', () => cluster.close().finally(remove))
+process.send(Object.keys(workloads))

@@ -1,0 +1,93 @@
+// How late is the latest put? p50, p99 and p99.9 at the same offered load (Dynamo 6.1, figure 5: buffered writes cut
+// p99.9 five times), buffered (level memory; level disk with dw 0) against written through with fsync (dw 1).
+//
+// Open loop of the load generator: requests arrive at random intervals (Poisson) and do not wait for answers. Another
+// thread sends the arrivals, and a latency counts from the time of sending, so it includes the wait behind a slow request.
+// `--loads 1000,4000`. The lower bound is measured too: a message to another thread that answers at once. Its latency is
+// that of the machine.
+
+import { Worker } from 'node:worker_threads'
+import { Cluster } from '../../dist/index.js'
+import { alternate, diskDirectory, flushed, offer, ratio, ratioText, table } from '../tools.mjs'
+
+const keys = 20_000
+const names = Array.from({ length: keys }, (_, i) => `user${String((i * 7919) % keys).padStart(8, '0')}`)
+const value = Buffer.alloc(100, 'x')
+const rounds = 5
+/** Puts at this pace take some ten seconds to be compiled in all threads. */
+const warmUps = 3
+
+export async function run({ seconds, options }) {
+  const loads = (options.loads ?? '1000,4000').split(',').map(Number)
+  const { dir, remove, fileSystem } = diskDirectory(options.dir)
+  const cluster = await Cluster.open({ dir: `${dir}/ringspun`, n: 3, r: 2, w: 2, dw: 0, log: () => {} })
+  const bucket = cluster.bucket('default')
+  const cache = cluster.bucket('cache', { conflicts: 'last-write-wins', durability: 'memory' })
+  const echo = openEcho()
+  const ways = [
+    ['a thread, nothing else', echo.ask],
+    ['memory', (name) => cache.put(name, value)],
+    ['disk, dw 0', (name) => bucket.put(name, value)],
+    ['disk, dw 1', (name) => bucket.put(name, value, { dw: 1 })],
+  ]
+  const results = []
+  try {
+    for (const [, put] of ways) {
+      for (let at = 0; at < keys; at += 100) await Promise.all(names.slice(at, at + 100).map(put))
+    }
+    for (const perSecond of loads) {
+      const contestants = ways.map(([way, put]) => ({
+        way,
+        offered: perSecond,
+        // All contestants of a round get the same arrival times.
+        run: async () => {
+          const found = await offer((at) => put(names[at % keys]), perSecond, seconds, perSecond)
+          await flushed(cluster)
+          return found
+        },
+      }))
+      results.push(...(await alternate(contestants, rounds, warmUps)))
+    }
+  } finally {
+    await echo.close()
+    await cluster.close()
+    remove()
+  }
+  print(results)
+  return results.map((result) => ({ ...result, fileSystem }))
+}
+
+/** A thread that answers each message, in order. */
+function openEcho() {
+  const code =
+    "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (at) => parentPort.postMessage(at))"
+  const worker = new Worker(code, { eval: true })
+  const waiting = []
+  worker.on('message', () => waiting.shift()())
+  return {
+    ask: () =>
+      new Promise((resolve) => {
+        waiting.push(resolve)
+        worker.postMessage(0)
+      }),
+    close: () => worker.terminate(),
+  }
+}
+
+function print(results) {
+  const through = (offered) => results.find((one) => one.way === 'disk, dw 1' && one.offered === offered)
+  table(
+    results.map((one) => ({
+      way: one.way,
+      'offered a second': String(one.offered),
+      served: one.perSecond,
+      failed: one.failed,
+      'p50 us': one.p50,
+      'p99 us': one.p99,
+      'p99.9 us': one.p999,
+      'dw 1 / it: p50': ratioText(ratio(through(one.offered), one, 'p50')),
+      p99: ratioText(ratio(through(one.offered), one, 'p99')),
+      'p99.9': ratioText(ratio(through(one.offered), one, 'p999')),
+    })),
+  )
+}

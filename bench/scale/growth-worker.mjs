@@ -1,0 +1,333 @@
+// One step of bench/scale/growth.mjs: `growth-worker.mjs TASK SETTINGS`. It sends its figures to the parent process.
+// Requests have the default timeout, and their failures are counted.
+
+import { randomBytes } from 'node:crypto'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+
+const [task, json] = process.argv.slice(2)
+const settings = JSON.parse(json)
+const { dir, keys, memory } = settings
+const latest = { conflicts: 'last-write-wins' }
+const indexes = { byCustomer: ['customer', 'date'] }
+/** For work that only prepares a measurement. */
+const patient = { timeout: 3_600_000 }
+const day = 86_400_000
+
+const keyOf = (number) => `order-${String(number).padStart(9, '0')}`
+const anyNumber = () => Math.floor(Math.random() * keys)
+
+/** About 300 bytes as JSON. */
+function orderOf(number) {
+  const items = [1, 2, 3].map((at) => ({
+    sku: `sku-${(number * at) % 9_973}`,
+    quantity: at,
+    cents: 1_999 * at,
+  }))
+  const address = { street: `${number % 500} Harbour Street`, city: 'Oslo', zip: '0150' }
+  const customer = `customer-${number % 10_007}`
+  return { id: number, customer, date: 1_700_000_000_000 + number, state: 'paid', address, items }
+}
+
+/** What this process has used so far. */
+function usage() {
+  const { user, system } = process.cpuUsage()
+  const io = existsSync('/proc/self/io') ? readFileSync('/proc/self/io', 'latin1') : ''
+  const field = (name) => Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(io)?.[1] ?? 0)
+  return { micros: user + system, read: field('rchar'), written: field('wchar'), ms: performance.now() }
+}
+
+async function costOf(work) {
+  const before = usage()
+  await work()
+  return Object.fromEntries(Object.entries(usage()).map(([name, value]) => [name, value - before[name]]))
+}
+
+/** The blocks that the files occupy, including those that are preallocated. */
+function diskBytes() {
+  const sizeOf = (name) => (statSync(join(dir, name), { throwIfNoEntry: false })?.blocks ?? 0) * 512
+  return readdirSync(dir, { recursive: true }).reduce((sum, name) => sum + sizeOf(name), 0)
+}
+
+async function openCluster(options = { dir, memory }) {
+  const { Cluster } = await import(pathToFileURL(join(settings.build, 'index.js')).href)
+  return Cluster.open({ ...options, log: () => {} })
+}
+
+async function openOrders(options) {
+  const cluster = await openCluster({ dir, memory, ...options })
+  return { cluster, orders: cluster.bucket('orders', { ...latest, ...(settings.isIndexed && { indexes }) }) }
+}
+
+async function openStore() {
+  if (settings.store !== 'ringspun')
+    return (await import('../stores/growing.mjs')).openers[settings.store](dir)
+  const { cluster, orders } = await openOrders()
+  return {
+    putMany: (entries) => orders.putMany(entries, patient),
+    put: (key, value) => orders.put(key, value),
+    get: (key) => orders.get(key),
+    flush: () => cluster.admin.flush(),
+    close: () => cluster.close(),
+  }
+}
+
+async function fill(count, putMany) {
+  for (let first = 0; first < count; first += 500) {
+    const numbers = Array.from({ length: Math.min(500, count - first) }, (_, at) => first + at)
+    await putMany(numbers.map((number) => [keyOf(number), orderOf(number)]))
+  }
+}
+
+/** Runs `count` requests with 64 in flight. */
+async function repeat(count, request) {
+  let next = 0
+  const loop = async () => {
+    while (next < count) await request(next++)
+  }
+  await Promise.all(Array.from({ length: 64 }, loop))
+}
+
+function noteFailure(counts, error) {
+  if (counts.failed++ === 0) console.error(`first failure in ${task}: ${error.message}`)
+}
+
+/** Starts puts, updates and gets of random keys that run until the process is killed. */
+function startWork(orders) {
+  const counts = { failed: 0 }
+  const request = (turn) => {
+    const number = anyNumber()
+    if (turn % 4 === 0) return orders.get(keyOf(number))
+    if (turn % 4 === 1) return orders.update(keyOf(number), (order) => ({ ...order, state: `state ${turn}` }))
+    // One put in 500 is too large for the redo log.
+    return orders.put(keyOf(number), {
+      ...orderOf(number),
+      note: 'n'.repeat(turn % 1_000 === 2 ? 20_000 : 1),
+    })
+  }
+  void repeat(Number.POSITIVE_INFINITY, (turn) => request(turn).catch((error) => noteFailure(counts, error)))
+  return counts
+}
+
+async function until(condition) {
+  while (!(await condition())) await sleep(20)
+}
+
+const nodesOf = async (cluster) => (await cluster.status()).nodes
+const workMs = () => 1_000 * settings.seconds * (0.5 + Math.random())
+
+/** Repeats a range until it succeeds, and returns how often it failed. */
+async function rangeUntilAnswered(orders) {
+  for (let failed = 0; ; failed++) {
+    try {
+      await orders.range({ index: 'byCustomer', equals: ['customer-7'], limit: 10 })
+      return failed
+    } catch (error) {
+      if (error.code === undefined) throw error
+      await sleep(100)
+    }
+  }
+}
+
+const tasks = {
+  async load() {
+    const store = await openStore()
+    if (store === undefined) return {}
+    const { micros, written } = await costOf(async () => {
+      await fill(keys, store.putMany)
+      await store.close()
+    })
+    return {
+      'load, CPU µs a key': micros / keys,
+      'load, bytes written a key': written / keys,
+      'load, peak resident MB': process.resourceUsage().maxRSS / 1_000,
+      'disk, bytes a key': diskBytes() / keys,
+    }
+  },
+
+  async requests() {
+    const store = await openStore()
+    if (store === undefined) return {}
+    const count = 30_000
+    const get = () => store.get(keyOf(anyNumber()))
+    await repeat(2 * count, get)
+    const gets = await costOf(() => repeat(count, get))
+    const misses = await costOf(() => repeat(count, () => store.get(`${keyOf(anyNumber())}-absent`)))
+    const puts = await costOf(async () => {
+      await repeat(count, (turn) => store.put(keyOf(anyNumber()), orderOf(turn)))
+      await store.flush?.()
+    })
+    await store.close()
+    return {
+      'random get, CPU µs': gets.micros / count,
+      'random get, bytes read': gets.read / count,
+      'absent key, CPU µs': misses.micros / count,
+      'overwrite, CPU µs': puts.micros / count,
+      'overwrite, bytes written': puts.written / count,
+    }
+  },
+
+  async work() {
+    startWork((await openOrders()).orders)
+    await sleep(workMs())
+    return {}
+  },
+
+  async recover() {
+    let opened
+    const open = await costOf(async () => (opened = await openOrders()))
+    const { cluster, orders } = opened
+    const counts = startWork(orders)
+    const catchUp = await costOf(() =>
+      until(async () => (await nodesOf(cluster)).every((node) => node.complete)),
+    )
+    const count = await costOf(() => orders.count().catch((error) => noteFailure(counts, error)))
+    await sleep(workMs())
+    return {
+      'open after kill -9, ms': open.ms,
+      'open after kill -9, MB read': open.read / 1e6,
+      'catch-up under load, ms': catchUp.ms,
+      'catch-up under load, CPU ms': catchUp.micros / 1_000,
+      'catch-up under load, MB read': catchUp.read / 1e6,
+      'count after kill -9, ms': count.ms,
+      'requests after kill -9, failed': counts.failed,
+    }
+  },
+
+  async addSessions() {
+    const { cluster } = await openOrders()
+    const sessions = cluster.bucket('sessions', { ...latest, ttl: 30 * day })
+    await fill(keys / 10, (entries) => sessions.putMany(entries, patient))
+    await cluster.close()
+    return {}
+  },
+
+  /** The reaper starts a round every two seconds here, instead of every minute. */
+  async idle() {
+    const { cluster } = await openOrders({ reapAfterMs: 2_000 })
+    await cluster.cache('users', { ttl: day }).getOrSet('ann', () => 'Oslo')
+    await cluster.bucket('sessions', { ...latest, ttl: 30 * day }).put('brief', 1, { ttl: 100 })
+    await until(async () => (await nodesOf(cluster)).some(({ reaped }) => reaped > 0))
+    // Warming, compactions and the reaper's first round end within some seconds. Endless reading does not.
+    for (let tries = 0; tries < 10 && (await costOf(() => sleep(3_000))).read > 50_000; ) tries++
+    const { read, micros, ms } = await costOf(() => sleep(1_000 * settings.idleSeconds))
+    const resident = process.memoryUsage.rss() / 1e6
+    await cluster.close()
+    return {
+      'idle, MB read a minute': (read / 1e6) * (60_000 / ms),
+      'idle, % of a core': micros / 10 / ms,
+      'idle, resident MB': resident,
+    }
+  },
+
+  async buildIndex() {
+    const { cluster, orders } = await openOrders()
+    const { micros } = await costOf(async () => {
+      await rangeUntilAnswered(orders)
+      await cluster.close()
+    })
+    return { 'building an index, CPU µs a key': micros / keys }
+  },
+
+  async firstRange() {
+    const { cluster, orders } = await openOrders()
+    let failed = 0
+    const { ms, micros, read } = await costOf(async () => (failed = await rangeUntilAnswered(orders)))
+    if (settings.keepsWorking) {
+      startWork(orders)
+      await sleep(workMs())
+    } else await cluster.close()
+    const name = `first range after ${settings.after}`
+    return {
+      [`${name}, ms`]: ms,
+      [`${name}, CPU ms`]: micros / 1_000,
+      [`${name}, MB read`]: read / 1e6,
+      [`${name}, failed`]: failed,
+    }
+  },
+
+  async emptyDirectory() {
+    const cluster = await openCluster({ dir })
+    await cluster.bucket('orders', latest).put('first', 1)
+    await sleep(1_000)
+    const bytes = diskBytes()
+    await cluster.close()
+    return { 'empty open directory, MB': bytes / 1e6 }
+  },
+
+  async cacheStart() {
+    let cluster
+    const { micros } = await costOf(async () => {
+      cluster = await openCluster({})
+      await cluster.cache('users', { ttl: day }).getOrSet('ann', () => 'Oslo')
+    })
+    const resident = process.memoryUsage.rss() / 1e6
+    await cluster.close()
+    return { 'start of a cache, CPU ms': micros / 1_000, 'start of a cache, resident MB': resident }
+  },
+
+  /** The buckets take turns. The first turn only warms up. */
+  async indexedPuts() {
+    const cluster = await openCluster()
+    const buckets = [cluster.bucket('plain', latest), cluster.bucket('indexed', { ...latest, indexes })]
+    await rangeUntilAnswered(buckets[1])
+    const [rounds, count] = [4, 10_000]
+    const micros = [0, 0]
+    for (let round = 0; round <= rounds; round++) {
+      for (const [at, bucket] of buckets.entries()) {
+        const cost = await costOf(async () => {
+          await repeat(count, (turn) =>
+            bucket.put(keyOf(round * count + turn), orderOf(round * count + turn)),
+          )
+          await cluster.admin.flush()
+        })
+        if (round > 0) micros[at] += cost.micros / (rounds * count)
+      }
+    }
+    await cluster.close()
+    return { 'put, CPU µs': micros[0], 'put with an index, CPU µs': micros[1] }
+  },
+
+  async largeValues() {
+    const cluster = await openCluster({ dir, memory: 64 * 2 ** 20 })
+    const files = cluster.bucket('files', latest)
+    const [count, value] = [3_000, randomBytes(100_000)]
+    const { written } = await costOf(async () => {
+      for (let number = 0; number < count; number++) await files.put(keyOf(number), value, patient)
+      await cluster.close()
+    })
+    return { '300 MB in values of 100 KB, times written': written / (count * value.length) }
+  },
+
+  /** The reaper keeps up if the delay is about the 6 s that its protocol takes with this `reapAfterMs`. */
+  async expiry() {
+    const cluster = await openCluster({ dir, memory, reapAfterMs: 2_000 })
+    const sessions = cluster.bucket('sessions', latest)
+    const count = settings.expiring * 10
+    const writes = await costOf(() => fill(count / 10, (entries) => sessions.putMany(entries, patient)))
+    // All keys are written before the first expires, so that the reaper's cost is measured alone.
+    const first = Date.now() + 15 * writes.ms
+    let written = 0
+    await fill(count, (entries) => {
+      const ttl = Math.max(1, Math.round(first + (1_000 * written) / settings.expiring - Date.now()))
+      written += entries.length
+      return sessions.putMany(entries, { ...patient, ttl })
+    })
+    await sleep(Math.max(0, first - Date.now()))
+    const reaped = async () => (await nodesOf(cluster)).reduce((sum, node) => sum + node.reaped, 0)
+    const { micros, read } = await costOf(() => until(async () => (await reaped()) >= count))
+    const delayMs = Date.now() - (first + 10_000)
+    await cluster.close()
+    return {
+      'reaping, CPU µs a key': micros / count,
+      'reaping, bytes read a key': read / count,
+      'reaping, ms after the last expiry': delayMs,
+    }
+  },
+}
+
+// The parent kills this process when it has the figures.
+process.once('disconnect', () => process.exit(1))
+process.send(await tasks[task]())

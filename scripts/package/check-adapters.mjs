@@ -1,0 +1,61 @@
+// Checks the adapters with the lowest and the newest versions of the libraries that package.json names as peers: installs each set and the
+// packed package into an empty folder, and runs there the programs of the guides on adapters and jobs, and scripts/package/consumer-adapters.mjs.
+// scripts/package/check-package.mjs runs it with the packed file: `node scripts/package/check-adapters.mjs ringspun-0.1.0.tgz`.
+import { execFile } from 'node:child_process'
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { fetchNode } from './fetch-node.mjs'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const packed = resolve(process.argv[2])
+const { peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const ranges = Object.entries(peerDependencies)
+const sets = {
+  lowest: ranges.map(([name, range]) => `${name}@${/\d+\.\d+\.\d+/.exec(range)[0]}`),
+  newest: ranges.map(([name, range]) => `${name}@${range}`),
+}
+/** What these libraries need besides, and what only the programs use. */
+const others = ['fastify@5', '@fastify/cookie@11', 'react@19', 'react-dom@19', '@nats-io/transport-node@3']
+const manual = ['adapters', 'jobs', 'jobs-integration']
+  .map((page) => readFileSync(join(root, `docs/guides/${page}.md`), 'utf8'))
+  .join('\n')
+const programs = [...manual.matchAll(/^```js\n([\s\S]+?)^```$/gm)].map(([, text]) => text)
+const run = promisify(execFile)
+const temporary = mkdtempSync(join(tmpdir(), 'ringspun-adapters-'))
+process.once('exit', () => rmSync(temporary, { recursive: true, force: true }))
+/** The newest libraries need a newer Node than ringspun does. */
+const nodes = { lowest: process.execPath, newest: fetchNode(24, temporary) }
+
+async function install(name) {
+  const folder = mkdtempSync(join(temporary, `${name}-`))
+  writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }')
+  // Next.js builds by its optional packages, which are large. Nothing is built here.
+  const options = ['--no-audit', '--no-fund', '--omit=optional', '--legacy-peer-deps']
+  await run('npm', ['install', ...options, ...sets[name], ...others, packed], {
+    cwd: folder,
+  })
+  return folder
+}
+
+async function check(name, folder) {
+  const node = nodes[name]
+  for (const text of programs) {
+    writeFileSync(join(folder, 'program.mjs'), text)
+    const { stdout } = await run(node, ['program.mjs'], { cwd: folder, timeout: 120_000 })
+    const promised = [...text.matchAll(/^\s*console\.log\(.+\) \/\/ (.+)$/gm)].map(([, comment]) => comment)
+    if (stdout.trimEnd() !== promised.join('\n'))
+      throw new Error(`${name}: ${stdout} in place of ${promised}`)
+  }
+  copyFileSync(join(root, 'scripts/compatibility/frameworks/next-rows.mjs'), join(folder, 'next-rows.mjs'))
+  copyFileSync(join(root, 'scripts/package/consumer-adapters.mjs'), join(folder, 'consumer-adapters.mjs'))
+  const options = { cwd: folder, timeout: 240_000 }
+  const { stdout } = await run(node, ['consumer-adapters.mjs'], options)
+  process.stdout.write(`${name}: ${programs.length} programs of the manual, ${stdout}`)
+}
+
+const names = Object.keys(sets)
+const folders = await Promise.all(names.map(install))
+await Promise.all(names.map((name, index) => check(name, folders[index])))

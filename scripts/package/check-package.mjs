@@ -1,0 +1,153 @@
+// Checks the package as others get it: packs it, lints it, and installs the packed file into an empty folder, and the
+// commit by its git URL into another. Both are used as a program and as a command; the adapters are tried with the lowest and the
+// newest versions of their libraries (scripts/package/check-adapters.mjs); then scripts/package/consumer.mjs runs on
+// each supported line of Node (scripts/package/fetch-node.mjs), and after it the assumptions about Node and RocksDB (test/assumptions) and the
+// tests of how threads wake each other, the long ones on the first and the last line. Exits with 1 when anything fails.
+// `node scripts/package/check-package.mjs 22 24` tries those lines only.
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { fetchNode } from './fetch-node.mjs'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const lines = process.argv.length > 2 ? process.argv.slice(2) : ['20', '22', '24', '26']
+const peers = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).peerDependencies)
+const temporary = mkdtempSync(join(tmpdir(), 'ringspun-package-'))
+const say = (text) => process.stdout.write(`${text}\n`)
+
+function run(command, args, options = {}) {
+  const done = spawnSync(command, args, { encoding: 'utf8', cwd: root, timeout: 300_000, ...options })
+  if (done.status === 0) return done.stdout
+  const reason = done.error?.message ?? `status ${done.status ?? done.signal}`
+  throw new Error(`${command} ${args.join(' ')}: ${reason}\n${done.stdout ?? ''}${done.stderr ?? ''}`)
+}
+
+const failures = []
+
+function step(name, work) {
+  const began = Date.now()
+  try {
+    const more = work()
+    say(`  ok    ${name}${more ? `: ${more}` : ''} (${((Date.now() - began) / 1000).toFixed(1)} s)`)
+    return true
+  } catch (error) {
+    failures.push(name)
+    say(`  FAIL  ${name}: ${error.message}`)
+    return false
+  }
+}
+
+/** A folder with nothing but a manifest. */
+function emptyFolder(name) {
+  const folder = join(temporary, name)
+  mkdirSync(folder)
+  writeFileSync(join(folder, 'package.json'), '{ "name": "home", "private": true, "type": "module" }\n')
+  return folder
+}
+
+const installing = ['install', '--no-audit', '--no-fund', '--omit=dev']
+
+/** npm clones the commit, installs the tools and builds, in parallel with the steps that only read. */
+function beginInstallByGit() {
+  const folder = emptyFolder('by-git')
+  const child = spawn('npm', [...installing, `git+file://${root}`], { cwd: folder })
+  const said = []
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => said.push(text))
+  return { folder, said, ended: once(child, 'close') }
+}
+
+/** What a user does first: import, require, types, the command. */
+function tryInstalled(folder) {
+  for (const name of ['consumer.mjs', 'consumer.cts', 'consumer-serve.mjs'])
+    copyFileSync(join(root, 'scripts', name), join(folder, name))
+  const options = { cwd: folder, timeout: 120_000 }
+  run('node', ['consumer.mjs'], options)
+  const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules', '@types')]
+  const strict = [
+    '--strict',
+    '--module',
+    'nodenext',
+    '--target',
+    'es2023',
+    '--lib',
+    'es2023,esnext.disposable',
+  ]
+  run(tool('tsc'), [...strict, ...types, 'consumer.cts'], options)
+  run('node', ['consumer.cjs'], options)
+  return run('node', ['consumer-serve.mjs'], options).trim()
+}
+
+const byGit = existsSync(join(root, '.git')) ? beginInstallByGit() : undefined
+let packed = ''
+const tool = (name) => join(root, 'node_modules', '.bin', name)
+const isPacked = step('npm pack', () => {
+  const [{ filename, size, entryCount }] = JSON.parse(
+    run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', temporary]),
+  )
+  packed = join(temporary, filename)
+  return `${filename}, ${entryCount} files, ${Math.round(size / 1024)} KiB`
+})
+if (isPacked) {
+  step('publint', () => void run(tool('publint'), ['run', packed, '--strict']))
+  step('attw', () => void run(tool('attw'), [packed, '--profile', 'esm-only', '--no-emoji']))
+  // The steps from here on have deadlines, so they run alone.
+  await byGit?.ended
+  const home = emptyFolder('home')
+  const isInstalled = step('install into an empty folder', () => {
+    run('npm', [...installing, packed], { cwd: home })
+    const brought = peers.filter((name) => existsSync(join(home, 'node_modules', name)))
+    if (brought.length > 0) throw new Error(`npm has installed what only some users need: ${brought}`)
+    return tryInstalled(home)
+  })
+  step('adapters with the lowest and newest libraries', () =>
+    run('node', ['scripts/package/check-adapters.mjs', packed], { timeout: 600_000 }).trim(),
+  )
+  step('the NestJS recipe', () =>
+    run('node', ['scripts/package/check-nest.mjs', packed], { timeout: 600_000 }).trim(),
+  )
+  if (isInstalled) for (const line of lines) step(`Node ${line}`, () => tryLine(line, home))
+}
+
+if (byGit === undefined) say('  left out: install by git URL, since this is no clone')
+else {
+  const [status] = await byGit.ended
+  step('install by git URL', () => {
+    if (status !== 0) throw new Error(`npm ended with ${status}\n${byGit.said.join('')}`)
+    return tryInstalled(byGit.folder)
+  })
+}
+
+/** Fetches the newest runtime of a line, and runs the program and the command line with it. */
+function tryLine(line, home) {
+  const node = fetchNode(line, temporary)
+  const said = run(node, ['consumer.mjs'], { cwd: home, timeout: 120_000 })
+  const dist = join(home, 'node_modules', 'ringspun', 'dist')
+  run(node, [join(dist, 'cli', 'main.js'), '--version'], { cwd: home })
+  // One assumption shares memory between this Node and the one that runs this script.
+  const env = { ...process.env, OTHER_NODE: process.execPath }
+  const assumed = run(node, [join(root, 'test', 'assumptions', 'run.mjs'), dist], { env })
+  // How threads find and wake each other differs most between lines. `npm test` has the short files on the line of this script.
+  const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
+  const isOwn = line === process.versions.node.split('.')[0]
+  const isOuter = line === lines[0] || line === lines.at(-1)
+  const files = [...(isOwn ? [] : ['system']), ...(isOuter ? ['long'] : [])].flatMap((kind) => [
+    `test/scenarios/application/attached-threads.${kind}.test.ts`,
+    `test/runtime/threads/doorbell.${kind}.test.ts`,
+  ])
+  if (files.length > 0) run(node, [vitest, 'run', ...files])
+  return `${said.trim()}; ${assumed.trim()}`
+}
+
+rmSync(temporary, { recursive: true, force: true })
+process.exitCode = failures.length === 0 ? 0 : 1

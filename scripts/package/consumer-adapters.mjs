@@ -1,0 +1,123 @@
+// The first steps of a user of the adapters that docs/guides/adapters.md shows in no program of one file: sessions of fastify, Next.js, and the
+// servers behind caches and buckets, if they are installed. scripts/package/check-adapters.mjs runs it with the oldest and newest libraries.
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { createServer } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import fastifyCookie from '@fastify/cookie'
+import fastifySession from '@fastify/session'
+import { connect } from '@nats-io/transport-node'
+import fastify from 'fastify'
+import * as ioredis from 'ioredis'
+import { createClient } from 'redis'
+import { Cluster } from 'ringspun'
+import { jetstream } from 'ringspun/jetstream'
+import { redisTier } from 'ringspun/redis'
+import { sessionStore } from 'ringspun/session'
+import { nextRows } from './next-rows.mjs'
+
+// ioredis 5.0 has no named exports for modules.
+const Redis = ioredis.Redis ?? ioredis.default
+
+/** A port that was free a moment ago. */
+async function freePort() {
+  const server = createServer()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address()
+  server.close()
+  await once(server, 'close')
+  return port
+}
+
+async function fastifySessions() {
+  const cluster = await Cluster.open({ conflicts: 'last-write-wins' })
+  const app = fastify()
+  await app.register(fastifyCookie)
+  const store = sessionStore(cluster.bucket('sessions'))
+  await app.register(fastifySession, { store, secret: 's'.repeat(32), cookie: { secure: false } })
+  app.get('/', ({ session }) => {
+    session.views = (session.views ?? 0) + 1
+    return `${session.views}`
+  })
+  const first = await app.inject({ url: '/' })
+  const second = await app.inject({ url: '/', headers: { cookie: first.headers['set-cookie'] } })
+  await app.close()
+  await cluster.close()
+  return second.body === '2'
+}
+
+async function nextCaches() {
+  const rows = await nextRows('next')
+  return (
+    rows.length > 10 && rows.every(({ own, ours, documented }) => own === ours || documented !== undefined)
+  )
+}
+
+/** Runs a server of our own on loopback, as long as `use` needs it. No client may reach another one: it ends if its port is taken. */
+async function withServer(command, argsFor, use) {
+  if (spawnSync(command, ['--version']).status !== 0) return undefined
+  const port = await freePort()
+  const server = spawn(command, argsFor(port), { stdio: 'ignore' })
+  const ended = once(server, 'exit')
+  try {
+    await sleep(2_000)
+    if (server.exitCode !== null) throw new Error(`${command} has ended with ${server.exitCode}`)
+    return await use(port)
+  } finally {
+    server.kill()
+    await ended
+  }
+}
+
+const redisArguments = (port) => `--port ${port} --bind 127.0.0.1 --save  --appendonly no`.split(' ')
+
+/** A value that one host has loaded comes to another from Redis. */
+const tierOf = (open) => () =>
+  withServer('redis-server', redisArguments, async (port) => {
+    const clients = await Promise.all([open(port), open(port)])
+    const clusters = await Promise.all([Cluster.open(), Cluster.open()])
+    const caches = clusters.map((cluster, index) =>
+      cluster.cache('users', { ttl: 60_000, tier: redisTier(clients[index], { prefix: 'users:' }) }),
+    )
+    await caches[0].set('ann', 'Oslo')
+    const found = await caches[1].getOrSet('ann', () => 'loaded')
+    await Promise.all(clusters.map((cluster) => cluster.close()))
+    for (const client of clients) (client.destroy ?? client.disconnect).call(client)
+    return found === 'Oslo'
+  })
+
+const natsArguments = (port) => `--jetstream --store_dir ./nats --addr 127.0.0.1 --port ${port}`.split(' ')
+
+const buckets = () =>
+  withServer('nats-server', natsArguments, async (port) => {
+    const open = (host) => {
+      const home = jetstream({ name: 'shop', host, connect: () => connect({ servers: `127.0.0.1:${port}` }) })
+      return Cluster.open({ dir: `./data-${host}`, home, conflicts: 'last-write-wins' })
+    }
+    const clusters = [await open('a'), await open('b')]
+    const [here, there] = clusters.map((cluster) => cluster.bucket('carts', { home: 'all' }))
+    await here.put('ann', 'milk', { home: true })
+    const { value } = await there.get('ann', { home: true })
+    await Promise.all(clusters.map((cluster) => cluster.close()))
+    return value === 'milk'
+  })
+
+const parts = {
+  '@fastify/session': fastifySessions,
+  next: nextCaches,
+  ioredis: tierOf(async (port) => new Redis({ port, host: '127.0.0.1' })),
+  redis: tierOf(async (port) => {
+    const client = createClient({ url: `redis://127.0.0.1:${port}` })
+    await client.connect()
+    return client
+  }),
+  jetstream: buckets,
+}
+const said = []
+for (const [name, work] of Object.entries(parts)) {
+  const isRight = await work()
+  if (isRight === false) throw new Error(`${name} does not do what it should`)
+  said.push(isRight === undefined ? `${name} left out (its server is not installed)` : name)
+}
+process.stdout.write(`${said.join(', ')}\n`)
+process.exit()

@@ -1,0 +1,27 @@
+// Fetches the newest Node of a line into a folder: conda-forge's build where micromamba is installed, otherwise the one in npm's registry.
+// `node scripts/package/fetch-node.mjs 24 FOLDER` prints the path of the program.
+
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+/** Returns the path of the program. */
+export function fetchNode(line, folder) {
+  const options = { stdio: ['ignore', 'ignore', 'pipe'], timeout: 300_000 }
+  const conda = resolve(folder, `conda-${line}`)
+  const create = ['create', '--yes', '--prefix', conda, '--override-channels', '--channel', 'conda-forge']
+  if (spawnSync('micromamba', [...create, `nodejs=${line}`], options).status === 0)
+    return join(conda, 'bin', 'node')
+  const runtime = `node-${process.platform}-${process.arch}`
+  const prefix = resolve(folder, `npm-${line}`)
+  mkdirSync(prefix, { recursive: true })
+  execFileSync('npm', ['install', '--no-audit', '--no-fund', '--prefix', prefix, `${runtime}@${line}`], {
+    ...options,
+    cwd: prefix,
+  })
+  return join(prefix, 'node_modules', runtime, 'bin', 'node')
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url))
+  process.stdout.write(`${fetchNode(process.argv[2], process.argv[3])}\n`)

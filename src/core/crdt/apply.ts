@@ -1,0 +1,315 @@
+// Applies an operation to what a key holds. The node that coordinates it calls this, and then replicates the result as any value.
+
+import { Reader } from '../../base/bytes.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import { add, numberIn } from './counter.js'
+import { type Change, type Draft, textOfPart } from './draft.js'
+import { changeMap } from './map.js'
+import { addDecimals, codecs, integerOf } from './numbers.js'
+import { type Action, encodeResult, type Operation, type Refusal } from './operation.js'
+import { namesOf } from './read.js'
+import { replacedValue, replacementType } from './replacement.js'
+import { changeSet } from './set.js'
+import {
+  compareItems,
+  countItems,
+  type DataType,
+  dataTypes,
+  decodeTyped,
+  encodeRuns,
+  encodeTyped,
+  type Head,
+  type Item,
+  kinds,
+  noOrigin,
+  type Origin,
+  type Run,
+  readHead,
+  readItem,
+  type Stamp,
+  skipRest,
+  type TypedValue,
+  withEvent,
+} from './typed-value.js'
+
+/** The latest version of a key. */
+export interface Present {
+  /** Undefined for a value that a put has written, and for a tombstone. */
+  readonly type: DataType | undefined
+  readonly codec: number
+  readonly value: Uint8Array
+  readonly expires: Millis
+  readonly state: 'live' | 'deleted' | 'expired'
+  /** What a value that replaces it has as its origin. */
+  readonly origin: Origin
+}
+
+/** The event of an operation, and what the coordinator knows beside it. */
+export interface Writing {
+  readonly node: NodeId
+  readonly stamp: Stamp
+  /** When a value that this operation creates expires, 0 for never. */
+  readonly expires: Millis
+  readonly isExact: boolean
+  readonly random: () => number
+}
+
+export interface Refused {
+  readonly refused: Refusal
+  /** The number of things that have changed, or the number as it is. */
+  readonly count: bigint
+}
+
+/** The new value of the key. */
+export interface Made {
+  readonly type: DataType | undefined
+  readonly codec: number
+  readonly value: Uint8Array
+  readonly expires: Millis
+  /** Undefined for a change of the expiry alone. */
+  readonly result: Uint8Array | undefined
+}
+
+const typeOf: Readonly<Partial<Record<Action, DataType>>> = {
+  add: dataTypes.counter,
+  'put-fields': dataTypes.map,
+  'put-new-field': dataTypes.map,
+  'delete-fields': dataTypes.map,
+  'add-to-field': dataTypes.map,
+  'add-decimal-to-field': dataTypes.map,
+  'add-members-to-field': dataTypes.map,
+  'delete-members-of-field': dataTypes.map,
+  'add-members': dataTypes.set,
+  'delete-members': dataTypes.set,
+  'take-members': dataTypes.set,
+}
+
+export function apply(present: Present | undefined, operation: Operation, writing: Writing): Made | Refused {
+  const replacing = replacementType(operation.action)
+  if (replacing !== undefined) return replace(replacing, operation, writing)
+  const type = typeOf[operation.action]
+  if (type === undefined) return applyToText(present, operation, writing.expires)
+  const before = begin(present, type, writing.isExact)
+  if ('refused' in before) return before
+  const event = { node: writing.node, stamp: writing.stamp }
+  const { bytes, ...begun } = before
+  const isNew = present?.state !== 'live' && (writing.expires !== 0 || begun.expirySet !== 0)
+  const expiry = isNew ? { expires: writing.expires, expirySet: event.stamp } : {}
+  const head = { ...begun, seen: withEvent(begun.seen, event), ...expiry }
+  const { expires } = head
+  if (type === dataTypes.counter) {
+    const added = add(bytes === undefined ? begun.items : decodeTyped(bytes).items, '', operation, event)
+    if ('refused' in added) return { refused: added.refused, count: added.number }
+    const result = encodeResult({ count: added.number, parts: [] })
+    return { type, codec: codecs.bytes, value: encodeTyped({ ...head, items: added.items }), expires, result }
+  }
+  const cut = cutAt(bytes, namesChanged(operation, bytes))
+  const { draft } = cut
+  const isMap = type === dataTypes.map
+  // A number that changes takes a few bytes more at most.
+  const mayGrow = draft.size > 0 && numberActions.includes(operation.action)
+  const change = isMap
+    ? changeMap(draft, operation, event)
+    : changeSet(draft, operation, event, writing.random)
+  const { refused, count, parts = [] } = change
+  if (refused !== undefined) return { refused, count }
+  const value = joined(head, cut)
+  if (value.length > operation.valueBytesMax && !mayGrow && itemBytes(value) > itemBytes(bytes))
+    return { refused: 'too-long', count: BigInt(value.length) }
+  return { type, codec: codecs.bytes, value, expires, result: encodeResult({ count, parts }) }
+}
+
+function replace(type: DataType, operation: Operation, writing: Writing): Made {
+  const result = encodeResult({ count: 0n, parts: [] })
+  const value = replacedValue(operation, writing)
+  return { type, codec: codecs.bytes, value, expires: writing.expires, result }
+}
+
+const numberActions: readonly Action[] = ['add-to-field', 'add-decimal-to-field']
+
+/** Without the head, which grows with the nodes that write. */
+function itemBytes(value: Uint8Array | undefined): number {
+  if (value === undefined) return 0
+  const reader = new Reader(value)
+  readHead(reader)
+  return reader.rest
+}
+
+/** The names of a map or set whose items an operation looks at. */
+function namesChanged({ action, parts }: Operation, bytes: Uint8Array | undefined): readonly string[] {
+  if (action === 'take-members') return bytes === undefined ? [] : namesOf(bytes)
+  if (action === 'delete-fields' || typeOf[action] === dataTypes.set) return parts.map(textOfPart)
+  if (action === 'put-fields') return parts.filter((_, at) => at % 2 === 0).map(textOfPart)
+  return [textOfPart(parts[0])]
+}
+
+/** A value whose items are encoded, or few. */
+interface Begun extends TypedValue {
+  readonly bytes?: Uint8Array
+}
+
+/** The value that the operation changes: that of the key, or a new one. */
+function begin(present: Present | undefined, type: DataType, isExact: boolean): Begun | Refused {
+  const empty = { origin: noOrigin, isExact, expires: 0, expirySet: 0, seen: [], items: [] }
+  if (present === undefined) return empty
+  const { state, origin, codec, value, expires } = present
+  // A set or map that was emptied counts as deleted. It goes on, so that it remembers what was removed.
+  if (present.type === type && state !== 'expired')
+    return { ...readHead(new Reader(value)), isExact, items: [], bytes: value }
+  if (state !== 'live') return { ...empty, origin }
+  if (present.type !== undefined || type !== dataTypes.counter) return { refused: 'wrong-type', count: 0n }
+  const number = integerOf(codec, value)
+  if (number === undefined) return { refused: 'not-a-number', count: 0n }
+  // All coordinators that begin with this value make the same item of it.
+  const { stamp } = origin
+  const first: Item = {
+    name: '',
+    kind: kinds.sum,
+    part: '',
+    node: 0,
+    stamp,
+    value: new Uint8Array(0),
+    amount: number,
+    base: 0,
+  }
+  const expirySet = expires === 0 ? 0 : stamp
+  return { origin, isExact, expires, expirySet, seen: [{ node: 0, stamp }], items: [first] }
+}
+
+/** `expires`: of a new value. */
+function applyToText(present: Present | undefined, operation: Operation, expires: Millis): Made | Refused {
+  const before = present?.state === 'live' ? textIn(present) : { codec: codecs.bytes, value: undefined }
+  if (before === undefined) return { refused: 'wrong-type', count: 0n }
+  const { refused, count, parts = [], after } = changeText(before.value, operation)
+  if (refused !== undefined) return { refused, count }
+  const result = encodeResult({ count, parts })
+  const until = present?.state === 'live' ? present.expires : expires
+  return { type: undefined, codec: before.codec, value: after, expires: until, result }
+}
+
+/** The text that Redis clients see; undefined for a map, a set, and plain data. */
+function textIn({ type, codec, value }: Present): { codec: number; value: Uint8Array } | undefined {
+  const number =
+    type === dataTypes.counter
+      ? numberIn(decodeTyped(value).items)
+      : codec === codecs.messagePack
+        ? integerOf(codec, value)
+        : undefined
+  if (number !== undefined) return { codec: codecs.text, value: Buffer.from(number.toString()) }
+  return type === undefined && codec !== codecs.messagePack ? { codec, value } : undefined
+}
+
+/** The same value with another expiry. */
+export function withExpiry(
+  bytes: Uint8Array,
+  expires: Millis,
+  { node, stamp }: Pick<Writing, 'node' | 'stamp'>,
+): Uint8Array {
+  const value = decodeTyped(bytes)
+  const seen = withEvent(value.seen, { node, stamp })
+  return encodeTyped({ ...value, seen, expires, expirySet: stamp })
+}
+
+// Operations on text and bytes: their result is a value as a put writes it, and the last write stays. A counter is taken as its decimal
+// text.
+
+const nothing = new Uint8Array(0)
+
+/** `present`: undefined for an absent key. */
+export function changeText(
+  present: Uint8Array | undefined,
+  { action, amount, parts, valueBytesMax }: Operation,
+): Change & { readonly after: Uint8Array } {
+  const part = parts[0] as Uint8Array
+  const before = present ?? nothing
+  const tooLong = (length: number) => ({ refused: 'too-long', count: BigInt(length), after: before }) as const
+  const mayHave = (length: number) => length <= Math.max(before.length, valueBytesMax)
+  if (action === 'add-decimal') {
+    const sum = addDecimals(present === undefined ? '0' : textOfPart(present), textOfPart(part))
+    if (sum === undefined) return { refused: 'not-a-decimal', count: 0n, after: before }
+    if (!mayHave(sum.length)) return tooLong(sum.length)
+    const after = Buffer.from(sum)
+    return { count: 0n, parts: [after], after }
+  }
+  if (action === 'replace-range' && part.length === 0) {
+    return { refused: 'unchanged', count: BigInt(before.length), after: before }
+  }
+  const at = action === 'append' ? before.length : Number(amount)
+  const length = Math.max(before.length, at + part.length)
+  if (!mayHave(length)) return tooLong(length)
+  const after = Buffer.alloc(length)
+  after.set(before, 0)
+  after.set(part, at)
+  return { count: BigInt(after.length), after }
+}
+
+// Takes the items of a few names out of an encoded map or set, and puts others in their place. The rest is copied as it is, so a change
+// of a large value costs little more than its bytes.
+//
+// Invariant: the result has the bytes that `encodeTyped` makes of the whole value.
+
+export interface Cut {
+  /** In the order of items. */
+  readonly names: readonly string[]
+  /** What stands before each name, and behind the last. */
+  readonly runs: readonly Run[]
+  /** The items of the names. */
+  readonly draft: Draft
+}
+
+const emptyRun: Run = { bytes: new Uint8Array(0), count: 0 }
+
+/** `bytes`: undefined for a value without items. */
+function cutAt(bytes: Uint8Array | undefined, wanted: readonly string[]): Cut {
+  const names = [...new Set(wanted)].sort()
+  const draft: Draft = new Map()
+  if (bytes === undefined) return { names, runs: [emptyRun, ...names.map(() => emptyRun)], draft }
+  const reader = new Reader(bytes)
+  readHead(reader)
+  const runs: Run[] = []
+  let left = countItems(reader)
+  let begin = reader.at
+  let count = 0
+  for (const name of names) {
+    while (left > 0 && compareNext(reader, name) < 0) {
+      reader.skip(reader.varint())
+      skipRest(reader)
+      count++
+      left--
+    }
+    runs.push({ bytes: bytes.subarray(begin, reader.at), count })
+    const items: Item[] = []
+    for (; left > 0 && compareNext(reader, name) === 0; left--) items.push(readItem(reader))
+    if (items.length > 0) draft.set(name, items)
+    begin = reader.at
+    count = 0
+  }
+  runs.push({ bytes: bytes.subarray(begin), count: left })
+  return { names, runs, draft }
+}
+
+/** Compares the name of the next item with this one, and leaves the reader where it is. */
+function compareNext(reader: Reader, name: string): number {
+  const { at } = reader
+  const length = reader.varint()
+  const begin = reader.at
+  reader.at = at
+  const { bytes } = reader
+  const shorter = Math.min(length, name.length)
+  for (let i = 0; i < shorter; i++) {
+    const difference = (bytes[begin + i] as number) - name.charCodeAt(i)
+    if (difference !== 0) return difference
+  }
+  return length - name.length
+}
+
+/** The value with the items that the draft has now. */
+function joined(head: Head, { names, runs, draft }: Cut): Uint8Array {
+  const all: (Run | readonly Item[])[] = []
+  for (let at = 0; at < runs.length; at++) {
+    all.push(runs[at] as Run)
+    const items = draft.get(names[at] as string)
+    if (items !== undefined) all.push([...items].sort(compareItems))
+  }
+  return encodeRuns(head, all)
+}

@@ -1,0 +1,34 @@
+// The items of the names that an operation changes. A name without items is absent.
+
+import { latin1Slice } from '../../base/bytes.js'
+import type { Refusal } from './operation.js'
+import { type Item, kinds, type Seen } from './typed-value.js'
+
+export type Draft = Map<string, readonly Item[]>
+
+const nothing = new Uint8Array(0)
+
+export function valueItem(name: string, value: Uint8Array, event: Seen): Item {
+  return { name, kind: kinds.value, part: '', ...event, value, amount: 0n, base: 0 }
+}
+
+export function memberItem(name: string, part: string, event: Seen): Item {
+  return { name, kind: kinds.member, part, ...event, value: nothing, amount: 0n, base: 0 }
+}
+
+/** What an operation has changed in a draft, or why it has changed nothing. */
+export interface Change {
+  readonly refused?: Refusal
+  readonly count: bigint
+  readonly parts?: readonly Uint8Array[]
+}
+
+export function counted(count: number): Change {
+  return count === 0 ? { refused: 'unchanged', count: 0n } : { count: BigInt(count) }
+}
+
+/** A name or member in an operation, one character a byte. */
+export function textOfPart(part: Uint8Array | undefined): string {
+  if (part === undefined) return ''
+  return latin1Slice(Buffer.from(part.buffer, part.byteOffset, part.length), 0, part.length)
+}

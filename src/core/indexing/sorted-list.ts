@@ -1,0 +1,335 @@
+// A sorted list of index entries, of which only a part needs to be in memory. The list is divided into pieces
+// that cover all possible entries. A loaded piece holds every entry within its bounds. An unloaded piece holds
+// only some, and a read that reaches it returns a gap, which the owner fills from the store.
+//
+//     pieces:   [ loaded ][ unloaded: recent changes ][ loaded, empty ][ unloaded, tally known ]
+//
+// A piece that is loaded and empty remembers that nothing is there. So the front of a queue is not searched in
+// the store again and again, where it consists of deletion markers.
+//
+// Invariants: every entry in memory belongs to the list. The tally and `lastEnd` of a piece cover all of its
+// entries, whether or not they are in memory.
+
+import type { Millis } from '../../base/units.js'
+import { type Bounds, end, type Page } from './pages.js'
+import { addTally, countEntry, emptyTally, type Slots, type Tally, totalOf } from './tally.js'
+
+const pieceMax = 512
+const never = Number.POSITIVE_INFINITY
+/** Estimated heap bytes of an entry without its characters, and of a piece without its entries. */
+export const entryBytes = 40
+const pieceBytes = 256
+
+export interface Entry {
+  readonly entry: string
+  /** When the entry expires, or Infinity. */
+  readonly ends: Millis
+}
+
+/** A part of the list that must be loaded before a read can continue. */
+export interface Gap {
+  readonly gap: Bounds
+}
+
+export interface PageWanted extends Bounds {
+  readonly limit: number
+  readonly isReverse: boolean
+}
+
+export interface Piece {
+  /** The piece ends where the next one starts. */
+  from: string
+  entries: string[]
+  ends: Millis[]
+  isLoaded: boolean
+  /** No entry of the piece expires later than this. */
+  lastEnd: Millis
+  /** Undefined until a count needs it. */
+  tally: Tally | undefined
+  /** The last read that needed the entries of this piece. */
+  usedBy: number
+}
+
+export interface Unloading {
+  /** True for an entry that has no row yet, and so must stay in memory. */
+  readonly isPinned: (entry: string) => boolean
+  /** Pieces that this read or a later one has used stay loaded. */
+  readonly keptFrom: number
+  /** Merges unloaded pieces even if later reads then have to load more. */
+  readonly isForced: boolean
+  readonly wall: Millis
+}
+
+export class SortedList {
+  readonly pieces: Piece[]
+  /** Entries in memory. */
+  count = 0
+  /** Numbers the reads of this list. */
+  reads = 0
+  /** The slots of the tallies; undefined before the first count. */
+  slots: Slots | undefined
+  private length = 0
+
+  constructor(isLoaded: boolean) {
+    this.pieces = [newPiece('', [], [], isLoaded, never)]
+  }
+
+  /** Estimated heap size. */
+  get bytes(): number {
+    return this.length + this.count * entryBytes + this.pieces.length * pieceBytes
+  }
+
+  /** The entry must be new to the list, or be in memory. */
+  add(entry: string, ends: Millis): void {
+    const at = this.pieceOf(entry)
+    const piece = this.pieces[at] as Piece
+    const { entries, tally } = piece
+    const place = placeOf(entries, entry)
+    if (entries[place] === entry) return
+    entries.splice(place, 0, entry)
+    piece.ends.splice(place, 0, ends)
+    if (ends > piece.lastEnd) piece.lastEnd = ends
+    if (tally !== undefined) countEntry(tally, this.slots as Slots, entry, ends, 1)
+    this.count++
+    this.length += entry.length
+    // Entries that arrive in order leave full pieces behind.
+    if (entries.length > pieceMax)
+      this.split(at, entries[place === pieceMax ? place : pieceMax >>> 1] as string)
+  }
+
+  /** The entry must belong to the list, but need not be in memory. */
+  remove(entry: string, ends: Millis): void {
+    const { pieces } = this
+    const at = this.pieceOf(entry)
+    const piece = pieces[at] as Piece
+    const { entries, tally } = piece
+    if (tally !== undefined) countEntry(tally, this.slots as Slots, entry, ends, -1)
+    const place = placeOf(entries, entry)
+    if (entries[place] !== entry) return
+    entries.splice(place, 1)
+    piece.ends.splice(place, 1)
+    this.count--
+    this.length -= entry.length
+    if (entries.length > 0 || !piece.isLoaded) return
+    const next = pieces[at + 1]
+    if (pieces[at - 1]?.isLoaded !== true) {
+      if (next?.isLoaded !== true) return
+      next.from = piece.from
+    }
+    pieces.splice(at, 1)
+  }
+
+  private pieceOf(entry: string): number {
+    const { pieces } = this
+    let low = 0
+    let high = pieces.length - 1
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1
+      if ((pieces[middle] as Piece).from <= entry) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
+  /** The exclusive upper bound of a piece. */
+  endOf(at: number): string {
+    return this.pieces[at + 1]?.from ?? end
+  }
+
+  /** Makes `from` the start of a piece, and returns the position of that piece. */
+  private split(at: number, from: string): number {
+    const piece = this.pieces[at] as Piece
+    if (from === piece.from) return at
+    if (from === end) return at + 1
+    const { entries, ends, isLoaded, lastEnd, usedBy } = piece
+    const place = placeOf(entries, from)
+    const upper = newPiece(from, entries.splice(place), ends.splice(place), isLoaded, lastEnd)
+    upper.usedBy = usedBy
+    piece.tally = undefined
+    this.pieces.splice(at + 1, 0, upper)
+    return at + 1
+  }
+
+  // -- reads ----------------------------------------------------------------------------------------------
+
+  /** The first entries within the bounds that have not expired, or in reverse the last ones. */
+  page({ from, to, limit, isReverse }: PageWanted, lengthMax: number, wall: Millis): Page | Gap {
+    const found: string[] = []
+    const step = isReverse ? -1 : 1
+    let length = 0
+    this.reads++
+    for (let at = this.pieceOf(isReverse ? to : from); from < to; at += step) {
+      const piece = this.pieces[at]
+      if (piece === undefined || (isReverse ? this.endOf(at) <= from : piece.from >= to)) break
+      if (piece.from >= to || piece.lastEnd <= wall) continue
+      if (!piece.isLoaded) return this.gapIn(at, isReverse ? '' : from, isReverse ? to : end)
+      piece.usedBy = this.reads
+      const { entries, ends } = piece
+      const first = placeOf(entries, from)
+      const last = placeOf(entries, to) - 1
+      const foundBefore = found.length
+      for (let place = isReverse ? last : first; place >= first && place <= last; place += step) {
+        if ((ends[place] as Millis) <= wall) continue
+        if (found.length === limit || length > lengthMax) return { entries: found, isCut: true }
+        const entry = entries[place] as string
+        found.push(entry)
+        length += entry.length
+      }
+      // Later reads skip a piece in which everything has expired.
+      if (found.length === foundBefore && first <= last) piece.lastEnd = Math.max(...ends)
+    }
+    return { entries: found, isCut: false }
+  }
+
+  /** A gap extends past the far bound of the read, so that a bound that moves does not need a load each time. */
+  private gapIn(at: number, from: string, to: string): Gap {
+    const first = (this.pieces[at] as Piece).from
+    const last = this.endOf(at)
+    return { gap: { from: from > first ? from : first, to: to < last ? to : last } }
+  }
+
+  /**
+   * Counts the entries within the bounds. Returns undefined after computing the tallies of `piecesMax` pieces;
+   * the next call continues from there.
+   */
+  tally({ from, to }: Bounds, slots: Slots, piecesMax: number): Tally | Gap | undefined {
+    const { pieces } = this
+    if (this.slots?.name !== slots.name) for (const piece of pieces) piece.tally = undefined
+    this.slots = slots
+    this.reads++
+    const sum = emptyTally(slots)
+    let computed = 0
+    for (let at = this.pieceOf(from); from < to && at < pieces.length; at++) {
+      const piece = pieces[at] as Piece
+      if (piece.from >= to) break
+      const isWithin = piece.from >= from && this.endOf(at) <= to
+      if (!piece.isLoaded && !(isWithin && piece.tally !== undefined)) return this.gapIn(at, from, end)
+      if (isWithin) {
+        if (piece.tally === undefined && computed++ === piecesMax) return undefined
+        piece.tally ??= tallyOf(piece, slots)
+        addTally(sum, piece.tally)
+      } else {
+        piece.usedBy = this.reads
+        addTally(sum, tallyOf(piece, slots, placeOf(piece.entries, from), placeOf(piece.entries, to)))
+      }
+    }
+    return sum
+  }
+
+  // -- loading and unloading ------------------------------------------------------------------------------
+
+  /** `stored` is sorted, and holds every entry within the bounds that is not in memory. */
+  fill({ from, to }: Bounds, stored: readonly Entry[]): void {
+    const { pieces } = this
+    const first = this.split(this.pieceOf(from), from)
+    const last = this.split(this.pieceOf(to), to)
+    const entries: string[] = []
+    const ends: Millis[] = []
+    let next = 0
+    const takeStoredBefore = (bound: string) => {
+      for (let row = stored[next]; row !== undefined && row.entry <= bound; row = stored[++next]) {
+        if (row.entry === bound) continue
+        entries.push(row.entry)
+        ends.push(row.ends)
+        this.count++
+        this.length += row.entry.length
+      }
+    }
+    for (const piece of pieces.slice(first, last)) {
+      for (const [place, entry] of piece.entries.entries()) {
+        takeStoredBefore(entry)
+        entries.push(entry)
+        ends.push(piece.ends[place] as Millis)
+      }
+    }
+    takeStoredBefore(end)
+    const filled: Piece[] = []
+    for (let at = 0; at === 0 || at < entries.length; at += pieceMax) {
+      const own = entries.slice(at, at + pieceMax)
+      filled.push(
+        newPiece(at === 0 ? from : (own[0] as string), own, ends.slice(at, at + pieceMax), true, never),
+      )
+    }
+    pieces.splice(first, last - first, ...filled)
+  }
+
+  /**
+   * Frees the memory of the pieces from position `first` on, until about `entriesMax` entries were visited.
+   * Returns the position at which to continue, or 0 at the end of the list.
+   */
+  unload(first: number, entriesMax: number, how: Unloading): number {
+    const { pieces } = this
+    let at = first
+    for (let visited = 0; at < pieces.length && visited < entriesMax; at++) {
+      const piece = pieces[at] as Piece
+      visited += 16 + piece.entries.length
+      if (piece.isLoaded && piece.usedBy >= how.keptFrom) continue
+      this.unloadPiece(piece, how)
+      const previous = pieces[at - 1]
+      if (previous !== undefined && merge(previous, piece, how)) pieces.splice(at--, 1)
+    }
+    return at < pieces.length ? at : 0
+  }
+
+  private unloadPiece(piece: Piece, { isPinned }: Unloading): void {
+    const pinned = piece.entries.map(isPinned)
+    if (pinned.length > 0 && !pinned.includes(false)) return
+    if (piece.isLoaded) {
+      piece.lastEnd = Math.max(...piece.ends)
+      if (this.slots !== undefined) piece.tally ??= tallyOf(piece, this.slots)
+      piece.isLoaded = false
+    }
+    for (const [place, entry] of piece.entries.entries()) {
+      if (pinned[place]) continue
+      this.count--
+      this.length -= entry.length
+    }
+    piece.entries = piece.entries.filter((_, place) => pinned[place])
+    piece.ends = piece.ends.filter((_, place) => pinned[place])
+  }
+}
+
+function newPiece(
+  from: string,
+  entries: string[],
+  ends: Millis[],
+  isLoaded: boolean,
+  lastEnd: Millis,
+): Piece {
+  return { from, entries, ends, isLoaded, lastEnd, tally: undefined, usedBy: 0 }
+}
+
+function tallyOf({ entries, ends }: Piece, slots: Slots, first = 0, last = entries.length): Tally {
+  const sum = emptyTally(slots)
+  for (let at = first; at < last; at++) countEntry(sum, slots, entries[at] as string, ends[at] as Millis, 1)
+  return sum
+}
+
+/** Appends one unloaded piece to another, unless a later read would then have to load more than before. */
+function merge(lower: Piece, upper: Piece, { isForced, wall }: Unloading): boolean {
+  if (lower.isLoaded || upper.isLoaded || lower.entries.length + upper.entries.length > pieceMax) return false
+  const lastEnd = Math.max(lower.lastEnd, upper.lastEnd)
+  const isSameEnd = lastEnd <= wall || lower.lastEnd === upper.lastEnd
+  const isSameTally =
+    lower.tally === undefined || upper.tally === undefined
+      ? lower.tally === upper.tally
+      : isForced || totalOf(lower.tally) + totalOf(upper.tally) <= pieceMax
+  if (!isSameTally || !(isSameEnd || isForced)) return false
+  lower.entries.push(...upper.entries)
+  lower.ends.push(...upper.ends)
+  lower.lastEnd = lastEnd
+  if (lower.tally !== undefined) addTally(lower.tally, upper.tally as Tally)
+  return true
+}
+
+/** The position of the first entry that is not less than `entry`. */
+function placeOf(entries: readonly string[], entry: string): number {
+  let low = 0
+  let high = entries.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((entries[middle] as string) < entry) low = middle + 1
+    else high = middle
+  }
+  return low
+}

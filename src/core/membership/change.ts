@@ -1,0 +1,117 @@
+// Changes of membership, and the entries that record them (Dynamo 4.8.1: "the node that serves the request writes the
+// membership change and its time of issue to persistent store"). This file checks the form of a plan; history.ts checks whether
+// the present members allow it.
+
+import { limits } from '../../base/limits.js'
+import type { Millis, NodeId } from '../../base/units.js'
+
+export interface Join {
+  readonly kind: 'join'
+  readonly node: NodeId
+  readonly weight: number
+  readonly host: string
+  readonly zone: string
+}
+
+/** The node's partitions go to the other members. */
+export interface Leave {
+  readonly kind: 'leave'
+  readonly node: NodeId
+}
+
+/** `successor`, which is no member yet, takes exactly the place of `node` in the ring. */
+export interface Replace {
+  readonly kind: 'replace'
+  readonly node: NodeId
+  readonly successor: NodeId
+  /** Of the successor, like host and zone. */
+  readonly weight: number
+  readonly host: string
+  readonly zone: string
+}
+
+/** The node gets a larger or smaller share of the ring. */
+export interface Reweigh {
+  readonly kind: 'weight'
+  readonly node: NodeId
+  readonly weight: number
+}
+
+export type Change = Join | Leave | Replace | Reweigh
+
+/** A plan: changes that are issued together and make one new ring. */
+export interface Entry {
+  /** Time of issue: the issuer's wall clock, but greater than that of every entry it knew. */
+  readonly at: Millis
+  readonly issuer: NodeId
+  /** The issuer's own count, from 1. */
+  readonly serial: number
+  /** 1 to nodesMax changes that name each node once, so their order has no meaning. */
+  readonly changes: readonly Change[]
+}
+
+export const weightMin = 0.001
+export const weightMax = 1_000
+
+/** Printable ASCII without blanks: the same bytes on every host. */
+const name = /^[\x21-\x7e]*$/
+
+/** The first thing wrong with a plan, which may be of any type; undefined when it is valid. */
+export function problemIn(changes: unknown): string | undefined {
+  if (!Array.isArray(changes) || changes.length < 1 || changes.length > limits.nodesMax) {
+    return `a plan has 1 to ${limits.nodesMax} changes`
+  }
+  const named = new Set<NodeId>()
+  for (const change of changes as unknown[]) {
+    if (typeof change !== 'object' || change === null) return 'a change is an object'
+    const problem = problemInChange(change as Change)
+    if (problem !== undefined) return problem
+    for (const node of nodesOf(change as Change)) {
+      if (named.has(node)) return `node ${node} is named twice in one plan`
+      named.add(node)
+    }
+  }
+  return undefined
+}
+
+function nodesOf(change: Change): readonly NodeId[] {
+  return change.kind === 'replace' ? [change.node, change.successor] : [change.node]
+}
+
+function problemInChange(change: Change): string | undefined {
+  if (!isNode(change.node))
+    return `a node must be an integer from 1 to ${limits.nodesMax}, got ${String(change.node)}`
+  switch (change.kind) {
+    case 'leave':
+      return undefined
+    case 'weight':
+      return problemInWeight(change.weight)
+    case 'replace':
+      if (!isNode(change.successor))
+        return `a successor must be an integer from 1 to ${limits.nodesMax}, got ${String(change.successor)}`
+      return problemInWeight(change.weight) ?? problemInNames(change)
+    case 'join':
+      return problemInWeight(change.weight) ?? problemInNames(change)
+    default:
+      return 'a change is a join, leave, replace or weight'
+  }
+}
+
+export function isNode(node: unknown): node is NodeId {
+  return Number.isInteger(node) && (node as NodeId) >= 1 && (node as NodeId) <= limits.nodesMax
+}
+
+function problemInWeight(weight: unknown): string | undefined {
+  const isGood = typeof weight === 'number' && weight >= weightMin && weight <= weightMax
+  return isGood ? undefined : `a weight is a number from ${weightMin} to ${weightMax}`
+}
+
+function problemInNames({ host, zone }: Join | Replace): string | undefined {
+  return isName(host) && isName(zone)
+    ? undefined
+    : `host and zone are at most ${limits.hostNameBytesMax} printable ASCII characters, without blanks`
+}
+
+function isName(text: unknown): boolean {
+  return typeof text === 'string' && text.length <= limits.hostNameBytesMax && name.test(text)
+}

@@ -1,0 +1,118 @@
+// Turns a history of membership into a ring: entry by entry, each with a new plan of owners. Nodes with the same history
+// compute the same ring, owner for owner, without talking to each other. An entry that arrives late changes the ring of all
+// nodes alike.
+//
+// The epoch counts the entries. Two nodes that have not heard of each other's changes may have different rings with one epoch;
+// histories with equal digests make equal rings.
+
+import type { NodeId } from '../../base/units.js'
+import { placeOwners } from '../ring/placement.js'
+import type { Member } from '../ring/planning/members.js'
+import { type Ring, type RingOptions, ringFromJson } from '../ring/ring.js'
+import { applyPlan, compareEntries, type History, membersOf, type Roster } from './history.js'
+
+/** What does not change with the members, equal on all nodes of a cluster. */
+export type RingBase = Pick<RingOptions, 'partitions' | 'copies' | 'hash' | 'seed'>
+
+/**
+ * Plans owners for these members (sorted by number) with few moves. `before` may name nodes that have left, and must not be
+ * written to. Same input, same plan on every node.
+ */
+export type Rebalance = (before: Uint16Array, members: readonly Member[], copies: number) => Uint16Array
+
+/** A ring, and the history that it was made from. */
+export interface Folded {
+  readonly history: History
+  readonly ring: Ring | undefined
+}
+
+/**
+ * Undefined without members. With fewer members than `base.copies` the plan is for as many copies as members. When `earlier` is
+ * a beginning of the history, only the remaining entries are folded.
+ */
+export function ringOf(
+  history: History,
+  base: RingBase,
+  rebalance: Rebalance,
+  earlier?: Folded,
+): Ring | undefined {
+  const { entries } = history
+  const roster: Roster = new Map()
+  const known = earlier !== undefined && isPrefixOf(history, earlier.history) ? earlier : undefined
+  const done = known?.history.entries.length ?? 0
+  let owners = known?.ring?.owners
+  for (let i = 0; i < entries.length; i++) {
+    const { successors, isReshaped } = applyPlan(roster, entries[i]?.changes ?? [])
+    if (i < done) continue
+    if (owners === undefined) {
+      if (roster.size === 0) continue
+      const nodes = sorted(roster).map(({ node }) => node)
+      owners = placeOwners(base.partitions, nodes, base.copies)
+    }
+    owners = withSuccessors(owners, successors)
+    if (isReshaped) owners = rebalance(owners, sorted(roster), Math.min(base.copies, roster.size))
+  }
+  if (owners === undefined) return undefined
+  return ringFromJson({
+    epoch: entries.length + 1,
+    partitions: base.partitions,
+    copies: Math.min(base.copies, roster.size),
+    hash: base.hash,
+    seed: base.seed,
+    nodes: sorted(roster).map(({ node }) => node),
+    owners: Array.from(owners),
+  })
+}
+
+/**
+ * The next owners for a cluster with one claimant, from the ring that it has; undefined when nothing moves. An entry that
+ * arrived late, older than some already done, is done last: folding everything again would move more partitions.
+ */
+export function nextOwners(
+  now: { readonly history: History; readonly ring: Ring },
+  history: History,
+  rebalance: Rebalance,
+  copies: number,
+): Uint16Array | undefined {
+  const { ring } = now
+  const members = membersOf(history)
+  if (members.length === 0) return undefined
+  let owners = ring.owners
+  if (isPrefixOf(history, now.history)) {
+    owners = ringOf(history, { ...ring, copies }, rebalance, now)?.owners ?? owners
+  } else {
+    const known = new Set(now.history.entries.map(nameOf))
+    const members_ = new Set(members.map(({ node }) => node))
+    const successors = new Map<NodeId, NodeId>()
+    for (const entry of history.entries) {
+      if (known.has(nameOf(entry))) continue
+      for (const change of entry.changes) {
+        const isNews = change.kind === 'replace' && !ring.nodes.includes(change.successor)
+        if (isNews && members_.has(change.successor)) successors.set(change.node, change.successor)
+      }
+    }
+    owners = rebalance(withSuccessors(owners, successors), members, Math.min(copies, members.length))
+  }
+  return owners.every((owner, partition) => owner === ring.owners[partition]) ? undefined : owners
+}
+
+function nameOf(entry: History['entries'][number]): string {
+  return JSON.stringify(entry)
+}
+
+function isPrefixOf(history: History, beginning: History): boolean {
+  const { entries } = beginning
+  return entries.every((entry, i) => {
+    const other = history.entries[i]
+    return other !== undefined && compareEntries(entry, other) === 0
+  })
+}
+
+function sorted(roster: Roster): Member[] {
+  return [...roster.values()].sort((a, b) => a.node - b.node)
+}
+
+function withSuccessors(owners: Uint16Array, successors: ReadonlyMap<NodeId, NodeId>): Uint16Array {
+  if (successors.size === 0) return owners
+  return owners.map((owner) => successors.get(owner) ?? owner)
+}

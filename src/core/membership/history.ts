@@ -1,0 +1,332 @@
+// The history of membership: every change that was ever issued (Dynamo 4.8.1: "the membership changes form a history because
+// nodes can be removed and added back multiple times"). It is a set of entries, merged by union, so nodes that exchange
+// histories converge in any order. The members are the result of all entries, applied in order.
+//
+// Invariants: entries are sorted by (at, issuer, serial) and distinct. An issuer that knew an entry gives its own a later
+// place, whatever the clocks say. If an issuer loses its memory and uses a serial twice, the two entries differ in their
+// content, and all nodes order them alike.
+
+import { createHash } from 'node:crypto'
+import { crc32 } from 'node:zlib'
+import { Malformed, Reader, Writer } from '../../base/bytes.js'
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import type { Member } from '../ring/planning/members.js'
+import { type Change, type Entry, isNode, problemIn } from './change.js'
+
+// Applies one plan to the present members. The node that issues a plan refuses it unless all of it is possible. Nodes that fold
+// a history skip what is not: two plans that were issued at the same time on different nodes can contradict each other, and all
+// nodes skip the same changes.
+//
+// Invariant: once there is a member, there is always one.
+
+export type Roster = Map<NodeId, Member>
+
+export interface Outcome {
+  /** By the node that each successor replaces. */
+  readonly successors: ReadonlyMap<NodeId, NodeId>
+  /** True when partitions must also move because a node joined, left or changed its weight. */
+  readonly isReshaped: boolean
+}
+
+/**
+ * Applies every possible change to `roster`, and passes the others to `object`. Nodes leave last: a plan may replace the only
+ * member, in whatever order it names the two.
+ */
+export function applyPlan(
+  roster: Roster,
+  plan: readonly Change[],
+  object: (change: Change, reason: string) => void = () => {},
+): Outcome {
+  const successors = new Map<NodeId, NodeId>()
+  let isReshaped = false
+  const apply = (change: Change) => {
+    const reason = objection(roster, change)
+    if (reason !== undefined) return object(change, reason)
+    if (reshapes(roster, change)) isReshaped = true
+    if (change.kind === 'replace') successors.set(change.node, change.successor)
+    enter(roster, change)
+  }
+  for (const change of plan) if (change.kind !== 'leave') apply(change)
+  for (const change of plan) if (change.kind === 'leave') apply(change)
+  return { successors, isReshaped }
+}
+
+/** Why these members do not allow the change; undefined when they do. */
+function objection(roster: Roster, change: Change): string | undefined {
+  const member = roster.get(change.node)
+  switch (change.kind) {
+    case 'join':
+      return member === undefined ? undefined : `node ${change.node} is a member already`
+    case 'leave':
+      if (member === undefined) return `node ${change.node} is not a member`
+      return roster.size > 1 ? undefined : `node ${change.node} is the last member`
+    case 'replace':
+      if (member === undefined) return `node ${change.node} is not a member`
+      return roster.has(change.successor) ? `node ${change.successor} is a member already` : undefined
+    case 'weight':
+      if (member === undefined) return `node ${change.node} is not a member`
+      return member.weight === change.weight ? `node ${change.node} has this weight already` : undefined
+  }
+}
+
+function reshapes(roster: Roster, change: Change): boolean {
+  if (change.kind !== 'replace') return true
+  const member = roster.get(change.node)
+  return member?.weight !== change.weight || member.zone !== change.zone
+}
+
+function enter(roster: Roster, change: Change): void {
+  const { node } = change
+  switch (change.kind) {
+    case 'join':
+      roster.set(node, { node, weight: change.weight, host: change.host, zone: change.zone })
+      return
+    case 'leave':
+      roster.delete(node)
+      return
+    case 'replace': {
+      const { successor, weight, host, zone } = change
+      roster.delete(node)
+      roster.set(successor, { node: successor, weight, host, zone })
+      return
+    }
+    case 'weight':
+      roster.set(node, { ...(roster.get(node) as Member), weight: change.weight })
+  }
+}
+
+/** Immutable. */
+export interface History {
+  readonly entries: readonly Entry[]
+}
+
+export const emptyHistory: History = Object.freeze({ entries: Object.freeze([]) })
+
+/** Negative when `a` comes first; 0 only for equal entries. */
+export function compareEntries(a: Entry, b: Entry): number {
+  if (a === b) return 0
+  const order = a.at - b.at || a.issuer - b.issuer || a.serial - b.serial
+  if (order !== 0) return order
+  const [left, right] = [textOf(a), textOf(b)]
+  return left < right ? -1 : left > right ? 1 : 0
+}
+
+/** A text that no other entry has. */
+function textOf({ at, issuer, serial, changes }: Entry): string {
+  return JSON.stringify([at, issuer, serial, changes.map(fieldsOf)])
+}
+
+/** In a fixed order: the order of an object's own fields may differ. */
+function fieldsOf(change: Change): readonly (string | number)[] {
+  switch (change.kind) {
+    case 'join':
+      return ['join', change.node, change.weight, change.host, change.zone]
+    case 'leave':
+      return ['leave', change.node]
+    case 'replace':
+      return ['replace', change.node, change.successor, change.weight, change.host, change.zone]
+    case 'weight':
+      return ['weight', change.node, change.weight]
+  }
+}
+
+/** The union: commutative, associative, idempotent. Returns `a` itself when `b` adds nothing. */
+export function mergeHistories(a: History, b: History): History {
+  if (a === b) return a
+  const entries: Entry[] = []
+  let next = 0
+  for (const entry of b.entries) {
+    let order = -1
+    while (next < a.entries.length) {
+      const own = a.entries[next] as Entry
+      order = compareEntries(own, entry)
+      if (order > 0) break
+      entries.push(own)
+      next++
+      if (order === 0) break
+    }
+    if (order !== 0) entries.push(entry)
+  }
+  while (next < a.entries.length) entries.push(a.entries[next++] as Entry)
+  return entries.length === a.entries.length ? a : { entries }
+}
+
+const digests = new WeakMap<History, string>()
+
+/** 128 bits of SHA-256 over all entries, in hexadecimal. */
+export function digestOf(history: History): string {
+  let digest = digests.get(history)
+  if (digest === undefined) {
+    const hash = createHash('sha256')
+    for (const entry of history.entries) hash.update(`${textOf(entry)}\n`)
+    digest = hash.digest('hex').slice(0, 32)
+    digests.set(history, digest)
+  }
+  return digest
+}
+
+/** By number. */
+export function membersOf(history: History): Member[] {
+  const members = [...rosterOf(history).values()]
+  return members.sort((a, b) => a.node - b.node)
+}
+
+function rosterOf(history: History): Roster {
+  const roster: Roster = new Map()
+  for (const { changes } of history.entries) applyPlan(roster, changes)
+  return roster
+}
+
+/**
+ * Adds one plan, issued now by `issuer`. Throws `membership-invalid` when the plan is malformed or the present members do not
+ * allow all of it.
+ */
+export function appendChange(
+  history: History,
+  issuer: NodeId,
+  wall: Millis,
+  changes: readonly Change[],
+): History {
+  const mistake = problemIn(changes)
+  if (mistake !== undefined) throw refusal(mistake)
+  let count = changes.length
+  for (const entry of history.entries) count += entry.changes.length
+  if (count > limits.membershipChangesMax) {
+    throw refusal('the history of membership is full', { limit: limits.membershipChangesMax })
+  }
+  applyPlan(rosterOf(history), changes, ({ node }, reason) => {
+    throw refusal(reason, { node })
+  })
+  const last = history.entries.at(-1)
+  const at = Math.max(Math.floor(wall), (last?.at ?? -1) + 1)
+  if (!Number.isSafeInteger(at)) throw refusal('the wall clock is out of range')
+  let serial = 1
+  for (const entry of history.entries)
+    if (entry.issuer === issuer) serial = Math.max(serial, entry.serial + 1)
+  return { entries: [...history.entries, { at, issuer, serial, changes: [...changes] }] }
+}
+
+function refusal(reason: string, details: { readonly node?: NodeId; readonly limit?: number } = {}) {
+  return new RingspunError('membership-invalid', reason, details)
+}
+
+// The history of membership as bytes, for messages and for the disk. Decoding returns a history that keeps all invariants of
+// history.ts and change.ts, or throws `Malformed`.
+//
+//   u8 format, varint entries, then each: varint at, u8 issuer, varint serial, varint changes, then each:
+//     u8 kind, u8 node, and  join: f64 weight, host, zone     leave: nothing
+//                            replace: u8 successor, f64 weight, host, zone     weight: f64 weight
+//   u32 crc32 of all that     (a text: varint length, then its bytes)
+
+const format = 1
+const joinCode = 0
+const leaveCode = 1
+const replaceCode = 2
+const weightCode = 3
+
+export function encodeHistory(history: History): Uint8Array {
+  const writer = new Writer(64 + history.entries.length * 32)
+  writer.u8(format)
+  writer.varint(history.entries.length)
+  for (const entry of history.entries) {
+    writer.varint(entry.at)
+    writer.u8(entry.issuer)
+    writer.varint(entry.serial)
+    writer.varint(entry.changes.length)
+    for (const change of entry.changes) writeChange(writer, change)
+  }
+  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
+  return writer.copy()
+}
+
+/** Throws `Malformed` for anything that `encodeHistory` does not write. */
+export function decodeHistory(bytes: Uint8Array): History {
+  const reader = new Reader(bytes)
+  if (reader.u8() !== format) throw new Malformed('unknown format of a history')
+  const count = reader.varint()
+  const entries: Entry[] = []
+  // The array grows as entries are read: a wrong count allocates nothing.
+  for (let i = 0; i < count; i++) {
+    const entry = readEntry(reader)
+    const last = entries.at(-1)
+    if (last !== undefined && compareEntries(last, entry) >= 0) throw new Malformed('entries not in order')
+    entries.push(entry)
+  }
+  const body = bytes.subarray(0, reader.at)
+  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('damaged history')
+  return { entries }
+}
+
+function readEntry(reader: Reader): Entry {
+  const at = reader.varint()
+  const issuer = reader.u8()
+  const serial = reader.varint()
+  if (!isNode(issuer) || serial < 1) throw new Malformed('an entry without an issuer')
+  const count = reader.varint()
+  const changes: Change[] = []
+  for (let i = 0; i < count; i++) changes.push(readChange(reader))
+  const mistake = problemIn(changes)
+  if (mistake !== undefined) throw new Malformed(mistake)
+  return { at, issuer, serial, changes }
+}
+
+function writeChange(writer: Writer, change: Change): void {
+  switch (change.kind) {
+    case 'join':
+      writer.u8(joinCode)
+      writer.u8(change.node)
+      return writeMember(writer, change)
+    case 'leave':
+      writer.u8(leaveCode)
+      return writer.u8(change.node)
+    case 'replace':
+      writer.u8(replaceCode)
+      writer.u8(change.node)
+      writer.u8(change.successor)
+      return writeMember(writer, change)
+    case 'weight':
+      writer.u8(weightCode)
+      writer.u8(change.node)
+      return writer.f64(change.weight)
+  }
+}
+
+function readChange(reader: Reader): Change {
+  const kind = reader.u8()
+  const node = reader.u8()
+  switch (kind) {
+    case joinCode:
+      return { kind: 'join', node, ...readMember(reader) }
+    case leaveCode:
+      return { kind: 'leave', node }
+    case replaceCode:
+      return { kind: 'replace', node, successor: reader.u8(), ...readMember(reader) }
+    case weightCode:
+      return { kind: 'weight', node, weight: reader.f64() }
+    default:
+      throw new Malformed('unknown change')
+  }
+}
+
+interface Placed {
+  readonly weight: number
+  readonly host: string
+  readonly zone: string
+}
+
+function writeMember(writer: Writer, { weight, host, zone }: Placed): void {
+  writer.f64(weight)
+  for (const text of [host, zone]) {
+    writer.varint(text.length)
+    writer.latin1(text)
+  }
+}
+
+function readMember(reader: Reader): Placed {
+  const weight = reader.f64()
+  const host = reader.latin1(reader.varint())
+  const zone = reader.latin1(reader.varint())
+  return { weight, host, zone }
+}

@@ -1,0 +1,221 @@
+// The hash tree of a partition, by which two replicas compare it without listing it (Dynamo 4.7). A leaf covers a range of key
+// hashes. Each node is the exclusive or of the signatures below it, so a write updates one path and reads nothing else.
+//
+// Invariants: a node is the exclusive or of its children; the order of writes does not matter; adding a signature twice removes
+// it.
+
+import { assert } from '../../base/assert.js'
+import type { Millis } from '../../base/units.js'
+
+/** Children of a node. Two levels make 1,024 leaves: 8 KiB a tree, and about one message a level to compare. */
+export const fanOut = 32
+const fanOutBits = 5
+/** Fewer on a ring with so many partitions that their trees would fill the memory. */
+const leavesMax = fanOut * fanOut
+/** Leaves of all trees of a node together. */
+const leavesOfNodeMax = 1 << 20
+
+/** Leaves of each tree, on a ring with this many partitions: 32 or 1,024. */
+export function leavesOf(partitions: number): number {
+  return partitions * leavesMax <= leavesOfNodeMax ? leavesMax : fanOut
+}
+
+/** Leaves cover equal ranges of their partition, in hash order. */
+export function leafOf(keyHash: number, partitions: number, leaves: number): number {
+  const position = (keyHash * partitions) / 0x1_0000_0000
+  return Math.floor((position - Math.floor(position)) * leaves)
+}
+
+/** Levels below the root: 1 with 32 leaves, 2 with 1,024. */
+export function depthOf(leaves: number): number {
+  return leaves === fanOut ? 1 : 2
+}
+
+export class VersionTree {
+  readonly leaves: number
+  readonly depth: number
+  /** The root, then level by level; two words a node. */
+  private readonly words: Uint32Array
+  /** Index of the first node of each level. */
+  private readonly starts: readonly number[]
+  /** By the caller's clock. */
+  changedAt: Millis = 0
+
+  constructor(leaves: number) {
+    assert(leaves === fanOut || leaves === leavesMax, 'a tree has one or two levels of leaves')
+    this.leaves = leaves
+    this.depth = depthOf(leaves)
+    this.starts = this.depth === 1 ? [0, 1] : [0, 1, 1 + fanOut]
+    this.words = new Uint32Array(2 * (1 + (this.depth === 1 ? 0 : fanOut) + leaves))
+  }
+
+  /**
+   * Adds a signature, or removes one that is there. (high, low) may also be the exclusive or of two signatures, to replace one
+   * by the other.
+   */
+  toggle(leaf: number, high: number, low: number): void {
+    const { words, starts } = this
+    let at = leaf
+    for (let level = this.depth; level >= 0; level--) {
+      const word = 2 * ((starts[level] as number) + at)
+      words[word] = (words[word] as number) ^ high
+      words[word + 1] = (words[word + 1] as number) ^ low
+      at >>>= fanOutBits
+    }
+  }
+
+  /** One word of a leaf. */
+  leafWord(leaf: number): number {
+    return this.words[2 * ((this.starts[this.depth] as number) + leaf)] as number
+  }
+
+  /** A copy of the hash of a leaf. */
+  leaf(leaf: number): Signature {
+    const word = 2 * ((this.starts[this.depth] as number) + leaf)
+    return { high: this.words[word] as number, low: this.words[word + 1] as number }
+  }
+
+  isLeafEmpty(leaf: number): boolean {
+    const word = 2 * ((this.starts[this.depth] as number) + leaf)
+    return this.words[word] === 0 && this.words[word + 1] === 0
+  }
+
+  /** The children of `parent`, which is on the level above; two words each. */
+  hashes(level: number, parent: number): Uint32Array {
+    if (level === 0) return this.words.slice(0, 2)
+    const from = (this.starts[level] as number) + parent * fanOut
+    return this.words.slice(2 * from, 2 * (from + fanOut))
+  }
+
+  isEmpty(): boolean {
+    return this.words[0] === 0 && this.words[1] === 0
+  }
+
+  /** A copy of the leaves, two words each. All other nodes follow from them. */
+  toWords(): Uint32Array {
+    return this.words.slice(2 * (this.starts[this.depth] as number))
+  }
+
+  /** Merges a tree of the same size with other objects. */
+  add(leafWords: Uint32Array): void {
+    for (let leaf = 0; leaf < this.leaves; leaf++) {
+      const high = leafWords[2 * leaf] as number
+      const low = leafWords[2 * leaf + 1] as number
+      if (high !== 0 || low !== 0) this.toggle(leaf, high, low)
+    }
+  }
+}
+
+/** Indexes of the children that differ between two results of `hashes`. */
+export function differing(mine: Uint32Array, theirs: Uint32Array, parent: number): number[] {
+  const found: number[] = []
+  for (let child = 0; 2 * child < mine.length; child++) {
+    const isSame = mine[2 * child] === theirs[2 * child] && mine[2 * child + 1] === theirs[2 * child + 1]
+    if (!isSame) found.push(parent * fanOut + child)
+  }
+  return found
+}
+
+// Trees by slot, created on first use. A slot is row * 2^16 + partition; each row holds the trees of one kind of object.
+
+export class Forest {
+  private readonly leaves: number
+  private readonly rows: (VersionTree | undefined)[][] = []
+
+  constructor(leaves: number) {
+    this.leaves = leaves
+  }
+
+  at(slot: number): VersionTree {
+    const known = this.row(slot >>> 16)?.[slot & 0xffff]
+    if (known !== undefined) return known
+    const tree = new VersionTree(this.leaves)
+    this.rows[slot >>> 16] ??= []
+    const row = this.rows[slot >>> 16] as (VersionTree | undefined)[]
+    row[slot & 0xffff] = tree
+    return tree
+  }
+
+  /** The trees of a row, by partition. */
+  row(row: number): readonly (VersionTree | undefined)[] | undefined {
+    return this.rows[row]
+  }
+
+  each(visit: (tree: VersionTree, slot: number) => void): void {
+    this.rows.forEach((trees, row) => {
+      trees.forEach((tree, partition) => {
+        if (tree !== undefined) visit(tree, row * 0x1_0000 + partition)
+      })
+    })
+  }
+}
+
+// The signature of a stored object: 64 bits for the tree of its partition. Dynamo 4.7 hashes values; we hash versions, because
+// equal versions are equal objects and a version is a few bytes. The object's checksum covers its clock, dots and value. The
+// signature mixes that checksum, the bytes with the newest stamp or the first actor, the length and the key's hash: a dozen
+// bytes, whatever the size of the value.
+//
+// Invariant: equal bytes under equal keys have equal signatures. Two different objects collide with a probability of about
+// 2^-64, at worst 2^-32; a read still finds such a difference.
+
+/** (0, 0) means no object. */
+export interface Signature {
+  high: number
+  low: number
+}
+
+/** With the object's number of copies. */
+export interface Stored extends Signature {
+  copies: number
+}
+
+const fewestBytes = 16
+
+/** Writes the signature of an encoded object into `into`; (0, 0) for undefined. */
+export function sign(encoded: Uint8Array | undefined, keyHash: number, into: Signature): void {
+  if (encoded !== undefined) return signAt(encoded, 0, encoded.length, keyHash, into)
+  into.high = 0
+  into.low = 0
+}
+
+/** The same for an object within a larger array. */
+export function signAt(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  keyHash: number,
+  into: Signature,
+): void {
+  const length = end - start
+  const sum = length >= 4 ? word(bytes, end - 4) : 0
+  const early = length >= fewestBytes ? word(bytes, start + 4) : 0
+  const later = length >= fewestBytes ? word(bytes, start + 8) : 0
+  let high = mix(sum ^ 0x9e3779b9)
+  high = mix(high ^ early)
+  high = mix(high ^ keyHash)
+  let low = mix(sum ^ 0x85ebca6b ^ length)
+  low = mix(low ^ later)
+  low = mix(low ^ Math.imul(keyHash, 0xcc9e2d51))
+  into.high = high
+  // (0, 0) is reserved.
+  into.low = (low | Number((high | low) === 0)) >>> 0
+}
+
+/** Little-endian. */
+function word(bytes: Uint8Array, at: number): number {
+  return (
+    ((bytes[at] as number) |
+      ((bytes[at + 1] as number) << 8) |
+      ((bytes[at + 2] as number) << 16) |
+      ((bytes[at + 3] as number) << 24)) >>>
+    0
+  )
+}
+
+/** The finalizer of MurmurHash3: each input bit flips half of the output bits on average. */
+function mix(value: number): number {
+  let x = value >>> 0
+  x = Math.imul(x ^ (x >>> 16), 0x85ebca6b)
+  x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35)
+  return (x ^ (x >>> 16)) >>> 0
+}

@@ -1,0 +1,80 @@
+// The changes of one `changes` message as bytes. For clients that watch events, and for those that watch copies:
+//
+//   u8 kind and flags, u8 replica, u8 copies, f64 stamp, u32 high, u32 low, varint length, key
+//   u8 flags, f64 stamp, varint length, key
+
+import { Malformed, Reader, type Writer } from '../../base/bytes.js'
+import type { Key, NodeId } from '../../base/units.js'
+import type { Stamp } from '../versions/object.js'
+
+export type ChangeKind = 'put' | 'delete' | 'expire'
+
+/** What one replica tells: it has this version of the key now, or the version has expired there. */
+export interface ToldChange {
+  readonly kind: ChangeKind
+  readonly key: Key
+  /** The node of the replica. For a hint, its owner. */
+  readonly replica: NodeId
+  /** On how many nodes the object belongs. */
+  readonly copies: number
+  /** A repair or transfer has brought a version that was written long before. */
+  readonly isOld: boolean
+  /** Of the version that was written last. */
+  readonly stamp: Stamp
+  /** Signature of the stored object: equal on all replicas that hold the same. */
+  readonly high: number
+  readonly low: number
+}
+
+const kinds: readonly ChangeKind[] = ['put', 'delete', 'expire']
+const kindBits = 3
+const oldFlag = 4
+const copyFlags = 8
+
+export function writeChange(writer: Writer, change: ToldChange): void {
+  const { kind, key, replica, copies, isOld, stamp, high, low } = change
+  writer.u8(kinds.indexOf(kind) | (isOld ? oldFlag : 0))
+  writer.u8(replica)
+  writer.u8(copies)
+  writer.f64(stamp)
+  writer.u32(high)
+  writer.u32(low)
+  writer.varint(key.length)
+  writer.latin1(key)
+}
+
+export function writeCopy(writer: Writer, key: Key, stamp: Stamp): void {
+  writer.u8(copyFlags)
+  writer.f64(stamp)
+  writer.varint(key.length)
+  writer.latin1(key)
+}
+
+/** Throws `Malformed` for bytes that `writeChange` and `writeCopy` have not made. */
+export function readChanges(
+  bytes: Uint8Array,
+  visit: (change: ToldChange) => void,
+  visitCopy: (key: Key, stamp: Stamp) => void,
+): void {
+  const reader = new Reader(bytes)
+  while (reader.rest > 0) {
+    const flags = reader.u8()
+    if (flags === copyFlags) {
+      const stamp = reader.f64()
+      visitCopy(reader.latin1(reader.varint()) as Key, stamp)
+      continue
+    }
+    const kind = kinds[flags & kindBits]
+    if (kind === undefined || flags > (kindBits | oldFlag)) throw new Malformed('unknown kind of change')
+    visit({
+      kind,
+      isOld: (flags & oldFlag) !== 0,
+      replica: reader.u8(),
+      copies: reader.u8(),
+      stamp: reader.f64(),
+      high: reader.u32(),
+      low: reader.u32(),
+      key: reader.latin1(reader.varint()) as Key,
+    })
+  }
+}

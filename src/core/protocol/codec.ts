@@ -1,0 +1,445 @@
+// Envelopes as bytes, for mailboxes between threads. The six messages of the hot path have an encoding of their own; all others
+// are MessagePack behind the same header. Both ends are of one build, yet a damaged message never does more than throw
+// `Malformed`.
+//
+//   u8 message, u8 kinds (to * 16 + from), u16 to.partition, u16 from.partition, u8 to.node, u8 from.node,
+//   u32 request, f64 deadline, then the body
+
+import { Packr } from 'msgpackr/index-no-eval'
+import { Malformed, Reader, Writer } from '../../base/bytes.js'
+import type { Key } from '../../base/units.js'
+import { decodeHistory, encodeHistory } from '../membership/history.js'
+import { ringFromJson, ringToJson } from '../ring/ring.js'
+import { actorOf, readClock, writeEntry } from '../versions/clock-codec.js'
+import type { Context } from '../versions/object.js'
+import { entryBytesMin } from '../versions/object-layout.js'
+import { type Address, type Kind, singleAddress, vnodeAddress } from './address.js'
+import { type Envelope, type Message, PlainEnvelope } from './envelope.js'
+import {
+  flagsOfReplicated,
+  levelNumber,
+  levels,
+  readReplicated,
+  replicatedOf,
+  writeReplicated,
+} from './replicated-codec.js'
+import { type MessageType, travellingTypes } from './roles.js'
+import {
+  type Attempt,
+  Copy,
+  type Level,
+  type PriorRead,
+  type Put,
+  type PutAnswered,
+  type Replicated,
+} from './write.js'
+
+const kinds: readonly Kind[] = [
+  'vnode',
+  'gateway',
+  'supervisor',
+  'machine',
+  'client',
+  'host',
+  'hinted-handoff',
+  'anti-entropy',
+  'gossip',
+  'claimant',
+  'reaper',
+]
+const kindNumber = Object.fromEntries(kinds.map((kind, at) => [kind, at])) as Readonly<Record<Kind, number>>
+const changes: readonly Put['change'][] = ['value', 'delete', 'touch', 'operation', 'merge']
+const conditions: readonly Put['condition'][] = ['none', 'absent', 'present', 'unchanged']
+
+const packed = 0
+const putCode = 1
+const putAnsweredCode = 2
+const replicateCode = 3
+const replicatedCode = 4
+const fetchCode = 5
+const fetchedCode = 6
+// 7: packed acknowledgements, below
+
+/** The decoder accepts them as MessagePack: all that travel, without those that have an encoding of their own. */
+const packedTypes = new Set<unknown>(travellingTypes)
+const hotTypes: readonly MessageType[] = [
+  'put',
+  'put-answered',
+  'replicate',
+  'replicated',
+  'fetch',
+  'fetched',
+]
+for (const type of hotTypes) packedTypes.delete(type)
+
+const packr = new Packr({ useRecords: false, mapsAsObjects: true, int64AsType: 'number' })
+
+/** False in a thread whose `Uint8Array` is not Node's, as in tests under jsdom. */
+const knowsBuffers = Buffer.alloc(0) instanceof Uint8Array
+
+/** msgpackr recognises bytes by their class. In such a thread only the message's own fields can be bytes. */
+function packMessage(message: object): Buffer {
+  if (knowsBuffers) return packr.pack(message)
+  const known = (value: unknown) => (Buffer.isBuffer(value) ? new Uint8Array(value) : value)
+  return packr.pack(Object.fromEntries(Object.entries(message).map(([name, value]) => [name, known(value)])))
+}
+
+/** Offset of `to.node` in the bytes of an envelope. */
+export const toNodeAt = 6
+
+/** Appends the envelope. */
+export function encodeEnvelope(writer: Writer, envelope: Envelope): void {
+  const { message } = envelope
+  switch (message.type) {
+    case 'put':
+      writeHeader(writer, putCode, envelope)
+      return writePut(writer, message)
+    case 'put-answered':
+      writeHeader(writer, putAnsweredCode, envelope)
+      return writePutAnswered(writer, message)
+    case 'replicate':
+      writeHeader(writer, replicateCode, envelope)
+      writeKey(writer, message.key, message.hash)
+      writer.u8(levelNumber[message.level])
+      return writer.raw(message.object)
+    case 'replicated':
+      writeHeader(writer, replicatedCode, envelope)
+      return writeReplicated(writer, message)
+    case 'fetch':
+      writeHeader(writer, fetchCode, envelope)
+      return writeKey(writer, message.key, message.hash)
+    case 'fetched':
+      writeHeader(writer, fetchedCode, envelope)
+      writer.u8(
+        (message.complete ? 1 : 0) | (message.object === undefined ? 0 : 2) | (message.intact ? 4 : 0),
+      )
+      if (message.object !== undefined) writer.raw(message.object)
+      return
+    case 'ring-changed':
+    case 'persist-ring':
+      // MessagePack knows no array of 16-bit numbers.
+      writeHeader(writer, packed, envelope)
+      return writer.raw(packr.pack({ type: message.type, ring: ringToJson(message.ring) }))
+    case 'gossip-history':
+    case 'persist-membership':
+      // An encoding of its own, which the decoder validates.
+      writeHeader(writer, packed, envelope)
+      return writer.raw(packMessage({ ...message, history: encodeHistory(message.history) }))
+    default:
+      writeHeader(writer, packed, envelope)
+      return writer.raw(packMessage(message))
+  }
+}
+
+let lastReader = new Reader(Buffer.alloc(0))
+
+/** Values in the envelope are views of `bytes`. */
+export function decodeEnvelope(bytes: Buffer, start: number, end: number): Envelope {
+  // Messages that came together share a reader.
+  if (lastReader.bytes !== bytes) lastReader = new Reader(bytes)
+  const reader = lastReader
+  reader.at = start
+  reader.end = end
+  const code = reader.u8()
+  const both = reader.u8()
+  const toPartition = reader.u16()
+  const fromPartition = reader.u16()
+  const to = addressOf(both >>> 4, reader.u8(), toPartition)
+  const from = addressOf(both & 15, reader.u8(), fromPartition)
+  const request = reader.u32()
+  const deadline = reader.f64()
+  return new PlainEnvelope(to, from, request, deadline, readMessage(reader, code))
+}
+
+function addressOf(kind: number, node: number, partition: number): Address {
+  const name = kinds[kind]
+  if (name === undefined) throw new Malformed('unknown kind of address')
+  return name === 'vnode' ? vnodeAddress(node, partition) : singleAddress(name, node)
+}
+
+function writeHeader(writer: Writer, code: number, envelope: Envelope): void {
+  const { to, from } = envelope
+  writer.u8(code)
+  writer.u8(kindNumber[to.kind] * 16 + kindNumber[from.kind])
+  writer.u16(to.partition)
+  writer.u16(from.partition)
+  writer.u8(to.node)
+  writer.u8(from.node)
+  writer.u32(envelope.request)
+  writer.f64(envelope.deadline)
+}
+
+function readMessage(reader: Reader, code: number): Message {
+  switch (code) {
+    case putCode:
+      return readPut(reader)
+    case putAnsweredCode:
+      return readPutAnswered(reader)
+    case replicateCode: {
+      const hash = reader.u32()
+      const key = readKey(reader)
+      const level = levelOf(reader.u8())
+      return new Copy(key, hash, reader.raw(reader.rest), level)
+    }
+    case replicatedCode:
+      return readReplicated(reader)
+    case fetchCode: {
+      const hash = reader.u32()
+      return { type: 'fetch', hash, key: readKey(reader) }
+    }
+    case fetchedCode: {
+      const flags = reader.u8()
+      const object = (flags & 2) === 0 ? undefined : reader.raw(reader.rest)
+      return { type: 'fetched', object, complete: (flags & 1) === 1, intact: (flags & 4) !== 0 }
+    }
+    case packed:
+      return readPacked(reader)
+    default:
+      throw new Malformed('unknown message')
+  }
+}
+
+function readPacked(reader: Reader): Message {
+  let message: Message | null | undefined
+  try {
+    message = packr.unpack(reader.raw(reader.rest))
+    if (message?.type === 'ring-changed' || message?.type === 'persist-ring')
+      message = { ...message, ring: ringFromJson(message.ring) }
+    else if (message?.type === 'gossip-history' || message?.type === 'persist-membership') {
+      message = { ...message, history: decodeHistory(message.history as unknown as Uint8Array) }
+    }
+  } catch (error) {
+    throw new Malformed('not MessagePack, or not a ring or a history', { cause: error })
+  }
+  if (!packedTypes.has(message?.type)) throw new Malformed('unknown message')
+  return message as Message
+}
+
+function writeKey(writer: Writer, key: Key, hash: number): void {
+  writer.u32(hash)
+  writer.varint(key.length)
+  writer.latin1(key)
+}
+
+/** Without the hash that `writeKey` writes before it. */
+function readKey(reader: Reader): Key {
+  return reader.latin1(reader.varint()) as Key
+}
+
+function levelOf(number: number): Level {
+  const level = levels[number]
+  if (level === undefined) throw new Malformed('unknown level')
+  return level
+}
+
+function writeContext(writer: Writer, context: Context): void {
+  writer.f64(context.stamp)
+  writer.varint(context.clock.length)
+  for (const entry of context.clock) writeEntry(writer, entry)
+}
+
+function readContext(reader: Reader): Context {
+  const stamp = reader.f64()
+  const count = reader.varint()
+  if (count * entryBytesMin > reader.rest) throw new Malformed('clock cut off')
+  return { stamp, clock: readClock(reader, count, true) }
+}
+
+function writePut(writer: Writer, put: Put): void {
+  writeKey(writer, put.key, put.hash)
+  const change = changes.indexOf(put.change)
+  writer.u8(
+    (change & 3) |
+      (conditions.indexOf(put.condition) << 2) |
+      (levelNumber[put.level] << 4) |
+      (put.exact ? 64 : 0) |
+      ((change & 4) << 5),
+  )
+  writer.u8(
+    (put.keepExpiry ? 1 : 0) |
+      (put.returnPrevious ? 2 : 0) |
+      (put.conflicts === 'siblings' ? 4 : 0) |
+      (put.context === undefined ? 0 : 8) |
+      (put.priorRead === undefined ? 0 : 16) |
+      (put.priorRead?.object === undefined ? 0 : 32) |
+      (put.attempt === undefined ? 0 : 64) |
+      (put.priorRead?.isAgreed === true ? 128 : 0),
+  )
+  writer.u8(put.n)
+  writer.u8(put.w)
+  writer.u8(put.dw)
+  writer.u8(put.pw)
+  writer.u8(put.coordinator)
+  writer.u8(put.fallbackFor)
+  writer.u8(put.encoding)
+  writer.u8(put.clockEntriesMax)
+  writer.u32(put.checksum)
+  writer.f64(put.expires)
+  if (put.context !== undefined) writeContext(writer, put.context)
+  if (put.attempt !== undefined) {
+    const { number, begunAt, stamp } = put.attempt
+    writer.f64(number)
+    writer.f64(begunAt)
+    writer.f64(stamp)
+  }
+  if (put.priorRead !== undefined) {
+    const { term, travelEnd, object } = put.priorRead
+    writer.f64(term)
+    writer.f64(travelEnd)
+    if (object !== undefined) {
+      writer.varint(object.length)
+      writer.raw(object)
+    }
+  }
+  writer.raw(put.value)
+}
+
+function readPut(reader: Reader): Put {
+  const hash = reader.u32()
+  const key = readKey(reader)
+  const choice = reader.u8()
+  const flags = reader.u8()
+  const change = changes[(choice & 3) | ((choice & 128) >>> 5)]
+  if (change === undefined) throw new Malformed('unknown kind of put')
+  return {
+    type: 'put',
+    key,
+    hash,
+    change,
+    condition: conditions[(choice >>> 2) & 3] as Put['condition'],
+    level: levelOf((choice >>> 4) & 3),
+    exact: (choice & 64) !== 0,
+    keepExpiry: (flags & 1) !== 0,
+    returnPrevious: (flags & 2) !== 0,
+    conflicts: (flags & 4) !== 0 ? 'siblings' : 'last-write-wins',
+    n: reader.u8(),
+    w: reader.u8(),
+    dw: reader.u8(),
+    pw: reader.u8(),
+    coordinator: reader.u8(),
+    fallbackFor: reader.u8(),
+    encoding: reader.u8(),
+    clockEntriesMax: reader.u8(),
+    checksum: reader.u32(),
+    expires: reader.f64(),
+    context: (flags & 8) === 0 ? undefined : readContext(reader),
+    attempt: (flags & 64) === 0 ? undefined : readAttempt(reader),
+    priorRead: (flags & 16) === 0 ? undefined : readPriorRead(reader, flags),
+    value: reader.raw(reader.rest),
+  }
+}
+
+function readPriorRead(reader: Reader, flags: number): PriorRead {
+  const term = reader.f64()
+  const travelEnd = reader.f64()
+  const object = (flags & 32) === 0 ? undefined : reader.raw(reader.varint())
+  return { term, travelEnd, object, isAgreed: (flags & 128) !== 0 }
+}
+
+function readAttempt(reader: Reader): Attempt {
+  return { number: actorOf(reader), begunAt: reader.f64(), stamp: reader.f64() }
+}
+
+function writePutAnswered(writer: Writer, answer: PutAnswered): void {
+  writer.u8(answer.stored)
+  writer.u8(answer.durable)
+  const { previous, result } = answer
+  writer.u8(
+    levelNumber[answer.level] |
+      (answer.existed ? 4 : 0) |
+      (previous === undefined ? 0 : 8) |
+      (result === undefined ? 0 : 16),
+  )
+  writeContext(writer, answer.context)
+  if (result !== undefined) {
+    writer.varint(result.length)
+    writer.raw(result)
+  }
+  if (previous !== undefined) writer.raw(previous)
+}
+
+function readPutAnswered(reader: Reader): PutAnswered {
+  const stored = reader.u8()
+  const durable = reader.u8()
+  const flags = reader.u8()
+  const context = readContext(reader)
+  const result = (flags & 16) === 0 ? undefined : reader.raw(reader.varint())
+  return {
+    type: 'put-answered',
+    stored,
+    durable,
+    level: levelOf(flags & 3),
+    existed: (flags & 4) !== 0,
+    context,
+    previous: (flags & 8) === 0 ? undefined : reader.raw(reader.rest),
+    result,
+  }
+}
+
+// Packs the `replicated` answers that one thread has for another at the end of a turn into one message. They are a third of the
+// messages of a put, and a message of its own for each would cost more than its content. Seven bytes an answer:
+//
+//   u8 7, u8 to.node, u8 from.node, then for each u16 from.partition, u32 request, u8 level and addressee: the gateway, or the
+//   vnode of the same partition
+//
+// Invariants: the receiving thread sees the same envelopes as without packing, after the other messages of the turn. One
+// message is for one life of its addressee.
+
+/** Continues the codes of protocol/codec. */
+const code = 7
+/** A bit beside those of replicated-codec. */
+const toGateway = 0x80
+
+export class Acknowledgements {
+  private readonly writer = new Writer(1024)
+  count = 0
+  /** Of the life that they are for. */
+  generation = 0
+
+  /** False for an envelope that must travel by itself. */
+  static accepts({ message, to, from, deadline }: Envelope): boolean {
+    if (message.type !== 'replicated' || message.before !== undefined || deadline !== 0) return false
+    if (from.kind !== 'vnode') return false
+    return to.kind === 'gateway' || (to.kind === 'vnode' && to.partition === from.partition)
+  }
+
+  add({ message, to, from, request }: Envelope): void {
+    const { writer } = this
+    if (this.count++ === 0) {
+      writer.reset()
+      writer.u8(code)
+      writer.u8(to.node)
+      writer.u8(from.node)
+    }
+    writer.u16(from.partition)
+    writer.u32(request)
+    writer.u8(flagsOfReplicated(message as Replicated) | (to.kind === 'gateway' ? toGateway : 0))
+  }
+
+  /** The message, and begins the next one. The bytes are valid until the next `add`. */
+  drain(): Uint8Array {
+    this.count = 0
+    return this.writer.bytes.subarray(0, this.writer.length)
+  }
+}
+
+/** Reads one message: an envelope, or packed answers. */
+export function decodeMessage(
+  bytes: Buffer,
+  start: number,
+  end: number,
+  receive: (envelope: Envelope) => void,
+): void {
+  if (bytes[start] !== code) return receive(decodeEnvelope(bytes, start, end))
+  const reader = new Reader(bytes, start + 1, end)
+  const here = reader.u8()
+  const there = reader.u8()
+  while (reader.rest > 0) {
+    const partition = reader.u16()
+    const request = reader.u32()
+    const flags = reader.u8()
+    const message = replicatedOf(flags & ~toGateway)
+    const to = (flags & toGateway) !== 0 ? singleAddress('gateway', here) : vnodeAddress(here, partition)
+    receive(new PlainEnvelope<Message>(to, vnodeAddress(there, partition), request, 0, message))
+  }
+}

@@ -1,0 +1,212 @@
+// Plans new owners when nodes join, leave, are replaced or get another weight (Dynamo 6.2, strategy 3; 4.9). In order of
+// importance: each member has its weighted share of Q, rounded; the fewest rows name a node twice; few partitions move, and few rows name a
+// host or a zone twice; the load of a node that fails goes to all others.
+//
+// Invariants: same input, same plan, whatever the order of the members. A plan never moves more partitions than a new one for
+// the same members, unless it has fewer violating rows.
+
+import { assert } from '../../../base/assert.js'
+import { type Random, randomBelow, seededRandom, shuffled } from '../../../base/random.js'
+import type { NodeId } from '../../../base/units.js'
+import { bestOf, placeMembers } from '../placement.js'
+import { Arrangement } from './arrangement.js'
+import {
+  type Crew,
+  chooseShares,
+  countsOf,
+  crewOf,
+  type LabelKind,
+  type Member,
+  membersOf,
+  noMember,
+  violatingRows,
+} from './members.js'
+
+/** Returns the new owner of each partition. `before` may name nodes that are no members; 0 is none. */
+export function rebalance(before: Uint16Array, members: readonly Member[], copies: number): Uint16Array {
+  const crew = crewOf(members, copies, before.length)
+  const was = membersOf(before, crew)
+  const isNew = was.every((owner) => owner === noMember)
+  const owners = isNew ? placeMembers(crew, was.length) : planChange(crew, was)
+  return owners.map((member) => crew.nodes[member] as NodeId)
+}
+
+function planChange(crew: Crew, was: Uint16Array): Uint16Array {
+  const random = seededRandom(was.length, crew.count)
+  const draft = moveFewest(crew, was, random)
+  const fewest = draft.moved().length
+  draft.improve(draft.moved(), random)
+  const isClean = violatingRows(crew, draft.owners).every((rows) => rows === 0)
+  if (isClean && draft.moved().length <= fewest) return draft.owners
+  // Rows are spoilt, or much has moved to avoid that. A new plan may be better, and closer to the old one after a search.
+  const fresh = placeMembers(crew, was.length)
+  const closer = new Arrangement(crew, fresh.slice(), was)
+  closer.improve(closer.moved(), random)
+  return bestOf([draft, closer, new Arrangement(crew, fresh, was)]).owners
+}
+
+/**
+ * The first draft of a change. Members with too many partitions, and nodes that leave, give some to members with too few, where
+ * it clashes least. No plan with these shares moves fewer partitions.
+ */
+function moveFewest(crew: Crew, before: Uint16Array, random: Random): Arrangement {
+  const counts = countsOf(before, crew)
+  const shares = chooseShares(crew, before.length, counts)
+  const missing = shares.map((share, member) => share - (counts[member] as number))
+  const takers = [...missing.keys()].filter((member) => (missing[member] as number) > 0)
+  const draft = new Arrangement(crew, before.slice(), before)
+  const offered = shuffled([...before.keys()], random)
+  // First only where nothing clashes, then wherever it clashes least.
+  for (const bearable of [0, Number.POSITIVE_INFINITY]) {
+    for (const at of offered) {
+      const owner = before[at] as number
+      if (draft.hasMoved(at) || (owner !== noMember && (missing[owner] as number) >= 0)) continue
+      let chosen = -1
+      let least = Number.POSITIVE_INFINITY
+      const first = randomBelow(random, takers.length)
+      for (let i = 0; i < takers.length; i++) {
+        const taker = takers[(first + i) % takers.length] as number
+        if ((missing[taker] as number) <= 0) continue
+        const clash = draft.clashAt(at, taker)
+        if (clash > bearable || clash >= least) continue
+        least = clash
+        chosen = taker
+      }
+      if (chosen < 0) continue
+      draft.give(at, chosen)
+      missing[chosen] = (missing[chosen] as number) - 1
+      if (owner !== noMember) missing[owner] = (missing[owner] as number) + 1
+    }
+  }
+  return draft
+}
+
+// Describes a plan before it is committed (Dynamo 6.2: strategy 3 costs that "changing the node membership requires
+// coordination"): what moves, how even the shares become, which rows name a node twice.
+
+export interface NodeChange {
+  readonly node: NodeId
+  /** Partitions of this node by each plan. */
+  readonly before: number
+  readonly after: number
+  /** Partitions that come to the node, and that leave it. */
+  readonly gained: number
+  readonly lost: number
+}
+
+/**
+ * How many rows of `copies` consecutive partitions name one twice. Hosts and zones count only when there are enough of them.
+ */
+export type ViolatingRows = Readonly<Record<LabelKind, number>>
+
+interface BeforeAfter<T> {
+  readonly before: T
+  readonly after: T
+}
+
+export interface PlanReport {
+  /** Partitions whose owner differs. */
+  readonly moved: number
+  /** Every node of either plan, by number. */
+  readonly perNode: readonly NodeChange[]
+  /** Mean over maximum of partitions by weight: 1 is perfectly even, 0 is a ring without owners. */
+  readonly balance: BeforeAfter<number>
+  readonly violations: BeforeAfter<ViolatingRows>
+  /** Pairs of partition and node where the node becomes one of the first `copies` of the preference list. */
+  readonly replicaMoves: number
+}
+
+export function describePlan(
+  before: Uint16Array,
+  after: Uint16Array,
+  membersBefore: readonly Member[],
+  membersAfter: readonly Member[],
+  copies: number,
+): PlanReport {
+  assert(before.length === after.length, 'both plans have the same partitions')
+  return {
+    moved: before.reduce((sum, node, at) => sum + (node === after[at] ? 0 : 1), 0),
+    perNode: changesOf(before, after, [...membersBefore, ...membersAfter]),
+    balance: { before: balanceOf(before, membersBefore), after: balanceOf(after, membersAfter) },
+    violations: {
+      before: violationsOf(before, membersBefore, copies),
+      after: violationsOf(after, membersAfter, copies),
+    },
+    replicaMoves: replicaMoves(before, after, membersBefore, membersAfter, copies),
+  }
+}
+
+function changesOf(before: Uint16Array, after: Uint16Array, members: readonly Member[]): NodeChange[] {
+  const nodes = new Set<NodeId>(members.map(({ node }) => node))
+  for (const owners of [before, after]) for (const node of owners) if (node !== 0) nodes.add(node)
+  const zero = () => new Map<NodeId, number>([...nodes].map((node) => [node, 0]))
+  const [had, has, gained, lost] = [zero(), zero(), zero(), zero()]
+  const count = (counts: Map<NodeId, number>, node: NodeId) => counts.set(node, (counts.get(node) ?? 0) + 1)
+  for (let at = 0; at < before.length; at++) {
+    const [from, to] = [before[at] as NodeId, after[at] as NodeId]
+    count(had, from)
+    count(has, to)
+    if (from === to) continue
+    count(lost, from)
+    count(gained, to)
+  }
+  return [...nodes]
+    .sort((a, b) => a - b)
+    .map((node) => ({
+      node,
+      before: had.get(node) as number,
+      after: has.get(node) as number,
+      gained: gained.get(node) as number,
+      lost: lost.get(node) as number,
+    }))
+}
+
+function balanceOf(owners: Uint16Array, members: readonly Member[]): number {
+  const loads = members.map(({ node, weight }) => owners.filter((owner) => owner === node).length / weight)
+  const most = Math.max(0, ...loads)
+  return most === 0 ? 0 : loads.reduce((sum, load) => sum + load, 0) / loads.length / most
+}
+
+function violationsOf(owners: Uint16Array, members: readonly Member[], copies: number): ViolatingRows {
+  const rows: Record<LabelKind, number> = { nodes: 0, hosts: 0, zones: 0 }
+  if (members.length === 0) return rows
+  const crew = crewOf(members, copies, owners.length)
+  const found = violatingRows(crew, membersOf(owners, crew))
+  for (const [level, kind] of crew.kinds.entries()) rows[kind] = found[level] as number
+  return rows
+}
+
+function replicaMoves(
+  before: Uint16Array,
+  after: Uint16Array,
+  membersBefore: readonly Member[],
+  membersAfter: readonly Member[],
+  copies: number,
+): number {
+  const had = replicasOf(before, membersBefore, copies)
+  let moves = 0
+  for (const [at, nodes] of replicasOf(after, membersAfter, copies).entries()) {
+    const kept = had[at] as readonly NodeId[]
+    for (const node of nodes) if (!kept.includes(node)) moves++
+  }
+  return moves
+}
+
+/** The first `copies` nodes of every preference list (preference.ts), made from the last partition to the first. */
+function replicasOf(owners: Uint16Array, members: readonly Member[], copies: number): (readonly NodeId[])[] {
+  const met = new Set<NodeId>(owners)
+  if (met.size > 1 || !met.has(0)) {
+    for (const node of members.map((member) => member.node).sort((a, b) => a - b)) met.add(node)
+  }
+  met.delete(0)
+  let list: readonly NodeId[] = [...met].slice(0, copies)
+  const lists = new Array<readonly NodeId[]>(owners.length)
+  for (let at = owners.length - 1; at >= 0; at--) {
+    const owner = owners[at] as NodeId
+    if (owner !== 0 && list[0] !== owner) {
+      list = [owner, ...list.filter((node) => node !== owner)].slice(0, copies)
+    }
+    lists[at] = list
+  }
+  return lists
+}

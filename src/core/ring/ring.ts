@@ -1,0 +1,233 @@
+// The ring: the hashed key space in Q equal partitions, and the owner of each (Dynamo 4.2; 6.2, strategy 3). It is immutable.
+// Each change makes a new ring with a greater epoch, so rings are compared by epoch and can be keys of a cache.
+//
+// Invariants: `owners` has Q entries, each one of `nodes`; `nodes` are sorted and distinct; copies <= nodes. Threads that make
+// a ring from the same nodes, in any order, make the same ring.
+
+import { RingspunError } from '../../base/errors.js'
+import { withoutGeneration } from '../../base/internal-key.js'
+import { limits } from '../../base/limits.js'
+import type { NodeId, Partition } from '../../base/units.js'
+import { type HashSeed, hashKey, hashWords, type KeyWords, md5Position } from './hash.js'
+import { placeOwners } from './placement.js'
+
+/** halfsip: fast, with a secret seed. md5: as in the paper, without a seed (hash.ts says why). */
+export type RingHash = 'halfsip' | 'md5'
+
+export interface RingOptions {
+  /** Greater with every ring of a cluster. 0 <= epoch < 2^53. */
+  readonly epoch: number
+  /** Q, 1 to 65,536; fixed when the data directory is made. */
+  readonly partitions: number
+  /** The n that the plan is made for, 1 to 16. Buckets may have another. */
+  readonly copies: number
+  readonly hash: RingHash
+  /** Key of the hash, drawn once for each cluster. 'md5' ignores it. */
+  readonly seed: HashSeed
+  /** 1 to 64 distinct nodes. The ring sorts them. */
+  readonly nodes: readonly NodeId[]
+}
+
+export interface Ring extends RingOptions {
+  /** The owner of each partition. Never written after the ring is made. */
+  readonly owners: Uint16Array
+  /** Set while partitions pass to other nodes (Dynamo 4.9). */
+  readonly change: RingChange | undefined
+}
+
+/** The next ring, while partitions pass to their new owners. Meanwhile `nodes` holds the nodes of both rings. */
+interface RingChange {
+  /** The owner of each partition by the next ring. */
+  readonly owners: Uint16Array
+  /** 1 for each partition whose replicas are already those of the next ring. */
+  readonly moved: Uint8Array
+  /** How many positions of a preference list hold objects: the largest n of any bucket. */
+  readonly copies: number
+}
+
+export interface RingJson extends RingOptions {
+  readonly owners: readonly number[]
+  readonly change?:
+    | { readonly owners: readonly number[]; readonly moved: readonly number[]; readonly copies: number }
+    | undefined
+}
+
+/** Plans the owners of a new ring. Throws `option-invalid`, or `quorum-invalid` when copies > nodes. */
+export function createRing(options: RingOptions): Ring {
+  const reason = problemOf(options)
+  if (reason !== undefined) throw new RingspunError('option-invalid', reason)
+  if (options.copies > options.nodes.length) {
+    throw new RingspunError('quorum-invalid', 'more copies than nodes', {
+      copies: options.copies,
+      nodes: options.nodes.length,
+    })
+  }
+  const nodes = [...options.nodes].sort((a, b) => a - b)
+  return freeze(options, nodes, placeOwners(options.partitions, nodes, options.copies), undefined)
+}
+
+/** Position of a key: 0 <= hash < 2^32. */
+export function hashOf(ring: Pick<Ring, 'hash' | 'seed'>, key: string): number {
+  const placed = withoutGeneration(key)
+  return ring.hash === 'md5' ? md5Position(placed) : hashKey(ring.seed, placed)
+}
+
+/** Packs a key and hashes it with its head: both results are in `sought`. Returns what `KeyWords.pack` returns. */
+export function packAndHash(ring: Ring, sought: KeyWords, key: string): number {
+  const all = sought.pack(key)
+  const placed = sought.placed ?? sought
+  if (placed !== sought) placed.pack(key)
+  sought.hash = ring.hash === 'md5' ? md5Position(placed.head + key) : hashWords(ring.seed, placed)
+  return all
+}
+
+/** Partitions are equal ranges of hashes, in order; equal within one hash when Q is no power of two. */
+export function partitionOf(ring: Ring, hash: number): Partition {
+  // Exact: the product is below 2^48, and a division by a power of two only changes the exponent.
+  return Math.floor((hash * ring.partitions) / 0x1_0000_0000)
+}
+
+/** For JSON.stringify. The result holds the seed, which is a secret of the cluster. */
+export function ringToJson(ring: Ring): RingJson {
+  return {
+    epoch: ring.epoch,
+    partitions: ring.partitions,
+    copies: ring.copies,
+    hash: ring.hash,
+    seed: ring.seed,
+    nodes: ring.nodes,
+    owners: Array.from(ring.owners),
+    change: ring.change && {
+      owners: Array.from(ring.change.owners),
+      moved: Array.from(ring.change.moved),
+      copies: ring.change.copies,
+    },
+  }
+}
+
+/** The inverse of `ringToJson`. Throws `data-dir-invalid` for anything but a ring. */
+export function ringFromJson(json: unknown): Ring {
+  if (typeof json !== 'object' || json === null) throw notARing('not an object')
+  const ring = json as RingJson
+  const reason = problemOf(ring)
+  if (reason !== undefined) throw notARing(reason)
+  if (ring.copies > ring.nodes.length) throw notARing('more copies than nodes')
+  for (let i = 1; i < ring.nodes.length; i++) {
+    if ((ring.nodes[i - 1] as NodeId) > (ring.nodes[i] as NodeId)) throw notARing('nodes are not sorted')
+  }
+  if (!Array.isArray(ring.owners) || ring.owners.length !== ring.partitions) {
+    throw notARing('owners are not one per partition')
+  }
+  checkOwners(ring, ring.owners)
+  const { change } = ring
+  if (change === undefined) return freeze(ring, ring.nodes, Uint16Array.from(ring.owners), undefined)
+  if (typeof change !== 'object' || change === null) throw notARing('its change is not an object')
+  checkOwners(ring, change.owners)
+  const isFlag = (flag: unknown) => flag === 0 || flag === 1
+  if (
+    !Array.isArray(change.moved) ||
+    change.moved.length !== ring.partitions ||
+    !change.moved.every(isFlag)
+  ) {
+    throw notARing('its change does not say what has moved')
+  }
+  if (!isInteger(change.copies, 1, limits.copiesMax)) throw notARing('its change has no number of copies')
+  return freeze(ring, ring.nodes, Uint16Array.from(ring.owners), {
+    owners: Uint16Array.from(change.owners),
+    moved: Uint8Array.from(change.moved),
+    copies: change.copies,
+  })
+}
+
+function checkOwners(ring: RingJson, owners: unknown): void {
+  if (!Array.isArray(owners) || owners.length !== ring.partitions) {
+    throw notARing('owners are not one per partition')
+  }
+  const known = new Set(ring.nodes)
+  // Array.from, because every() would skip holes.
+  if (!Array.from(owners as unknown[]).every((owner) => known.has(owner as NodeId))) {
+    throw notARing('an owner is not a node of the ring')
+  }
+}
+
+/** The ring at the beginning of a change to other owners. `copies`: the largest n of any bucket. */
+export function beginChange(ring: Ring, owners: Uint16Array, copies: number): Ring {
+  const nodes = [...new Set([...ring.nodes, ...owners])].sort((a, b) => a - b)
+  const moved = new Uint8Array(ring.partitions)
+  return freeze({ ...ring, epoch: ring.epoch + 1 }, nodes, ring.owners, { owners, moved, copies })
+}
+
+/**
+ * The ring after these partitions have arrived at their new nodes. With the last of them the change is over, and nodes that own
+ * nothing by the next ring leave.
+ */
+export function withMoved(ring: Ring, partitions: Iterable<Partition>): Ring {
+  const { change } = ring
+  if (change === undefined) return ring
+  const moved = Uint8Array.from(change.moved)
+  for (const partition of partitions) moved[partition] = 1
+  const epoch = ring.epoch + 1
+  if (moved.includes(0)) return freeze({ ...ring, epoch }, ring.nodes, ring.owners, { ...change, moved })
+  const nodes = [...new Set(change.owners)].sort((a, b) => a - b)
+  return freeze(
+    { ...ring, epoch, copies: Math.min(ring.copies, nodes.length) },
+    nodes,
+    change.owners,
+    undefined,
+  )
+}
+
+function notARing(reason: string): RingspunError {
+  return new RingspunError('data-dir-invalid', `the stored ring cannot be used: ${reason}`)
+}
+
+/** All rings are made here, so that they have one hidden class on the hot path. */
+function freeze(
+  options: RingOptions,
+  nodes: readonly NodeId[],
+  owners: Uint16Array,
+  change: RingChange | undefined,
+): Ring {
+  return Object.freeze({
+    epoch: options.epoch,
+    partitions: options.partitions,
+    copies: options.copies,
+    hash: options.hash,
+    seed: Object.freeze<[number, number]>([options.seed[0], options.seed[1]]),
+    nodes: Object.freeze([...nodes]),
+    owners,
+    change,
+  })
+}
+
+function isInteger(value: unknown, min: number, max: number): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
+}
+
+/** The first thing wrong with options, which may be of any type; undefined when they are valid. */
+function problemOf(options: RingOptions): string | undefined {
+  const { epoch, partitions, copies, hash, seed, nodes } = options
+  if (!isInteger(epoch, 0, Number.MAX_SAFE_INTEGER)) return 'epoch must be an integer from 0'
+  if (!isInteger(partitions, 1, limits.partitionsMax)) {
+    return `partitions must be an integer from 1 to ${limits.partitionsMax}, got ${String(partitions)}`
+  }
+  if (!isInteger(copies, 1, limits.copiesMax)) {
+    return `copies must be an integer from 1 to ${limits.copiesMax}, got ${String(copies)}`
+  }
+  if (hash !== 'halfsip' && hash !== 'md5') return 'hash must be halfsip or md5'
+  if (!Array.isArray(seed) || seed.length !== 2) return 'seed must be two numbers'
+  if (!isInteger(seed[0], 0, 0xffff_ffff) || !isInteger(seed[1], 0, 0xffff_ffff)) {
+    return 'seed must be two integers from 0 to 4294967295'
+  }
+  if (!Array.isArray(nodes) || nodes.length < 1 || nodes.length > limits.nodesMax) {
+    return `nodes must be 1 to ${limits.nodesMax} integers`
+  }
+  // A Set turns holes of the array into undefined, which is no integer.
+  for (const node of new Set<unknown>(nodes)) {
+    if (!isInteger(node, 1, limits.nodesMax)) {
+      return `a node must be an integer from 1 to ${limits.nodesMax}, got ${String(node)}`
+    }
+  }
+  if (new Set(nodes).size !== nodes.length) return 'a node is named twice'
+  return undefined
+}

@@ -1,0 +1,236 @@
+// Reads single facts from an encoded object without decoding it: its only value, whether that is live, its mode. Nothing here
+// verifies the checksum.
+
+import { float64At, onlyMalformed, Reader } from '../../base/bytes.js'
+import { latestOf } from './merge.js'
+import { copiesOfEncoding, isVolatileEncoding } from './mode.js'
+import type { Stamp } from './object.js'
+import { decodeVerified } from './object-codec.js'
+import {
+  attemptFlag,
+  bounded,
+  deletedFlag,
+  dotCounterAt,
+  entryBytesMin,
+  expiresFlag,
+  format,
+  latestKind,
+  lineFlag,
+  linesKind,
+  mortalFlags,
+  siblingBytesMin,
+  stampAt,
+} from './object-layout.js'
+
+/** Where a value lies within its encoded object. A caller makes one, and has it filled again for each object. */
+export class ValuePlace {
+  encoding = 0
+  /** Where the stamp is, in an object that may have siblings. */
+  stampAt = 0
+  start = 0
+  end = 0
+}
+
+/** For the functions of this file. */
+const found = new ValuePlace()
+
+/**
+ * Finds the value of an object that has one value and no expiry, which is nearly every object, and fills `place`.
+ * Returns false for any other object.
+ */
+export function findOnly(bytes: Uint8Array, start: number, end: number, place = found): boolean {
+  const kind = bytes[start + 1] as number
+  if (bytes[start] !== format || kind > linesKind) return false
+  let at = start + 2
+  if (kind === latestKind) {
+    if (bytes[at] !== 0) return false
+    place.encoding = bytes[start + 3] as number
+    at = afterVarint(bytes, start + dotCounterAt, end) + 4
+  } else {
+    const entries = bytes[at++] as number
+    // A count of two bytes: the object is decoded instead.
+    if (entries >= 0x80) return false
+    for (let i = 0; i < entries; i++) {
+      at = afterVarint(bytes, at + 8, end) + 4
+      if (kind === linesKind) at = afterVarint(bytes, at - 4, end) + 4
+    }
+    if (bytes[at++] !== 1) return false
+    place.stampAt = afterVarint(bytes, bytes[at] === 0 ? at + 9 : at + 1, end)
+    at = place.stampAt + 8
+    const flags = bytes[at] as number
+    if ((flags & ~(lineFlag | attemptFlag)) !== 0) return false
+    place.encoding = bytes[at + 1] as number
+    at += 2
+    if ((flags & lineFlag) !== 0) at = afterVarint(bytes, at, end)
+    if ((flags & attemptFlag) !== 0) at += 8
+    at = afterVarint(bytes, at, end)
+  }
+  if (at > end - 4) return false
+  place.start = at
+  place.end = end - 4
+  return true
+}
+
+/**
+ * Finds the value of a last-write-wins object, which may have an expiry, and fills `place`. False: it is deleted.
+ * Undefined: only decoding can tell.
+ */
+export function findLatest(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  place: ValuePlace,
+): boolean | undefined {
+  if (!isLatest(bytes, start, end)) return undefined
+  const flags = bytes[start + 2] as number
+  if ((flags & deletedFlag) !== 0) return false
+  if ((flags & ~expiresFlag) !== 0) return undefined
+  place.encoding = bytes[start + 3] as number
+  const at = afterVarint(bytes, start + dotCounterAt, end) + (flags === 0 ? 4 : 12)
+  if (at > end - 4) return undefined
+  place.start = at
+  place.end = end - 4
+  return true
+}
+
+function afterVarint(bytes: Uint8Array, at: number, end: number): number {
+  while ((bytes[at] as number) >= 0x80 && at < end) at++
+  return at + 1
+}
+
+/** An encoded object within a larger array. */
+export interface Located {
+  bytes: Uint8Array
+  start: number
+  end: number
+}
+
+/** True when both are one last-write-wins value and `newer` has the greater stamp. */
+export function replaces(newer: Uint8Array, { bytes, start, end }: Located): boolean {
+  if (!isLatest(newer, 0, newer.length) || !isLatest(bytes, start, end)) return false
+  return stampOfLatest(newer, 0) > stampOfLatest(bytes, start)
+}
+
+function isLatest(bytes: Uint8Array, start: number, end: number): boolean {
+  return bytes[start] === format && bytes[start + 1] === latestKind && end - start >= stampAt + 8
+}
+
+function stampOfLatest(bytes: Uint8Array, start: number): number {
+  return float64At(bytes, start + stampAt)
+}
+
+/** True for one last-write-wins value that is a tombstone. */
+export function isTombstone(bytes: Uint8Array): boolean {
+  return bytes[1] === latestKind && ((bytes[2] as number) & deletedFlag) !== 0
+}
+
+/** The stamp of one last-write-wins value. */
+export function stampOf({ bytes, start }: Located): Stamp {
+  return stampOfLatest(bytes, start)
+}
+
+/** The greatest stamp of an object whose checksum was verified. */
+export function latestStamp(encoded: Uint8Array): Stamp {
+  if (encoded[1] === latestKind) return stampOfLatest(encoded, 0)
+  if (findOnly(encoded, 0, encoded.length)) return float64At(encoded, found.stampAt)
+  return latestOf(decodeVerified(encoded)).stamp
+}
+
+/** True for one last-write-wins value that is neither deleted nor expired; false for every other kind of object. */
+export function isLive({ bytes, start, end }: Located, wall: number): boolean {
+  if (!isLatest(bytes, start, end)) return false
+  const flags = bytes[start + 2] as number
+  if ((flags & mortalFlags) === 0) return true
+  if ((flags & deletedFlag) !== 0) return false
+  const reader = new Reader(bytes, start + stampAt + 16, end)
+  reader.varint()
+  reader.u32()
+  return reader.f64() > wall
+}
+
+/** True for an object of a bucket with durability 'memory'; undefined when only decoding can tell. */
+export function isVolatileEncoded(bytes: Uint8Array): boolean | undefined {
+  return bytes[1] === latestKind ? isVolatileEncoding(bytes[3] as number) : undefined
+}
+
+export interface Mode {
+  /** Kept in memory only. */
+  readonly volatile: boolean
+  /** On how many nodes the object belongs. */
+  readonly copies: number
+}
+
+/** By encoding byte. */
+const modes: readonly Mode[] = Array.from({ length: 256 }, (_, encoding) => ({
+  volatile: isVolatileEncoding(encoding),
+  copies: copiesOfEncoding(encoding),
+}))
+
+/** Of a damaged object, any mode. */
+export function modeOf(bytes: Uint8Array): Mode {
+  return modeAt(bytes, 0, bytes.length)
+}
+
+/** The same within a larger array. */
+export function modeAt(whole: Uint8Array, start: number, end: number): Mode {
+  // A row that was cut off may end before the byte.
+  if (whole[start + 1] === latestKind) return modes[whole[start + 3] ?? 0] as Mode
+  if (findOnly(whole, start, end)) return modes[found.encoding] as Mode
+  let volatile = true
+  let copies = 1
+  const isWhole = eachSibling(whole, start, end, (_flags, encoding) => {
+    if (!isVolatileEncoding(encoding)) volatile = false
+    copies = Math.max(copies, copiesOfEncoding(encoding))
+  })
+  return { volatile: volatile && isWhole, copies }
+}
+
+/** True when a value is deleted or has an expiry. */
+export function isMortal(bytes: Uint8Array): boolean {
+  return isMortalAt(bytes, 0, bytes.length)
+}
+
+/** The same within a larger array. */
+export function isMortalAt(bytes: Uint8Array, start: number, end: number): boolean {
+  if (bytes[start + 1] === latestKind) return ((bytes[start + 2] as number) & mortalFlags) !== 0
+  if (findOnly(bytes, start, end)) return false
+  let mortal = false
+  eachSibling(bytes, start, end, (flags) => {
+    if ((flags & mortalFlags) !== 0) mortal = true
+  })
+  return mortal
+}
+
+/** `stampAt` and `expiresAt` are offsets; the second is valid only when the flags say so. */
+type Visit = (flags: number, encoding: number, stampAt: number, expiresAt: number) => void
+
+/** Visits the siblings of an object of kind 0 or 2. Returns false for a damaged one. */
+export function eachSibling(bytes: Uint8Array, start: number, end: number, visit: Visit): boolean {
+  try {
+    const reader = new Reader(bytes, start + 2, end - 4)
+    const hasLines = bytes[start + 1] === linesKind
+    for (let entries = bounded(reader, entryBytesMin); entries > 0; entries--) {
+      reader.at += 8
+      reader.varint()
+      if (hasLines) reader.varint()
+      reader.at += 4
+    }
+    for (let siblings = bounded(reader, siblingBytesMin); siblings > 0; siblings--) {
+      if (reader.varint() === 0) reader.at += 8
+      reader.varint()
+      const stamp = reader.at
+      reader.at += 8
+      const flags = reader.u8()
+      const encoding = reader.u8()
+      if ((flags & lineFlag) !== 0) reader.varint()
+      if ((flags & attemptFlag) !== 0) reader.at += 8
+      visit(flags, encoding, stamp, reader.at)
+      if ((flags & expiresFlag) !== 0) reader.at += 8
+      reader.skip(reader.varint())
+    }
+  } catch (error) {
+    onlyMalformed(error)
+    return false
+  }
+  return true
+}

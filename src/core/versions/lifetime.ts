@@ -1,0 +1,54 @@
+// When an encoded object ends: when its last value expires or was deleted. Caches evict by it, without decoding. The checksum
+// is not verified.
+
+import { float64At } from '../../base/bytes.js'
+import type { Millis } from '../../base/units.js'
+import { eachSibling, findOnly } from './encoded-object.js'
+import {
+  anyKind,
+  deletedFlag,
+  dotCounterAt,
+  expiresFlag,
+  latestKind,
+  linesKind,
+  mortalFlags,
+  stampAt,
+} from './object-layout.js'
+import { stampMillis } from './stamp.js'
+
+const never = Number.POSITIVE_INFINITY
+
+/**
+ * Infinity without an end, or for bytes that are no object. A tombstone ends `mourningMs` after its delete: until then it keeps
+ * out older values that arrive late.
+ */
+export function endOf(bytes: Uint8Array, start: number, end: number, mourningMs: Millis): Millis {
+  const kind = bytes[start + 1]
+  if (kind === latestKind) return endOfLatest(bytes, start, mourningMs)
+  if (kind !== anyKind && kind !== linesKind) return never
+  // Nearly every object.
+  if (findOnly(bytes, start, end)) return never
+  return endOfAny(bytes, start, end, mourningMs)
+}
+
+/** The common case, without a reader. */
+function endOfLatest(bytes: Uint8Array, start: number, mourningMs: Millis): Millis {
+  const flags = bytes[start + 2] as number
+  if ((flags & mortalFlags) === 0) return never
+  if ((flags & deletedFlag) !== 0) return stampMillis(float64At(bytes, start + stampAt)) + mourningMs
+  let at = start + dotCounterAt
+  while ((bytes[at] as number) >= 0x80) at++
+  // After the counter's last byte and the time.
+  const ends = float64At(bytes, at + 5)
+  return Number.isNaN(ends) ? never : ends
+}
+
+function endOfAny(bytes: Uint8Array, start: number, end: number, mourningMs: Millis): Millis {
+  let last = 0
+  const isWhole = eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
+    let ends = (flags & expiresFlag) === 0 ? never : float64At(bytes, expires)
+    if ((flags & deletedFlag) !== 0) ends = stampMillis(float64At(bytes, stamp)) + mourningMs
+    last = Math.max(last, ends)
+  })
+  return isWhole && !Number.isNaN(last) ? last : never
+}

@@ -1,0 +1,113 @@
+// Makes the version that an operation leaves (core/crdt/apply.ts), from the object that the coordinator holds.
+//
+// Invariant: a version of a data type is the only one of its object, in every bucket.
+
+import type { Millis, NodeId } from '../../base/units.js'
+import { apply, type Made, type Present, type Refused, withExpiry } from '../crdt/apply.js'
+import { encodeResult, type Operation } from '../crdt/operation.js'
+import { encodeOutcomes, type StepOutcome, stepsOf } from '../crdt/sequence.js'
+import { isEmptied } from '../crdt/typed-value.js'
+import { latestOf } from './merge.js'
+import { codecOf, withMode } from './mode.js'
+import type { Conflicts, Dot, Sibling, Stamp, StoredObject } from './object.js'
+import { contextOf, liveSiblings } from './read.js'
+import { clockStamp, stampSeconds } from './stamp.js'
+import { write } from './write.js'
+
+/** How the coordinator writes. */
+export interface OperateOptions {
+  readonly node: NodeId
+  readonly dot: Dot
+  /** Later than all stamps that the coordinator knows. */
+  readonly stamp: Stamp
+  readonly wall: Millis
+  /** Of a key that the operation creates; 0 for never. */
+  readonly expires: Millis
+  readonly conflicts: Conflicts
+  readonly isVolatile: boolean
+  readonly copies: number
+  readonly isExact: boolean
+  readonly clockEntriesMax: number
+  readonly random: () => number
+}
+
+export interface Operated {
+  readonly object: StoredObject
+  /** Encoded (core/crdt/operation.ts). */
+  readonly result: Uint8Array | undefined
+}
+
+/** `operation`: 'expire' gives a value of a data type another expiry. The object has one live sibling at most. */
+export function operate(
+  local: StoredObject | undefined,
+  operation: Operation | 'expire',
+  options: OperateOptions,
+): Operated | Refused {
+  if (operation !== 'expire' && operation.action === 'sequence') return operateAll(local, operation, options)
+  const { dot, stamp, wall, conflicts } = options
+  const present = local && presentOf(local, wall)
+  const made =
+    operation === 'expire' ? expired(present as Present, options) : apply(present, operation, options)
+  if ('refused' in made) {
+    const { refused, count } = made
+    // The answer rests on this object: it is replicated as it is.
+    if (refused !== 'unchanged' || local === undefined) return made
+    return { object: local, result: encodeResult({ count, parts: [] }) }
+  }
+  const { type, value, expires } = made
+  const sibling: Sibling = {
+    dot,
+    stamp,
+    expires,
+    deleted: type !== undefined && isEmptied(type, value),
+    encoding: withMode(made.codec, conflicts, options.isVolatile, options.copies),
+    value,
+    ...(type !== undefined && { type }),
+  }
+  const context = local && contextOf(local)
+  const object = write(local, context, sibling, conflicts, stampSeconds(stamp), options.clockEntriesMax)
+  return { object, result: made.result }
+}
+
+/**
+ * Each step that changes the value takes the next timestamp, and only the last version is stored. If the key is
+ * absent and stays so, there is no object to answer with. The sequence is then refused as a whole, as
+ * 'unchanged' only if that is true of every step.
+ */
+function operateAll(
+  local: StoredObject | undefined,
+  sequence: Operation,
+  options: OperateOptions,
+): Operated | Refused {
+  let object = local
+  let { stamp } = options
+  const outcomes = stepsOf(sequence).map(({ operation, expires }): StepOutcome => {
+    const operated = operate(object, operation, { ...options, stamp, expires })
+    if ('refused' in operated) return operated
+    if (operated.object !== object) stamp++
+    object = operated.object
+    return { result: operated.result as Uint8Array }
+  })
+  if (object !== undefined) return { object, result: encodeOutcomes(outcomes) }
+  const refusals = outcomes as Refused[]
+  return refusals.find(({ refused }) => refused !== 'unchanged') ?? { refused: 'unchanged', count: 0n }
+}
+
+function expired(present: Present, options: OperateOptions): Made {
+  const { type, codec, value } = present
+  const { expires } = options
+  return { type, codec, value: withExpiry(value, expires, options), expires, result: undefined }
+}
+
+function presentOf(local: StoredObject, wall: Millis): Present {
+  const [live] = liveSiblings(local, wall)
+  const { type, encoding, value, expires, deleted, stamp, dot } = live ?? latestOf(local)
+  const state = live !== undefined ? 'live' : deleted ? 'deleted' : 'expired'
+  const end = clockStamp(expires)
+  // All coordinators begin anew from the same instant, whichever version of the expired value they hold.
+  const isOver = state === 'expired' && end > stamp
+  const origin = isOver
+    ? { stamp: end, actor: 0, counter: 0 }
+    : { stamp, actor: dot.actor, counter: dot.counter }
+  return { type, codec: codecOf(encoding), value, expires, state, origin }
+}

@@ -1,0 +1,60 @@
+// The program of a client thread, which Piscina keeps.
+
+import type { MessagePort } from 'node:worker_threads'
+import { type Endpoint, expose } from 'comlink'
+import '../../runtime/threads/control.js'
+import type { Millis } from '../../base/units.js'
+import { Client, type ClientControl } from './client.js'
+import type { ClientSettings } from './options.js'
+import type { Address } from './targets/connection.js'
+import { connectTo } from './targets/open.js'
+import { findWorkload } from './workload-source.js'
+
+export interface ClientTask {
+  readonly client: number
+  readonly settings: ClientSettings
+  readonly workload: string
+  readonly address: Address
+  /** For the calls of the calling thread. */
+  readonly port: MessagePort
+  /** Wakes the client of an open loop. */
+  readonly metronome: MessagePort | undefined
+}
+
+/** Ends when the client is closed. */
+export function runClient({
+  client,
+  settings,
+  workload,
+  address,
+  port,
+  metronome,
+}: ClientTask): Promise<void> {
+  const own = new Client({
+    client,
+    settings,
+    makeWorkload: async (made) => (await findWorkload(workload, made.parameters)).make(made),
+    connect: (bucket) => connectTo(address, bucket),
+  })
+  metronome?.on('message', (sentAt: Millis) => own.tick(sentAt))
+  return new Promise((resolve) => {
+    const control: ClientControl = {
+      prepare: () => own.prepare(),
+      run: (part, reportSecond) => own.run(part, reportSecond),
+      end: () => own.end(),
+      ledger: () => own.ledger(),
+      check: (share, settles) => own.check(share, settles),
+      close: async (cleaning) => {
+        try {
+          await own.close(cleaning)
+        } finally {
+          metronome?.close()
+          // The answer leaves first.
+          setImmediate(resolve)
+        }
+      },
+    }
+    expose(control, port as unknown as Endpoint)
+    port.start()
+  })
+}

@@ -1,0 +1,227 @@
+// One client of the load generator, in a thread of its own or in the calling thread: it prepares its share of the keys, runs, and
+// checks its share of the ledger. Functions cannot be sent to a thread, so the task is plain data.
+
+import { RingspunError } from '../../base/errors.js'
+import type { Random } from '../../base/random.js'
+import type { Millis } from '../../base/units.js'
+import type { BucketProperties } from '../../client/api.js'
+import { now, setTimeout } from '../../runtime/threads/clock.js'
+import type { Schedule } from './arrivals.js'
+import { ClientLoop, type PartResult, type ReportSecond } from './client-loop.js'
+import { type Fault, findFaults, findUncontained } from './ledger/check.js'
+import { Ledger, type LedgerReport, Marker } from './ledger/ledger.js'
+import { WakeUps } from './metronome.js'
+import { type ClientSettings, type Part, randomOf, scheduleOf, shareRandomOf } from './options.js'
+import { Performer, type Slot } from './perform.js'
+import type { Connection } from './targets/connection.js'
+import { namedError, type Workload, type WorkloadSettings, workloadError } from './workload.js'
+
+/** What the client has learned of the target. */
+export interface Prepared {
+  readonly stores: boolean
+  readonly evicts: boolean
+  /** The properties of the bucket that has the keys of the run. */
+  readonly bucket: Partial<BucketProperties>
+  /** What the workload tells the user. */
+  readonly note: string | undefined
+}
+
+/** Which keys a client deletes at its end: all of the run, those that it alone knows, or none. */
+type Cleaning = 'all' | 'own' | 'none'
+
+/** The phases of a run, in this order. Calls may come from another thread. */
+export interface ClientControl {
+  /** Connects, and writes the initial entries. */
+  prepare(): Promise<Prepared>
+  run(part: Part, reportSecond: ReportSecond): Promise<PartResult>
+  /** Ends the preparation or the run early. */
+  end(): void
+  ledger(): Promise<LedgerReport>
+  /** `settles`: a write may be hidden for a while, and is looked for again. */
+  check(share: LedgerReport, settles: boolean): Promise<readonly Fault[]>
+  close(cleaning: Cleaning): Promise<void>
+}
+
+interface ClientParts {
+  readonly client: number
+  readonly settings: ClientSettings
+  readonly makeWorkload: (settings: WorkloadSettings) => Workload | Promise<Workload>
+  readonly connect: (bucket: Partial<BucketProperties>) => Promise<Connection>
+}
+
+const preparedInFlight = 64
+
+export class Client implements ClientControl {
+  private readonly parts: ClientParts
+  private workload!: Workload
+  private connection!: Connection
+  private performer!: Performer
+  private ledger_!: Ledger
+  private schedule: Schedule | undefined
+  private shareRandom!: Random
+  private wakeUps: WakeUps | undefined
+  private loop: ClientLoop | undefined
+  private isEnding = false
+
+  constructor(parts: ClientParts) {
+    this.parts = parts
+  }
+
+  prepare(): Promise<Prepared> {
+    return naming(() => this.prepareKeys())
+  }
+
+  private async prepareKeys(): Promise<Prepared> {
+    const { client, settings, makeWorkload, connect } = this.parts
+    const { keys, clients, parameters } = settings
+    const random = randomOf(settings, client)
+    this.workload = await makeWorkload({ random, keys, client, clients, parameters })
+    if (typeof this.workload?.draw !== 'function') {
+      throw workloadError('make must return an object with the function draw')
+    }
+    const bucket = { ...this.workload.bucket, ...settings.bucket }
+    this.connection = await connect(bucket)
+    const isMerging = this.workload.contains !== undefined
+    this.ledger_ = new Ledger(isMerging, this.connection.keepsSiblings)
+    this.performer = new Performer(this.connection, new Marker(client, this.isMarked), this.ledger_)
+    this.schedule = scheduleOf(settings, client)
+    if (settings.latenciesFrom === 'release') this.wakeUps = new WakeUps()
+    this.shareRandom = shareRandomOf(settings, client)
+    if (this.workload.initial !== undefined) {
+      await allEnded(
+        Array.from({ length: preparedInFlight }, (_, at) => this.writeInitial(at)),
+        () => this.end(),
+      )
+    }
+    const { stores, evicts } = this.connection
+    return { stores, evicts, bucket, note: this.workload.note }
+  }
+
+  /** Writes every 64th entry of this client's share. */
+  private async writeInitial(first: number): Promise<void> {
+    const { client, settings } = this.parts
+    const step = settings.clients * preparedInFlight
+    const slot: Slot = {
+      operation: { type: 'scan', entries: 0 },
+      began: 0,
+      hasWritten: false,
+      mark: 0,
+      ttl: undefined,
+    }
+    for (let index = first * settings.clients + client; index < settings.keys; index += step) {
+      if (this.isEnding) return
+      const entry = this.workload.initial?.(index)
+      if (entry === undefined) return
+      slot.operation = { type: 'put', ...entry }
+      await this.put(slot)
+    }
+  }
+
+  /** A target that is busy may refuse some of many initial entries. */
+  private async put(slot: Slot): Promise<void> {
+    for (let tries = 1; ; tries++) {
+      slot.began = now()
+      try {
+        await this.performer.perform(slot)
+        this.performer.succeeded(slot, now())
+        return
+      } catch (error) {
+        this.performer.failed(slot, error)
+        if (this.isEnding) return
+        if (tries === triesMax) {
+          if (error instanceof RingspunError) throw error
+          const reason = `the target takes no entries: ${(error as Error).message}`
+          throw new RingspunError('load-failed', reason, {}, error)
+        }
+        await new Promise((resolve) => setTimeout(resolve, tries * 10))
+      }
+    }
+  }
+
+  async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
+    const { inFlight, durationMs } = this.parts.settings
+    const { workload, performer, schedule } = this
+    this.loop = new ClientLoop({
+      workload,
+      isChecked: this.connection.stores,
+      performer,
+      inFlight,
+      schedule,
+      wakeUps: this.wakeUps,
+      random: this.shareRandom,
+      durationMs,
+      part,
+      reportSecond,
+    })
+    const { loop } = this
+    return this.isEnding ? { micros: 0, unsent: 0 } : naming(() => loop.run())
+  }
+
+  /** In an open loop: sends what is due by now. The metronome has sent the wake-up at `sentAt`. */
+  tick(sentAt: Millis): void {
+    this.wakeUps?.note(sentAt)
+    this.loop?.tick()
+  }
+
+  end(): void {
+    this.isEnding = true
+    this.loop?.end()
+  }
+
+  async ledger(): Promise<LedgerReport> {
+    return this.ledger_.report()
+  }
+
+  async check(share: LedgerReport, settles: boolean): Promise<readonly Fault[]> {
+    if (!this.connection.stores) return []
+    const { connection, workload } = this
+    const isMerging = workload.contains !== undefined
+    const faults =
+      isMerging && connection.keepsSiblings ? [] : await findFaults(connection, share, this.isMarked, settles)
+    if (!isMerging) return faults
+    const { kept } = this.ledger_
+    const lacking = await findUncontained(
+      connection,
+      workload,
+      kept,
+      share.deletes,
+      settles && connection.keepsSiblings,
+    )
+    if (connection.keepsSiblings) return lacking
+    // A target that keeps the last write only is right to drop the others. `faults` has the keys that cannot be read.
+    const read = lacking.filter(({ kind }) => kind !== 'unreadable')
+    return [...faults, ...read.map((fault) => ({ ...fault, kind: 'overwritten' as const }))]
+  }
+
+  private get isMarked(): boolean {
+    const { marks, contains } = this.workload
+    return marks === true && contains === undefined
+  }
+
+  async close(cleaning: Cleaning): Promise<void> {
+    try {
+      if (cleaning !== 'none') await this.connection?.cleanUp(cleaning === 'all')
+    } finally {
+      await this.connection?.close()
+    }
+  }
+}
+
+const triesMax = 20
+
+/** An error that is not of ringspun comes from the code of the workload. */
+async function naming<T>(work: () => Promise<T>): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    throw namedError(error)
+  }
+}
+
+// Waits for work that goes on side by side. Where one part fails, the others are ended and waited for: none of them writes later.
+
+export async function allEnded<T>(parts: readonly Promise<T>[], end: () => void): Promise<T[]> {
+  for (const part of parts) part.catch(end)
+  await Promise.allSettled(parts)
+  return Promise.all(parts)
+}

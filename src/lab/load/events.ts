@@ -1,0 +1,90 @@
+// Events during a run, such as "10s kill node 2": what happens to the nodes of a cluster while it is under load.
+
+import { closest } from '../../base/closest.js'
+import { RingspunError } from '../../base/errors.js'
+import type { Millis, NodeId } from '../../base/units.js'
+
+export type Action =
+  | { readonly type: 'kill' | 'wipe' | 'leave'; readonly node: NodeId }
+  | { readonly type: 'stall'; readonly node: NodeId; readonly ms: Millis }
+  /** The node is cut off for so long, or until the end of the run. */
+  | { readonly type: 'isolate'; readonly node: NodeId; readonly ms: Millis | undefined }
+  | { readonly type: 'join'; readonly nodes: number }
+  | { readonly type: 'heal' }
+
+export interface LoadEvent {
+  /** Since the run began. */
+  readonly atMs: Millis
+  readonly action: Action
+  /** As the user wrote it. */
+  readonly text: string
+}
+
+const forms = [
+  '10s kill node 2',
+  '10s wipe node 2',
+  '10s stall node 2 for 500ms',
+  '10s isolate node 2 for 5s',
+  '10s heal',
+  '10s join 1 node',
+  '10s leave node 2',
+]
+const verbs = ['kill', 'wipe', 'stall', 'isolate', 'heal', 'join', 'leave']
+const stallMsDefault: Millis = 1_000
+
+const units: Readonly<Record<string, Millis>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000 }
+
+/** "500ms", "10s", "2m" or "1.5s"; undefined for another text. */
+export function parseDuration(text: string): Millis | undefined {
+  const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|min)$/.exec(text) ?? []
+  return number === undefined ? undefined : Number(number) * (units[unit] as Millis)
+}
+
+export function parseEvent(text: string): LoadEvent {
+  const refuse = (reason: string): never => {
+    const known = forms.map((form) => `"${form}"`).join(', ')
+    const all = `event ${JSON.stringify(text)}: ${reason}; events are ${known}`
+    throw new RingspunError('option-invalid', all, { option: 'events' })
+  }
+  const words = text.trim().toLowerCase().split(/\s+/)
+  const atMs = parseDuration(words[0] ?? '') ?? refuse('it must begin with a time, such as 10s')
+  const verb = words[1] ?? refuse('it says no action')
+  if (!verbs.includes(verb)) {
+    const near = closest(verb, verbs)
+    refuse(`there is no action ${JSON.stringify(verb)}${near === undefined ? '' : `, did you mean ${near}?`}`)
+  }
+  const rest = words.slice(2).join(' ')
+  const action = actionOf(verb as Action['type'], rest)
+  return { atMs, action: action ?? refuse(`${verb} cannot be followed by ${JSON.stringify(rest)}`), text }
+}
+
+function actionOf(type: Action['type'], rest: string): Action | undefined {
+  if (type === 'heal') return rest === '' ? { type } : undefined
+  if (type === 'join') {
+    const count = /^(?:(\d{1,2})(?: nodes?)?|a? ?node)?$/.exec(rest)
+    const nodes = Number(count?.[1] ?? 1)
+    return count === null || nodes === 0 ? undefined : { type, nodes }
+  }
+  const [, number, duration] = /^(?:node )?(\d{1,2})(?: for (\S+))?$/.exec(rest) ?? []
+  if (number === undefined) return undefined
+  const node = Number(number)
+  const ms = duration === undefined ? undefined : parseDuration(duration)
+  if (duration !== undefined && ms === undefined) return undefined
+  if (type === 'isolate') return { type, node, ms }
+  if (type === 'stall') return { type, node, ms: ms ?? stallMsDefault }
+  return ms === undefined ? { type, node } : undefined
+}
+
+/** Refuses events for nodes that the cluster does not have. Nodes that join during the run get the next numbers. */
+export function checkEvents(events: readonly LoadEvent[], nodes: readonly NodeId[]): void {
+  const known = new Set(nodes)
+  for (const { action, text } of [...events].sort((a, b) => a.atMs - b.atMs)) {
+    if (action.type === 'join') {
+      const last = Math.max(...known)
+      for (let node = 1; node <= action.nodes; node++) known.add(last + node)
+    } else if (action.type !== 'heal' && !known.has(action.node)) {
+      const reason = `event ${JSON.stringify(text)}: the cluster has the nodes ${[...known].join(' ')}`
+      throw new RingspunError('option-invalid', reason, { option: 'events' })
+    }
+  }
+}

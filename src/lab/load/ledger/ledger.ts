@@ -1,0 +1,321 @@
+// Remembers what one client has written, so that the check after the run can tell whether an acknowledged write is missing. Memory
+// is bounded: when there are too many keys it keeps those of a random half, the same half in every client.
+
+import { crc32 } from '../../../base/crc.js'
+import type { Millis } from '../../../base/units.js'
+import type { Operation } from '../workload.js'
+
+const keysMax = 100_000
+const keptWritesMax = 50_000
+
+/** An acknowledged write of a workload that merges its values. */
+export interface KeptWrite {
+  readonly key: string
+  readonly operation: Operation
+  readonly began: Millis
+}
+
+/** The ledger of one client, or of all together. It can be sent between threads. */
+export interface LedgerReport {
+  /** Acknowledged writes. */
+  readonly writes: number
+  /** Only keys whose hash has none of these bits were kept. */
+  readonly mask: number
+  readonly keys: Map<string, KeyRecord>
+  /** When the last delete of a key ended. */
+  readonly deletes: Map<string, Millis>
+}
+
+function hashOf(key: string): number {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
+  // The low bits of the last step depend on the last characters only.
+  hash ^= hash >>> 15
+  return Math.imul(hash, 0x2c1b3c6d) >>> 8
+}
+
+export class Ledger {
+  /** For the check that values contain what was merged into them. */
+  readonly kept: KeptWrite[] = []
+  private readonly keys = new Map<string, KeyRecord>()
+  private readonly deletes = new Map<string, Millis>()
+  private readonly keepsWrites: boolean
+  private readonly deletesMayMiss: boolean
+  private writes = 0
+  private mask = 0
+  /** Every so many writes one is kept. */
+  private stride = 1
+
+  /** `deletesMayMiss`: a delete removes only what a read sees, so that it proves nothing about later reads. */
+  constructor(keepsWrites: boolean, deletesMayMiss = false) {
+    this.keepsWrites = keepsWrites
+    this.deletesMayMiss = deletesMayMiss
+  }
+
+  /** `ended` is Infinity for a write that may yet happen. */
+  note(
+    key: string,
+    mark: number,
+    ttl: Millis | undefined,
+    began: Millis,
+    ended: Millis,
+    operation: Operation,
+  ): void {
+    const isAcknowledged = ended !== Number.POSITIVE_INFINITY
+    if (isAcknowledged) this.writes++
+    if (this.mask !== 0 && (hashOf(key) & this.mask) !== 0) return
+    let record = this.keys.get(key)
+    if (record === undefined) {
+      record = newRecord()
+      this.keys.set(key, record)
+      if (this.keys.size > keysMax) this.halve()
+    }
+    const goneFrom = mark === nothing ? 0 : ttl === undefined ? Number.POSITIVE_INFINITY : began + ttl
+    // Siblings that are merged are judged by what they contain.
+    if (!this.keepsWrites || !this.deletesMayMiss) {
+      const isCertain = isAcknowledged && (mark !== nothing || !this.deletesMayMiss)
+      if (isCertain) noteWrite(record, mark, ended, goneFrom, began)
+      else noteWrite(record, mark, Number.POSITIVE_INFINITY, goneFrom, Number.NEGATIVE_INFINITY)
+    }
+    if (!this.keepsWrites) return
+    if (goneFrom !== Number.POSITIVE_INFINITY)
+      this.deletes.set(key, Math.max(this.deletes.get(key) ?? 0, ended))
+    else if (isAcknowledged && this.writes % this.stride === 0) this.keep({ key, operation, began })
+  }
+
+  report(): LedgerReport {
+    return { writes: this.writes, mask: this.mask, keys: this.keys, deletes: this.deletes }
+  }
+
+  private halve(): void {
+    this.mask = this.mask * 2 + 1
+    for (const key of this.keys.keys()) if ((hashOf(key) & this.mask) !== 0) this.keys.delete(key)
+  }
+
+  private keep(write: KeptWrite): void {
+    this.kept.push(write)
+    if (this.kept.length <= keptWritesMax) return
+    let left = 0
+    for (let at = 0; at < this.kept.length; at += 2) this.kept[left++] = this.kept[at] as KeptWrite
+    this.kept.length = left
+    this.stride *= 2
+  }
+}
+
+export function mergedReport(reports: readonly LedgerReport[]): LedgerReport {
+  const mask = reports.reduce((most, each) => Math.max(most, each.mask), 0)
+  const keys = new Map<string, KeyRecord>()
+  const deletes = new Map<string, Millis>()
+  let writes = 0
+  for (const report of reports) {
+    writes += report.writes
+    for (const [key, record] of report.keys) {
+      if (mask !== 0 && (hashOf(key) & mask) !== 0) continue
+      const known = keys.get(key)
+      keys.set(key, known === undefined ? record : mergedRecord(known, record))
+    }
+    for (const [key, ended] of report.deletes) deletes.set(key, Math.max(deletes.get(key) ?? 0, ended))
+  }
+  return { writes, mask, keys, deletes }
+}
+
+// What the ledger knows of one key, and whether the versions that the key has after the run agree with it.
+//
+// Invariant: it never blames a target that is right. Writes of different clients may overlap, and then either may be the last. A
+// write without an answer may happen at any later time. So a write is lost only if the key shows neither it nor any write that may
+// have replaced it: one that ended after it began.
+
+/** A write that may be the last one of its key. */
+interface Candidate {
+  /** Names the value (see below); `nothing` for a delete. */
+  mark: number
+  /** When it was acknowledged. Infinity: it may yet happen. */
+  ended: Millis
+  /** From when on the key may be missing because of it: after a delete, or when the value expires. */
+  goneFrom: Millis
+}
+
+interface KeyRecord {
+  /** When the latest acknowledged write began; -Infinity without one. */
+  latestBegan: Millis
+  /** Acknowledged and uncertain writes that no later one has certainly replaced: the 64 that ended last. */
+  candidates: Candidate[]
+  /** Stands for all candidates that there was no room for: the latest end, and the earliest time from which the key may be gone. */
+  crowd: Omit<Candidate, 'mark'> | undefined
+}
+
+export const nothing = 0
+
+/**
+ * Last-write-wins goes by the clocks of the writing threads. They count milliseconds, so that of two writes within one the
+ * earlier may win.
+ */
+const clockMs: Millis = 5
+const candidatesMax = 64
+
+function newRecord(): KeyRecord {
+  return { latestBegan: Number.NEGATIVE_INFINITY, candidates: [], crowd: undefined }
+}
+
+/**
+ * `began` is that of an acknowledged write; -Infinity for an uncertain one. A candidate that is out of the question takes the new
+ * write: objects that live as long as their key are costly to collect.
+ */
+function noteWrite(record: KeyRecord, mark: number, ended: Millis, goneFrom: Millis, began: Millis): void {
+  if (began > record.latestBegan) record.latestBegan = began
+  const { candidates } = record
+  const from = record.latestBegan - clockMs
+  let kept = 0
+  let free: Candidate | undefined
+  for (let at = 0; at < candidates.length; at++) {
+    const each = candidates[at] as Candidate
+    if (each.ended < from) free = each
+    else if (kept++ !== at) candidates[kept - 1] = each
+  }
+  if (kept === candidatesMax) {
+    replaceEarliest(record, mark, ended, goneFrom)
+    return
+  }
+  if (free === undefined) free = { mark, ended, goneFrom }
+  else {
+    free.mark = mark
+    free.ended = ended
+    free.goneFrom = goneFrom
+  }
+  if (candidates[kept] !== free) candidates[kept] = free
+  if (candidates.length > kept + 1) candidates.length = kept + 1
+}
+
+/** The candidate that ended first makes room: it is the first that a later write puts out of the question. */
+function replaceEarliest(record: KeyRecord, mark: number, ended: Millis, goneFrom: Millis): void {
+  const { candidates } = record
+  candidates.length = candidatesMax
+  let earliest = candidates[0] as Candidate
+  for (const each of candidates) if (each.ended < earliest.ended) earliest = each
+  if (ended <= earliest.ended) {
+    crowdOut(record, ended, goneFrom)
+    return
+  }
+  crowdOut(record, earliest.ended, earliest.goneFrom)
+  earliest.mark = mark
+  earliest.ended = ended
+  earliest.goneFrom = goneFrom
+}
+
+function crowdOut(record: KeyRecord, ended: Millis, goneFrom: Millis): void {
+  const { crowd } = record
+  if (crowd === undefined) {
+    record.crowd = { ended, goneFrom }
+    return
+  }
+  const isOver = !isPossible(record, crowd)
+  if (isOver || ended > crowd.ended) crowd.ended = ended
+  if (isOver || goneFrom < crowd.goneFrom) crowd.goneFrom = goneFrom
+}
+
+type Crowd = NonNullable<KeyRecord['crowd']>
+
+function joined(one: Crowd, other: Crowd): Crowd {
+  return { ended: Math.max(one.ended, other.ended), goneFrom: Math.min(one.goneFrom, other.goneFrom) }
+}
+
+/** Whether a candidate may be the last write of the key. */
+function isPossible<C extends Crowd>({ latestBegan }: KeyRecord, candidate: C | undefined): candidate is C {
+  return candidate !== undefined && candidate.ended >= latestBegan - clockMs
+}
+
+/** False: so many writes may be the last that any value may be right. Only whether the key is missing can be checked. */
+export function isCheckable(record: KeyRecord): boolean {
+  return !isPossible(record, record.crowd)
+}
+
+/** The record of two clients that have written the same key. */
+function mergedRecord(one: KeyRecord, other: KeyRecord): KeyRecord {
+  return {
+    latestBegan: Math.max(one.latestBegan, other.latestBegan),
+    candidates: [...one.candidates, ...other.candidates],
+    crowd: one.crowd && other.crowd ? joined(one.crowd, other.crowd) : (one.crowd ?? other.crowd),
+  }
+}
+
+/** What is wrong with a key that has these versions at the time `at`; undefined: nothing. */
+export function faultOf(record: KeyRecord, marks: readonly number[], at: Millis): string | undefined {
+  const { latestBegan, candidates, crowd } = record
+  const possible = candidates.filter((each) => isPossible(record, each))
+  if (marks.length > 0) {
+    if (!isCheckable(record) || possible.some(({ mark }) => marks.includes(mark))) return undefined
+    return 'has an older value than the last that was acknowledged'
+  }
+  if (latestBegan === Number.NEGATIVE_INFINITY) return undefined
+  const all = isPossible(record, crowd) ? [...possible, crowd] : possible
+  return all.some(({ goneFrom }) => goneFrom <= at + clockMs) ? undefined : 'is missing'
+}
+
+// Marks make each written value unique, so that the check after the run knows which write a value comes from: the number of the
+// write and the client, in the last eight bytes. Shorter values, and those of workloads that read them, are named by a checksum.
+
+/** Shorter values would be little more than their mark. */
+const markedBytesMin = 16
+const markBytes = 8
+/** Clients have 16 bits, numbers 32 and more: together they stay below 2^53. */
+const perClient = 2 ** 36
+
+/** The mark that a value carries. */
+export function markOf(value: Uint8Array, isMarked: boolean): number {
+  const { length } = value
+  if (!isMarked || length < markedBytesMin) return -1 - crc32(value)
+  const at = length - markBytes
+  const view = new DataView(value.buffer, value.byteOffset + at, markBytes)
+  return view.getUint16(6, true) * perClient + view.getUint16(4, true) * 2 ** 32 + view.getUint32(0, true)
+}
+
+/** Marks copies of values, so that a workload may use one value again and again. */
+export class Marker {
+  /** The mark of the last value. */
+  last = 0
+  private readonly client: number
+  private readonly isMarking: boolean
+  private number = 0
+  /** One copy for each length of short values: the target copies it before the next is marked. */
+  private readonly copies: (Uint8Array | undefined)[] = []
+
+  constructor(client: number, isMarking: boolean) {
+    this.client = client
+    this.isMarking = isMarking
+  }
+
+  mark(value: Uint8Array): Uint8Array {
+    const { length } = value
+    if (!this.isMarking || length < markedBytesMin) {
+      this.last = -1 - crc32(value)
+      return value
+    }
+    const copy = this.copyOf(value)
+    const number = ++this.number
+    const high = Math.floor(number / 2 ** 32)
+    copy[length - 8] = number
+    copy[length - 7] = number >>> 8
+    copy[length - 6] = number >>> 16
+    copy[length - 5] = number >>> 24
+    copy[length - 4] = high
+    copy[length - 3] = 0
+    copy[length - 2] = this.client
+    copy[length - 1] = this.client >>> 8
+    this.last = this.client * perClient + number
+    return copy
+  }
+
+  private copyOf(value: Uint8Array): Uint8Array {
+    const { length } = value
+    if (length > copiedBytesMax) return Uint8Array.prototype.slice.call(value)
+    let copy = this.copies[length]
+    if (copy === undefined) {
+      copy = new Uint8Array(length)
+      this.copies[length] = copy
+    }
+    copy.set(value)
+    return copy
+  }
+}
+
+const copiedBytesMax = 4096

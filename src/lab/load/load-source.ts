@@ -1,0 +1,149 @@
+// What the page shows of a running load: the rates and latencies that the clients measure, and below them the cluster, if it is one of
+// this process.
+
+import type { Cluster } from '../../client/api.js'
+import { ClusterSource } from '../../monitor/cluster-source.js'
+import { count, duration, type Family } from '../../monitor/exposition.js'
+import type { MonitorSource, Panel, Sample } from '../../monitor/source.js'
+import type { Row } from './scale.js'
+
+/** Targets take turns: a row that is older belongs to an earlier turn. */
+const rowMsMax = 2_500
+
+class TargetRows {
+  readonly name: string
+  operations = 0
+  failed = 0
+  private row: Row | undefined
+  private at = 0
+
+  constructor(name: string) {
+    this.name = name
+  }
+
+  add(row: Row): void {
+    this.row = row
+    this.at = performance.now()
+    this.operations += row.operations
+    this.failed += row.failed
+  }
+
+  get present(): Row | undefined {
+    return performance.now() - this.at < rowMsMax ? this.row : undefined
+  }
+}
+
+/** Numbers equal names: Prometheus refuses two samples with the same labels. */
+function distinct(names: readonly string[]): string[] {
+  const taken = new Set<string>()
+  return names.map((name) => {
+    let own = name
+    for (let number = 2; taken.has(own); number++) own = `${name} (${number})`
+    taken.add(own)
+    return own
+  })
+}
+
+function panelsOf(targets: readonly string[]): Panel[] {
+  const isOne = targets.length === 1
+  return [
+    {
+      title: 'Load',
+      about: 'Operations completed by the load generator.',
+      unit: 'per second',
+      lines: isOne ? ['operations'] : targets,
+    },
+    {
+      title: 'Latency under load',
+      about: isOne
+        ? 'Latency percentiles, as the load generator measures them.'
+        : 'The p99 latency of each target.',
+      unit: 'ms',
+      scale: 'log',
+      lines: isOne ? ['p50', 'p99', 'p99.9'] : targets,
+    },
+  ]
+}
+
+export class LoadSource implements MonitorSource {
+  readonly title: string
+  readonly panels: readonly Panel[]
+  private readonly targets: readonly TargetRows[]
+  private readonly cluster: ClusterSource | undefined
+
+  /** `cluster`: one of the targets, if this process has opened it. */
+  constructor(title: string, targets: readonly string[], cluster: Cluster | undefined) {
+    this.title = title
+    const names = distinct(targets)
+    this.targets = names.map((name) => new TargetRows(name))
+    this.cluster = cluster && new ClusterSource(title, cluster)
+    this.panels = [...panelsOf(names), ...(this.cluster?.panels ?? [])]
+  }
+
+  /** A second of the run has been measured. */
+  add(target: number, row: Row): void {
+    this.targets[target]?.add(row)
+  }
+
+  sample(): Sample {
+    const rows = this.targets.map(({ present }) => present)
+    const running = rows.find((row) => row !== undefined)
+    const latencies =
+      rows.length === 1
+        ? [running?.latencies.p50, running?.latencies.p99, running?.latencies.p999]
+        : rows.map((row) => row?.latencies.p99)
+    const failed = this.targets.reduce((sum, target) => sum + target.failed, 0)
+    const below = this.cluster?.sample()
+    return {
+      tables: [],
+      notices: [],
+      events: [],
+      ...below,
+      values: [
+        ...rows.map((row) => row?.perSecond ?? null),
+        // A second without a success has no latency, and a logarithmic axis no 0.
+        ...latencies.map((ms) => ms || null),
+        ...(below?.values ?? []),
+      ],
+      tiles: [
+        {
+          label: 'Load per second',
+          value: count(running?.perSecond ?? 0),
+          about: 'operations completed',
+        },
+        {
+          label: 'Latency, p99',
+          value: duration(running?.latencies.p99),
+          about: 'in the last second',
+        },
+        {
+          label: 'Failed operations',
+          value: count(failed),
+          about: 'since the run started',
+          isAlarming: failed > 0,
+        },
+        ...(below?.tiles ?? []),
+      ],
+    }
+  }
+
+  metrics(): Family[] {
+    const ofTargets = (name: string, help: string, value: (target: TargetRows) => number): Family => ({
+      ...{ name, help, type: 'counter' },
+      samples: this.targets.map((target) => ({ labels: { target: target.name }, value: value(target) })),
+    })
+    return [
+      ofTargets(
+        'ringspun_load_operations_total',
+        'Operations completed by the load generator.',
+        ({ operations }) => operations,
+      ),
+      ofTargets(
+        'ringspun_load_failed_total',
+        'Operations of the load generator that failed.',
+        ({ failed }) => failed,
+      ),
+      ...(this.cluster?.metrics() ?? []),
+    ]
+  }
+}

@@ -1,0 +1,42 @@
+// The thread that wakes the clients of an open loop when requests are due. Timers of an event loop are a millisecond late or more;
+// this thread sleeps until the moment, and its message arrives some 20 microseconds later.
+
+import type { MessagePort } from 'node:worker_threads'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
+import { blockUntilWoken } from '../../base/system/waking.js'
+import type { Millis } from '../../base/units.js'
+import { now } from '../../runtime/threads/clock.js'
+import type { Schedule } from './arrivals.js'
+import { type ClientSettings, type Part, scheduleOf } from './options.js'
+
+/** Requests that are due sooner after the last wake-up share the next. */
+const pauseMs: Millis = 0.05
+
+const word = new Int32Array(createSharedMemory('word of one thread', 4))
+let ports: readonly MessagePort[] = []
+let schedules: readonly Schedule[] = []
+
+/** The first task: the clients that this thread wakes. */
+export function connect(task: {
+  readonly settings: ClientSettings
+  readonly ports: readonly MessagePort[]
+}): void {
+  ports = task.ports
+  schedules = ports.map((_, client) => scheduleOf(task.settings, client) as Schedule)
+}
+
+/** Blocks its thread until the last request of the part is due. */
+export function keepTime({ startAt, untilMs }: Part): void {
+  for (;;) {
+    const next = schedules.reduce((least, each) => Math.min(least, each.next), Number.POSITIVE_INFINITY)
+    if (next >= untilMs) return
+    blockUntilWoken(word, 0, 0, Math.max(pauseMs, startAt + next - now()))
+    const time = now()
+    const elapsed = Math.min(time - startAt, untilMs)
+    for (const [client, schedule] of schedules.entries()) {
+      if (schedule.next > elapsed) continue
+      ports[client]?.postMessage(time)
+      while (schedule.next <= elapsed) schedule.advance()
+    }
+  }
+}

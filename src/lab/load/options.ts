@@ -1,0 +1,238 @@
+// Checks the options of `runLoad`, and fills in defaults.
+
+import type { RecordableHistogram } from 'node:perf_hooks'
+import { RingspunError } from '../../base/errors.js'
+import { type Random, seededRandom } from '../../base/random.js'
+import type { Millis } from '../../base/units.js'
+import type { BucketProperties } from '../../client/api.js'
+import type { Shape } from '../../client/option-checks.js'
+import {
+  checkOptions,
+  integer,
+  invalidOption,
+  numberIn,
+  oneOf,
+  onUse,
+  orNull,
+  such,
+} from '../../client/option-checks.js'
+import { type Arrivals, checkArrivals, Schedule } from './arrivals.js'
+import { type LoadEvent, parseEvent } from './events.js'
+import { parseServiceLevel, type Row, type ServiceLevel } from './scale.js'
+import type { TargetInput } from './targets/connection.js'
+import type { Workload, WorkloadKind } from './workload.js'
+import { parseWorkload, workloadDefault } from './workload-source.js'
+
+/** Receives one second's metrics, and the latencies of its successful operations in nanoseconds. */
+export type OnRow = (row: Row, latencies: RecordableHistogram) => void
+
+/** Options for `runLoad`. */
+export interface LoadOptions {
+  /**
+   * What to put under load: an open cluster, the options for a temporary cluster, or a URL. `'cluster:'`
+   * opens a cluster with default options, and `'empty:'` responds immediately, which measures the generator's
+   * own overhead.
+   */
+  readonly target: TargetInput
+  /**
+   * The name of a built-in workload (see `ringspun load --list`), or the path of a module that exports
+   * `workload`, optionally with parameters: `'cart:robots=0.1'`. A workload object runs in the calling
+   * thread, because functions cannot be sent to other threads.
+   * @defaultValue 'ycsb-a'
+   */
+  readonly workload?: string | Workload | WorkloadKind
+  /** The workload's parameters, as listed by `ringspun load --list`. */
+  readonly parameters?: Readonly<Record<string, string | number>>
+  /**
+   * How long to measure, in seconds: more than 0, and up to 86,400.
+   * @defaultValue 10
+   */
+  readonly seconds?: number
+  /**
+   * How long to run before measuring, in seconds, so that code is compiled and connections are open.
+   * @defaultValue 1
+   */
+  readonly warmUpSeconds?: number
+  /**
+   * The random seed. The same seed produces the same operations in each thread, unless the workload depends
+   * on responses (`cart`, `ycsb-d`) or on time.
+   * @defaultValue 1
+   */
+  readonly seed?: number
+  /**
+   * The number of client threads, from 1 to 64, and at most 16 for a cluster.
+   * @defaultValue 1
+   */
+  readonly threads?: number
+  /**
+   * The operations that each thread keeps in flight, from 1 to 65,536. With `arrivals`, this is an upper
+   * limit: further operations are queued, and their latency includes the wait.
+   * @defaultValue 64, or 4096 with `arrivals`
+   */
+  readonly inFlight?: number
+  /**
+   * The request schedule for an open loop: a rate per second at random intervals, or a string in the format
+   * of `ringspun load --rate`. By default, each operation starts when another one completes.
+   */
+  readonly arrivals?: number | string | Arrivals
+  /**
+   * With `arrivals`, whether latency is measured from when an operation was due (`'due'`), or from when the
+   * pacing thread released it (`'release'`). That thread never waits for responses, but wakes late on a busy
+   * machine, so use `'release'` to compare targets there.
+   * @defaultValue 'due'
+   */
+  readonly latenciesFrom?: 'due' | 'release'
+  /**
+   * The number of keys written before the run, from 1 to 100,000,000.
+   * @defaultValue 10000
+   */
+  readonly keys?: number
+  /** Faults and membership changes during the run, such as `['10s kill node 2']`. Only for clusters. */
+  readonly events?: readonly string[]
+  /**
+   * Latency targets, such as `['p99.9=20ms@5000rps']`. A missed target is listed in the report's `problems`.
+   */
+  readonly sla?: readonly string[]
+  /** Bucket properties for a cluster target. They override those of the workload. */
+  readonly bucket?: Partial<BucketProperties>
+  /** Called when the run starts writing the initial keys, measuring, and verifying. */
+  readonly onPhase?: (phase: Phase) => void
+  /** Called once per second with that second's metrics. */
+  readonly onRow?: OnRow
+  /** Stops the run early. The report is still returned. */
+  readonly signal?: AbortSignal
+}
+
+export type Phase = 'write' | 'measure' | 'read-back'
+
+export const loadShape: Shape<LoadOptions> = {
+  target: such(
+    'a cluster, its options, or a URL',
+    (target) => typeof target === 'string' || (typeof target === 'object' && target !== null),
+  ),
+  workload: onUse,
+  parameters: onUse,
+  seconds: numberIn(0.01, 86_400),
+  warmUpSeconds: numberIn(0, 3600),
+  seed: integer(0, 2 ** 32 - 1),
+  threads: integer(1, 64),
+  inFlight: orNull(integer(1, 65_536)),
+  arrivals: onUse,
+  latenciesFrom: orNull(oneOf('due', 'release')),
+  keys: integer(1, 100_000_000),
+  events: onUse,
+  sla: onUse,
+  bucket: onUse,
+  onPhase: onUse,
+  onRow: onUse,
+  signal: onUse,
+}
+
+/** What `ringspun load` and other load generators call some options. */
+const otherNames: Readonly<Record<string, string>> = { rate: 'arrivals', duration: 'seconds' }
+
+function checkOptionNames(options: object | undefined): void {
+  for (const [other, name] of Object.entries(otherNames)) {
+    if (!Object.hasOwn(options ?? {}, other)) continue
+    const reason = `runLoad has no option "${other}": use ${name}`
+    throw new RingspunError('option-unknown', reason, { option: other })
+  }
+  checkOptions(options as object, loadShape, 'runLoad')
+}
+
+function checkWorkload(
+  workload: unknown,
+  parameters: LoadOptions['parameters'] = {},
+): Pick<RunSettings, 'workload'> & Pick<ClientSettings, 'parameters'> {
+  if (typeof workload === 'string') {
+    const parsed = parseWorkload(workload)
+    return { workload: parsed.workload, parameters: { ...parsed.parameters, ...parameters } }
+  }
+  const { draw, make } = (workload ?? {}) as Partial<Workload & WorkloadKind>
+  if (typeof draw === 'function' || typeof make === 'function')
+    return { workload: workload as Workload, parameters }
+  throw invalidOption(
+    'workload',
+    'a name, the path of a module, or an object with the function draw or make',
+    workload,
+  )
+}
+
+export interface RunSettings {
+  readonly client: ClientSettings
+  readonly workload: string | Workload | WorkloadKind
+  readonly events: readonly LoadEvent[]
+  readonly sla: readonly ServiceLevel[]
+  readonly onPhase: (phase: Phase) => void
+  readonly onRow: OnRow
+}
+
+export function checkLoadOptions(options: LoadOptions): RunSettings {
+  checkOptionNames(options)
+  const { seconds = 10, warmUpSeconds = 1, seed = 1, threads = 1, keys = 10_000, arrivals } = options
+  loadShape.target('target', options.target)
+  const { workload, parameters } = checkWorkload(options.workload ?? workloadDefault, options.parameters)
+  const client: ClientSettings = {
+    durationMs: seconds * 1000,
+    warmUpMs: warmUpSeconds * 1000,
+    seed,
+    clients: threads,
+    inFlight: options.inFlight ?? (arrivals === undefined ? 64 : 4096),
+    arrivals: arrivals === undefined ? undefined : checkArrivals(arrivals),
+    latenciesFrom: options.latenciesFrom ?? 'due',
+    keys,
+    parameters,
+    bucket: options.bucket ?? {},
+  }
+  const { sla = [], onPhase = () => {}, onRow = () => {} } = options
+  const events = (options.events ?? []).map(parseEvent)
+  const late = events.find(({ atMs }) => atMs >= client.durationMs)
+  if (late !== undefined) {
+    const reason = `event ${JSON.stringify(late.text)}: the run ends after ${seconds} seconds`
+    throw new RingspunError('option-invalid', reason, { option: 'events' })
+  }
+  return { client, workload, events, sla: sla.map(parseServiceLevel), onPhase, onRow }
+}
+
+// What all clients of a run have in common, as plain data, and what follows from its seed.
+
+export interface ClientSettings {
+  readonly seed: number
+  readonly clients: number
+  readonly keys: number
+  readonly parameters: Readonly<Record<string, string | number>>
+  readonly inFlight: number
+  readonly arrivals: Arrivals | undefined
+  readonly latenciesFrom: 'due' | 'release'
+  readonly warmUpMs: Millis
+  readonly durationMs: Millis
+  /** They override those of the workload. */
+  readonly bucket: Partial<BucketProperties>
+}
+
+/** A run is measured in one part, or in several, when targets take turns. */
+export interface Part {
+  /** When the run began, without the turns of other targets, on the clock that all threads share. */
+  readonly startAt: Millis
+  /** Since then. */
+  readonly fromMs: Millis
+  readonly untilMs: Millis
+  /** Load before the part that is not measured. */
+  readonly warmUpMs: Millis
+}
+
+/** Each client has three streams of the seed: for its operations, for its arrivals, and for which of these are sent. */
+export function randomOf({ seed }: ClientSettings, client: number): Random {
+  return seededRandom(seed, client * 3)
+}
+
+export function shareRandomOf({ seed }: ClientSettings, client: number): Random {
+  return seededRandom(seed, client * 3 + 2)
+}
+
+export function scheduleOf(settings: ClientSettings, client: number): Schedule | undefined {
+  const { arrivals, durationMs, warmUpMs, clients, seed } = settings
+  if (arrivals === undefined) return undefined
+  const random = seededRandom(seed, client * 3 + 1)
+  return new Schedule({ arrivals, durationMs, warmUpMs, client, clients, random })
+}

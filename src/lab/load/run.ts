@@ -1,0 +1,392 @@
+// One run of the load generator, phase by phase. Runs that are compared take turns, so that other load on the machine affects all.
+//
+//   open:    the target is opened, the clients are started
+//   prepare: each client connects and writes its share of the keys
+//   measure: the clients report each second; one part, or several
+//   finish:  the ledgers of all clients are merged, and each client reads back a part
+//   close:   the keys of the run are deleted
+
+import '../../runtime/threads/control.js'
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { type Endpoint, proxy, type Remote, releaseProxy, wrap } from 'comlink'
+import { Piscina } from 'piscina'
+import { RingspunError } from '../../base/errors.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
+import { allEnded, Client, type ClientControl, type Prepared } from './client.js'
+import type { ClientTask } from './client-thread.js'
+import type { Action, LoadEvent } from './events.js'
+import { checkLedgers } from './ledger/check-all.js'
+import { wallOffset } from './measured.js'
+import { type Metronome, startMetronome } from './metronome.js'
+import {
+  type ClientSettings,
+  checkLoadOptions,
+  type LoadOptions,
+  type Part,
+  type RunSettings,
+} from './options.js'
+import { type EventReport, type LoadReport, problemsOf } from './scale.js'
+import type { Address, Target } from './targets/connection.js'
+import { openTarget } from './targets/open.js'
+import { Totals } from './totals.js'
+import { findWorkload, workloadNameOf } from './workload-source.js'
+
+/** Time for the clients to begin at the same moment. */
+const leadMs: Millis = 20
+
+export class LoadRun {
+  readonly settings: RunSettings
+  readonly target: Target
+  private readonly metronome: Metronome | undefined
+  private readonly clients: readonly ClientControl[]
+  private readonly endClients: () => Promise<void>
+  private readonly totals: Totals
+  private readonly events: EventTimers
+  private prepared: readonly Prepared[] = []
+  private evictedBefore = 0
+  private evictions = 0
+  private offsetBefore = 0
+  private isEnded = false
+
+  private constructor(settings: RunSettings, target: Target, metronome: Metronome | undefined) {
+    this.settings = settings
+    this.target = target
+    this.metronome = metronome
+    const { clients, end } = startClients(settings, target, metronome)
+    this.clients = clients
+    this.endClients = end
+    this.events = new EventTimers(settings.events, (action) => target.act(action))
+    this.totals = new Totals(clients.length, (row, latencies) => {
+      target.evictions().then(
+        (count) => {
+          this.evictions = count
+        },
+        () => {},
+      )
+      settings.onRow(row, latencies)
+    })
+  }
+
+  static async open(options: LoadOptions): Promise<LoadRun> {
+    const settings = checkLoadOptions(options)
+    // A wrong name fails before anything is opened.
+    if (typeof settings.workload === 'string')
+      await findWorkload(settings.workload, settings.client.parameters)
+    const target = await openTarget(options.target)
+    let metronome: Metronome | undefined
+    try {
+      await target.checkEvents(settings.events)
+      metronome = settings.client.arrivals && (await startMetronome(settings.client))
+      return new LoadRun(settings, target, metronome)
+    } catch (error) {
+      await metronome?.end()
+      await target.close()
+      throw error
+    }
+  }
+
+  async prepare(): Promise<void> {
+    this.settings.onPhase('write')
+    this.prepared = await allEnded(
+      this.clients.map((client) => client.prepare()),
+      () => this.end(),
+    )
+    this.evictedBefore = await this.target.evictions()
+    this.offsetBefore = wallOffset()
+  }
+
+  /** From and until are in the time of this run, without the turns of others. Nothing happens after `end`. */
+  async measure(fromMs: Millis, untilMs: Millis, warmUpMs: Millis): Promise<void> {
+    if (this.isEnded) return
+    if (fromMs === 0) this.settings.onPhase('measure')
+    const startAt = now() + leadMs + warmUpMs - fromMs
+    const part = { startAt, fromMs, untilMs, warmUpMs }
+    this.totals.begin(part)
+    this.metronome?.start(part)
+    this.events.start(part)
+    try {
+      const results = await allEnded(
+        this.clients.map((client) =>
+          client.run(part, async (second, ms, measured) => this.totals.add(second, ms, measured)),
+        ),
+        () => this.end(),
+      )
+      for (const result of results) this.totals.addResult(result)
+    } finally {
+      this.totals.closeAll()
+      await this.events.stop()
+    }
+  }
+
+  /** Ends the preparation or the run early. The report is of what was measured until then. */
+  end(): void {
+    this.isEnded = true
+    for (const client of this.clients) client.end()
+  }
+
+  async finish(): Promise<LoadReport> {
+    this.settings.onPhase('read-back')
+    const events = await this.events.finish()
+    this.evictions = Math.max(this.evictions, await this.target.evictions().catch(() => 0))
+    const evicts = this.prepared.some((each) => each.evicts)
+    const check = this.prepared.some(({ stores }) => stores)
+      ? await checkLedgers(this.clients, {
+          evictions: evicts ? this.evictions - this.evictedBefore : 0,
+          wallShiftMs: Math.abs(wallOffset() - this.offsetBefore),
+        })
+      : undefined
+    const { client, workload, sla } = this.settings
+    const { seed, clients, inFlight, arrivals, keys } = client
+    const report = {
+      target: this.target.name,
+      workload: workloadNameOf(workload),
+      note: this.prepared[0]?.note,
+      seed,
+      threads: clients,
+      inFlight,
+      arrivals,
+      keys,
+      ...this.totals.report(sla),
+      events,
+      check,
+    }
+    return { ...report, problems: problemsOf(report) }
+  }
+
+  /** What is wrong afterwards; undefined: nothing. */
+  async close(): Promise<string | undefined> {
+    try {
+      return this.target.isTemporary ? await this.closeClients() : await this.cleanUp()
+    } finally {
+      await this.endClients()
+      await this.metronome?.end()
+      await this.target.close()
+    }
+  }
+
+  private async closeClients(): Promise<undefined> {
+    await Promise.allSettled(this.clients.map((client) => client.close('none')))
+  }
+
+  /**
+   * One client deletes all keys of the run, and each of the others what it alone knows. The next one takes over for one that died, and
+   * the calling thread for the last.
+   */
+  private async cleanUp(): Promise<string | undefined> {
+    let isClean = false
+    let failure: Error | undefined
+    for (const client of this.clients) {
+      try {
+        await client.close(isClean ? 'own' : 'all')
+        isClean = true
+      } catch (error) {
+        failure = error as Error
+      }
+    }
+    if (failure === undefined) return undefined
+    if (!isClean) await this.cleanUpHere().catch(() => {})
+    return `keys that begin with ${this.target.prefix} may be left on the target: ${failure.message}`
+  }
+
+  private async cleanUpHere(): Promise<void> {
+    const connection = await this.target.connect(this.prepared[0]?.bucket ?? this.settings.client.bucket)
+    try {
+      await connection.cleanUp(true)
+    } finally {
+      await connection.close()
+    }
+  }
+}
+
+function startClients(
+  { client: settings, workload }: RunSettings,
+  target: Target,
+  metronome: Metronome | undefined,
+): { clients: readonly ClientControl[]; end(): Promise<void> } {
+  const ports = metronome?.ports ?? []
+  if (typeof workload === 'string' && target.address !== undefined) {
+    return startClientThreads(settings, workload, target.address, ports)
+  }
+  if (settings.clients > 1) {
+    const reason =
+      typeof workload === 'string'
+        ? 'only the thread that opened a cluster can share it with client threads'
+        : 'a workload object runs in the calling thread: give the path of its module to use more threads'
+    throw new RingspunError('option-invalid', `threads must be 1: ${reason}`, { option: 'threads' })
+  }
+  const client = new Client({
+    client: 0,
+    settings,
+    makeWorkload: async (made) => {
+      if (typeof workload === 'string') return (await findWorkload(workload, made.parameters)).make(made)
+      return 'make' in workload ? workload.make(made) : workload
+    },
+    connect: (bucket) => target.connect(bucket),
+  })
+  ports[0]?.on('message', (sentAt: Millis) => client.tick(sentAt))
+  return { clients: [client], end: async () => ports[0]?.close() }
+}
+
+// Carries out the events of a run when they are due, and notes what came of them.
+//
+// Invariant: nodes are isolated only while their target is measured. When targets take turns, an isolation that is not over goes on in
+// the next turn.
+
+export class EventTimers {
+  private readonly report: EventReport[] = []
+  private readonly events: readonly LoadEvent[]
+  private readonly act: (action: Action) => Promise<void>
+  private timers: NodeJS.Timeout[] = []
+  private readonly open = new Set<Promise<void>>()
+  private lastChange: Promise<void> = Promise.resolve()
+  private isIsolated = false
+  private startAt: Millis = 0
+
+  constructor(events: readonly LoadEvent[], act: (action: Action) => Promise<void>) {
+    this.events = timelineOf(events)
+    this.act = act
+  }
+
+  start({ startAt, fromMs, untilMs }: Part): void {
+    this.startAt = startAt
+    for (const node of isolatedAt(this.events, fromMs)) {
+      const action: Action = { type: 'isolate', node, ms: undefined }
+      const again: LoadEvent = { atMs: fromMs, action, text: `isolate node ${node} again` }
+      this.after(startAt + fromMs - now(), () => this.carryOut(again))
+    }
+    for (const event of this.events) {
+      if (event.atMs < fromMs || event.atMs >= untilMs) continue
+      this.after(startAt + event.atMs - now(), () => this.carryOut(event))
+    }
+  }
+
+  /** Events that are not due yet do not happen. All nodes are connected again, so that every write can be read back. */
+  async stop(): Promise<void> {
+    for (const timer of this.timers) clearTimeout(timer)
+    this.timers = []
+    if (!this.isIsolated) return
+    this.isIsolated = false
+    // A server that is gone must not cost the report.
+    await this.act({ type: 'heal' }).catch((error: Error) => {
+      const second = Math.round(now() - this.startAt) / 1000
+      this.report.push({ second, text: 'heal', ms: 0, error: error.message })
+    })
+  }
+
+  /** What came of all events, when the last has ended. */
+  async finish(): Promise<readonly EventReport[]> {
+    await Promise.all(this.open)
+    return this.report.sort((a, b) => a.second - b.second)
+  }
+
+  private after(ms: Millis, what: () => void): void {
+    this.timers.push(setTimeout(what, Math.max(0, ms)))
+  }
+
+  /** Changes of members follow one another. */
+  private inOrder(action: Action): Promise<void> {
+    if (action.type !== 'join' && action.type !== 'leave') return this.act(action)
+    const change = this.lastChange.then(() => this.act(action))
+    this.lastChange = change.catch(() => {})
+    return change
+  }
+
+  private carryOut({ atMs, action, text }: LoadEvent): void {
+    if (action.type === 'heal') this.isIsolated = false
+    if (action.type === 'isolate') this.isIsolated = true
+    const began = now()
+    const note = (error: string | undefined) =>
+      void this.report.push({ second: atMs / 1000, text, ms: now() - began, error })
+    const done = this.inOrder(action).then(
+      () => note(undefined),
+      (error: Error) => note(error.message),
+    )
+    this.open.add(done)
+    done.finally(() => this.open.delete(done))
+  }
+}
+
+/** All events in the order of time, with the ends of isolations. */
+function timelineOf(events: readonly LoadEvent[]): readonly LoadEvent[] {
+  const heals = events.flatMap(({ atMs, action }): LoadEvent[] =>
+    action.type === 'isolate' && action.ms !== undefined
+      ? [{ atMs: atMs + action.ms, action: { type: 'heal' }, text: 'heal' }]
+      : [],
+  )
+  return [...events, ...heals].sort((a, b) => a.atMs - b.atMs)
+}
+
+/** Nodes whose isolation has begun before and is not over. */
+function isolatedAt(timeline: readonly LoadEvent[], time: Millis): ReadonlySet<NodeId> {
+  const nodes = new Set<NodeId>()
+  for (const { atMs, action } of timeline) {
+    if (action.type === 'heal' && atMs <= time) nodes.clear()
+    if (action.type === 'isolate' && atMs < time) nodes.add(action.node)
+  }
+  return nodes
+}
+
+// Starts the client threads of a run in a pool of Piscina, and calls them over Comlink. A call to a thread that has died fails with
+// the reason of its death.
+
+interface ClientThreads {
+  readonly clients: readonly ClientControl[]
+  end(): Promise<void>
+}
+
+function startClientThreads(
+  settings: ClientSettings,
+  workload: string,
+  address: Address,
+  metronomes: readonly MessagePort[],
+): ClientThreads {
+  const { clients: count } = settings
+  const pool = new Piscina({
+    filename: new URL('./client-thread.js', import.meta.url).href,
+    name: 'runClient',
+    minThreads: count,
+    maxThreads: count,
+    concurrentTasksPerWorker: 1,
+    atomics: 'disabled',
+  })
+  const remotes: Remote<ClientControl>[] = []
+  const clients = Array.from({ length: count }, (_, client) => {
+    const { port1, port2 } = new MessageChannel()
+    const metronome = metronomes[client]
+    const task: ClientTask = { client, settings, workload, address, port: port2, metronome }
+    const transferList = metronome === undefined ? [port2] : [port2, metronome]
+    // It ends in order only after `close`.
+    const died = new Promise<never>((_, reject) => {
+      pool.run(task, { transferList }).catch((cause: Error) => {
+        const reason = `a client thread of the load generator has failed: ${cause.message}`
+        reject(new RingspunError('load-failed', reason, {}, cause))
+      })
+    })
+    // Each open call reports it.
+    died.catch(() => {})
+    const remote = wrap<ClientControl>(port1 as unknown as Endpoint)
+    remotes.push(remote)
+    return callable(remote, died)
+  })
+  return {
+    clients,
+    end: async () => {
+      for (const remote of remotes) remote[releaseProxy]()
+      await pool.destroy()
+    },
+  }
+}
+
+function callable(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
+  const call = <T>(answer: Promise<T>): Promise<T> => Promise.race([answer, died])
+  const tell = (answer: Promise<void>) => void answer.catch(() => {})
+  return {
+    prepare: () => call(remote.prepare()),
+    run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
+    end: () => tell(remote.end()),
+    ledger: () => call(remote.ledger()),
+    check: (share, settles) => call(remote.check(share, settles)),
+    close: (cleaning) => call(remote.close(cleaning)),
+  }
+}

@@ -1,0 +1,37 @@
+// Opens a target by what the caller gives: a URL, a cluster, or the options of one. Its code is loaded when it is needed.
+
+import { RingspunError } from '../../../base/errors.js'
+import type { BucketProperties, Cluster, ClusterOptions } from '../../../client/api.js'
+import { withoutCredentials } from '../../../server/redis-client/address.js'
+import type { Address, Connection, Target, TargetInput } from './connection.js'
+
+export async function openTarget(input: TargetInput): Promise<Target> {
+  if (typeof input !== 'string') {
+    const { openCluster, targetOfCluster } = await import('./in-process.js')
+    const isOpen = 'bucket' in input && typeof input.bucket === 'function'
+    return isOpen
+      ? targetOfCluster(input as Cluster, 'cluster')
+      : openCluster(input as ClusterOptions, 'cluster')
+  }
+  if (/^cluster:/.test(input)) {
+    const { openCluster, parseClusterUrl } = await import('./in-process.js')
+    return openCluster(parseClusterUrl(input), input)
+  }
+  if (/^(redis|valkey)s?:/.test(input)) return (await import('./redis/open-redis.js')).openRedis(input)
+  if (input === 'empty:') return (await import('./empty.js')).emptyTarget
+  const known =
+    'redis://HOST:PORT, rediss://HOST:PORT, cluster: (a new one in this process) and empty: (answers at once)'
+  const reason = `there is no target ${JSON.stringify(withoutCredentials(input))}; targets are ${known}`
+  throw new RingspunError('option-invalid', reason, { option: 'target' })
+}
+
+/** In a client thread. */
+export async function connectTo(address: Address, bucket: Partial<BucketProperties>): Promise<Connection> {
+  if (address.type === 'empty') return (await import('./empty.js')).connectNowhere()
+  if (address.type === 'redis') {
+    return (await import('./redis/redis.js')).connectToRedis(address.server, address.prefix, bucket)
+  }
+  const { Cluster } = await import('../../../processes/open.js')
+  const { connectToCluster } = await import('./in-process.js')
+  return connectToCluster(await Cluster.attach(address.handle), address.prefix, bucket, true)
+}

@@ -1,0 +1,152 @@
+// Adds up what the clients report: a row for each second, and the whole run.
+
+import type { RecordableHistogram } from 'node:perf_hooks'
+import type { Millis } from '../../base/units.js'
+import type { PartResult } from './client-loop.js'
+import { addMeasured, histogramOfAll, latenciesOf, type Measured, newMeasured } from './measured.js'
+import type { OnRow, Part } from './options.js'
+import {
+  judgeServiceLevel,
+  type LoadReport,
+  type Row,
+  type ServiceLevel,
+  type ServiceLevelResult,
+} from './scale.js'
+
+type MeasuredReport = Omit<
+  LoadReport,
+  | 'target'
+  | 'workload'
+  | 'note'
+  | 'seed'
+  | 'threads'
+  | 'inFlight'
+  | 'arrivals'
+  | 'keys'
+  | 'events'
+  | 'check'
+  | 'problems'
+>
+
+/** A second that not all clients have reported yet. */
+interface OpenSecond {
+  readonly measured: Measured
+  reports: number
+  ms: Millis
+}
+
+export class Totals {
+  readonly rows: Row[] = []
+  readonly sum = newMeasured()
+  private readonly clients: number
+  /** What ends in later seconds was begun before the end of the part. It counts, and has no row. */
+  private seconds = 0
+  private readonly onRow: OnRow
+  private clientMicros = 0
+  private unsent = 0
+  /** Between the first and the last measured second of each part. */
+  private processMicros = 0
+  private lastUsage = process.cpuUsage()
+  private readonly open = new Map<number, OpenSecond>()
+
+  constructor(clients: number, onRow: OnRow) {
+    this.clients = clients
+    this.onRow = onRow
+  }
+
+  begin({ untilMs }: Part): void {
+    this.seconds = Math.ceil(untilMs / 1000)
+    this.lastUsage = process.cpuUsage()
+  }
+
+  add(second: number, ms: Millis, measured: Measured): void {
+    let open = this.open.get(second)
+    if (open === undefined) {
+      open = { measured: newMeasured(), reports: 0, ms: 0 }
+      this.open.set(second, open)
+    }
+    addMeasured(open.measured, measured)
+    open.ms = Math.max(open.ms, ms)
+    open.reports++
+    if (open.reports === this.clients) this.close(second, open)
+  }
+
+  /** Seconds that not all clients have reported, because some have ended before. */
+  closeAll(): void {
+    for (const [second, open] of [...this.open].sort(([a], [b]) => a - b)) this.close(second, open)
+  }
+
+  addResult({ micros, unsent }: PartResult): void {
+    this.clientMicros += micros
+    this.unsent += unsent
+  }
+
+  report(levels: readonly ServiceLevel[]): MeasuredReport {
+    const { rows, sum } = this
+    const kinds = Object.entries(sum.latencies).map(([kind, histogram]) => [kind, latenciesOf(histogram)])
+    const histogram = histogramOfAll(sum)
+    const all = latenciesOf(histogram)
+    const failed = sum.failures?.count ?? 0
+    const operations = all.count + failed
+    const ms = rows.reduce((total, row) => total + row.ms, 0)
+    const succeeded = rows.reduce((total, row) => total + row.latencies.count, 0)
+    const seconds = ms / 1000
+    const perSecond = ms === 0 ? 0 : succeeded / seconds
+    return {
+      seconds,
+      operations,
+      failed,
+      perSecond,
+      errors: sum.errors,
+      latencies: { ...Object.fromEntries(kinds), all },
+      failures: sum.failures && latenciesOf(sum.failures),
+      lateness: sum.lateness && latenciesOf(sum.lateness),
+      unsent: this.unsent,
+      versions: sum.versions,
+      wrong: sum.wrong,
+      wrongExamples: sum.wrongExamples,
+      processor: {
+        clients: Number.isNaN(this.clientMicros) ? undefined : this.clientMicros / Math.max(1, operations),
+        process: this.processMicros / Math.max(1, operations),
+      },
+      rows,
+      sla: levels.map((level) => this.judge(level, histogram, perSecond, seconds)),
+    }
+  }
+
+  /** A level of one kind is judged by the operations of that kind. It gets its share of the unsent ones, whose kinds were never drawn. */
+  private judge(
+    level: ServiceLevel,
+    all: RecordableHistogram,
+    perSecond: number,
+    seconds: number,
+  ): ServiceLevelResult {
+    const { sum, unsent } = this
+    const { kind } = level
+    const failedOfAll = sum.failures?.count ?? 0
+    const own = kind === undefined ? all : sum.latencies[kind]
+    const failed = kind === undefined ? failedOfAll : (sum.failed[kind] ?? 0)
+    const succeeded = own?.count ?? 0
+    const share = (succeeded + failed) / Math.max(1, all.count + failedOfAll)
+    const rate = (perSecond * succeeded) / Math.max(1, all.count)
+    return judgeServiceLevel(level, own, failed + Math.round(unsent * share), rate, seconds)
+  }
+
+  private close(second: number, { measured, ms }: OpenSecond): void {
+    this.open.delete(second)
+    const { user, system } = process.cpuUsage(this.lastUsage)
+    this.lastUsage = process.cpuUsage()
+    if (second >= 0 && second < this.seconds) this.processMicros += user + system
+    if (second >= 0) addMeasured(this.sum, measured)
+    if (second >= this.seconds) return
+    const histogram = histogramOfAll(measured)
+    const latencies = latenciesOf(histogram)
+    const failed = measured.failures?.count ?? 0
+    const { count } = latencies
+    const { versions } = measured
+    const perSecond = (count * 1000) / ms
+    const row: Row = { second, ms, operations: count + failed, failed, perSecond, latencies, versions }
+    if (second >= 0) this.rows.push(row)
+    this.onRow(row, histogram)
+  }
+}

@@ -1,0 +1,85 @@
+// Finds a workload by its name, or in a module of the user.
+
+import { pathToFileURL } from 'node:url'
+import { closest } from '../../base/closest.js'
+import { RingspunError } from '../../base/errors.js'
+import type { WorkloadKind } from './workload.js'
+import { cache, diurnal, facebook, hotKey } from './workloads/cache.js'
+import { cart, catalogue, session } from './workloads/services.js'
+import { ycsb } from './workloads/ycsb.js'
+
+export const workloadDefault = 'ycsb-a'
+
+type Parameters = Readonly<Record<string, string | number>>
+
+/** `cart:robots=0.1,users=50`: a workload and its parameters. */
+export function parseWorkload(text: string): { workload: string; parameters: Parameters } {
+  const [, workload = text, list = ''] = /^(.*?):([a-z][\w-]*(?:[=,].*)?)$/i.exec(text) ?? []
+  const parameters: Record<string, string> = {}
+  for (const pair of list === '' ? [] : list.split(',')) {
+    const [, name, value] = /^([\w-]+)=(.*)$/.exec(pair) ?? []
+    if (name === undefined || value === undefined) {
+      const reason = `the workload ${text}: ${JSON.stringify(pair)} is not PARAMETER=VALUE`
+      throw new RingspunError('option-invalid', reason, { option: 'workload' })
+    }
+    parameters[name] = value
+  }
+  return { workload, parameters }
+}
+
+/** A name, or the path of a module that exports `workload`. */
+export async function findWorkload(source: string, parameters: Parameters): Promise<WorkloadKind> {
+  const kind = /[./\\]/.test(source) ? await load(source) : named(source)
+  checkParameters(source, kind, parameters)
+  return kind
+}
+
+/** For reports. */
+export function workloadNameOf(workload: string | object): string {
+  return typeof workload === 'string' ? workload : 'an object'
+}
+
+function checkParameters(source: string, { parameters = {} }: WorkloadKind, given: object): void {
+  const names = Object.keys(parameters)
+  for (const name of Object.keys(given)) {
+    if (names.includes(name)) continue
+    const near = closest(name, names)
+    const known = names.length === 0 ? 'it has none' : `it has ${names.join(', ')}`
+    const remedy = near === undefined ? known : `did you mean ${near}?`
+    const reason = `the workload ${source} has no parameter ${JSON.stringify(name)}: ${remedy}`
+    throw new RingspunError('option-unknown', reason, { option: name })
+  }
+}
+
+async function load(source: string): Promise<WorkloadKind> {
+  const found = await import(pathToFileURL(source).href).catch((cause: unknown) => {
+    const reason = `cannot load the workload ${source}: ${(cause as Error).message}`
+    throw new RingspunError('option-invalid', reason, { option: 'workload' }, cause)
+  })
+  const workload = found.workload as Partial<WorkloadKind> | undefined
+  if (typeof workload?.make === 'function') return workload as WorkloadKind
+  const reason = `${source} must export a workload: export const workload = { about, make }`
+  throw new RingspunError('option-invalid', reason, { option: 'workload' })
+}
+
+function named(name: string): WorkloadKind {
+  if (Object.hasOwn(workloads, name)) return workloads[name] as WorkloadKind
+  const names = Object.keys(workloads)
+  const near = closest(name, names)
+  const remedy = near === undefined ? `there are ${names.join(', ')}` : `did you mean ${near}?`
+  const reason = `there is no workload ${JSON.stringify(name)}: ${remedy}`
+  throw new RingspunError('option-invalid', reason, { option: 'workload' })
+}
+
+// All workloads by name.
+
+export const workloads: Readonly<Record<string, WorkloadKind>> = {
+  ...ycsb,
+  ...facebook,
+  cart,
+  session,
+  catalogue,
+  cache,
+  diurnal,
+  'hot-key': hotKey,
+}

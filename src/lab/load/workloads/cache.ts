@@ -1,0 +1,276 @@
+// A cache in front of a slow origin: a value that is missing is loaded from there and put into the cache. Which keys are asked for
+// comes from a formula, or from a trace file.
+
+import { limits } from '../../../base/limits.js'
+import { seededRandom } from '../../../base/random.js'
+import {
+  type Draw,
+  discrete,
+  extremeValueAt,
+  pareto,
+  popularities,
+  popularityDraw,
+  uniform,
+  zipf,
+} from '../draws.js'
+import { loadTrace, type Trace } from '../trace/trace.js'
+import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
+import {
+  choice,
+  decimal,
+  integer,
+  keptNames,
+  keyNames,
+  text,
+  Values,
+  type ValuesOf,
+  valueBytesMin,
+  workloadKind,
+} from './parameters.js'
+
+const parameters = {
+  origin: decimal(20, 0, 60_000, 'milliseconds until the origin has sent a value'),
+  ttl: integer(0, 0, limits.reapAfterMsMax, 'milliseconds after which a value expires; 0: never'),
+  size: integer(
+    1000,
+    valueBytesMin,
+    limits.valueBytesMaxDefault,
+    'bytes of a value, unless the trace says it',
+  ),
+  keys: choice('scrambled-zipf', popularities, 'without a trace, how popular keys are'),
+  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+  trace: text('', 'the path of a file', 'a file with the requests: one key a line, or a table'),
+  columns: text('', 'names with dots between', 'columns of the table, such as time.key.size'),
+  encoding: text('', 'the name of an encoding', 'encoding of the file, if it is neither UTF-8 nor UTF-16'),
+  requests: integer(2_000_000, 1, 50_000_000, 'the most requests that are read from the file'),
+}
+
+type CacheParameters = ValuesOf<typeof parameters>
+
+export const cache = workloadKind(
+  'cache',
+  'a cache: what it lacks comes from a slow origin; keys by a formula or a trace file',
+  parameters,
+  (run, values) => (values.trace === '' ? formulaCache(run, values) : traceCache(run, values)),
+)
+
+const bucket = { conflicts: 'last-write-wins', durability: 'memory' } as const
+
+function formulaCache({ random, keys }: WorkloadSettings, parameters: CacheParameters): Workload {
+  const { origin: originMs, ttl, size, exponent } = parameters
+  const values = new Values(random)
+  const nameOf = keyNames('page', keys)
+  const page = popularityDraw(parameters.keys, random, keys, exponent)
+  const expiry = ttl === 0 ? undefined : { ttl }
+  return {
+    marks: true,
+    bucket,
+    draw: () => ({ type: 'fill', key: nameOf(page()), value: values.next(size), originMs, ...expiry }),
+  }
+}
+
+async function traceCache(run: WorkloadSettings, parameters: CacheParameters): Promise<Workload> {
+  const { random, client, clients } = run
+  const { origin: originMs, ttl, trace: file, columns, encoding, requests: requestsMax } = parameters
+  const trace = await loadTrace(file, {
+    columns: columns || undefined,
+    encoding: encoding || undefined,
+    requestsMax,
+    client,
+    clients,
+  })
+  const values = new Values(random)
+  const expiry = ttl === 0 ? undefined : { ttl }
+  let next = 0
+  return {
+    marks: true,
+    bucket,
+    note: [...trace.notes, ...noteOnSizes(trace)].join('\n'),
+    draw(): Operation {
+      const { key, size = parameters.size, operation } = trace.at(next)
+      next = next + 1 === trace.length ? 0 : next + 1
+      if (operation === 'delete') return { type: 'delete', key }
+      const value = values.next(Math.min(size, limits.valueBytesMaxDefault))
+      return operation === 'put'
+        ? { type: 'put', key, value, ...expiry }
+        : { type: 'fill', key, value, originMs, ...expiry }
+    },
+  }
+}
+
+function noteOnSizes(trace: Trace): string[] {
+  let large = 0
+  for (let i = 0; i < trace.length; i++) {
+    if ((trace.at(i).size ?? 0) > limits.valueBytesMaxDefault) large++
+  }
+  return large === 0
+    ? []
+    : [`${large} values are larger than ${limits.valueBytesMaxDefault} bytes, and are cut to that`]
+}
+
+// Two caches of Facebook, after "Workload Analysis of a Large-Scale Key-Value Store" (Atikoglu et al., SIGMETRICS 2012): ETC, for
+// general use, and USR, with tiny values of one size. The paper has no formula for the popularity of keys: it is Zipf's law here.
+
+interface Cache {
+  readonly keySize: (index: number) => number
+  readonly valueSize: Draw
+}
+
+const etcKeySizes = { location: 30.7984, scale: 8.20449, shape: 0.078688 }
+const etcLargeValues = { location: 15, scale: 214.476, shape: 0.348238 }
+/** Shares of the values of 0 to 14 bytes. All others are larger. */
+const etcSmallValues = [
+  0.00536, 0.00047, 0.1782, 0.09239, 0.00018, 0.0274, 0.00065, 0.00606, 0.00023, 0.00837, 0.00837, 0.08989,
+  0.00092, 0.00326, 0.0198,
+]
+const etcValueBytesMax = 1_000_000
+
+const facebookParameters = {
+  reads: decimal(0.968, 0, 1, 'share of reads: 30 for each write'),
+  hits: decimal(0.814, 0, 1, 'share of the reads whose key exists'),
+  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+}
+
+const usrParameters = {
+  ...facebookParameters,
+  reads: decimal(0.998, 0, 1, 'share of reads'),
+  hits: decimal(0.982, 0, 1, facebookParameters.hits.about),
+}
+
+export const facebook = {
+  etc: workloadKind(
+    'etc',
+    'a general cache of Facebook: 30 reads for each write, many tiny values',
+    facebookParameters,
+    (run, values) => make(run, values, etcCache(run)),
+  ),
+  usr: workloadKind(
+    'usr',
+    'a cache of Facebook with 99.8 % reads and values of 2 bytes',
+    usrParameters,
+    (run, values) =>
+      make(run, values, { keySize: (index) => (index % 2 === 0 ? 16 : 21), valueSize: () => 2 }),
+  ),
+}
+
+function etcCache({ random }: WorkloadSettings): Cache {
+  const small = discrete(random, [...etcSmallValues, 1 - etcSmallValues.reduce((sum, share) => sum + share)])
+  const large = pareto(random, etcLargeValues)
+  return {
+    // All clients give a key the same size.
+    keySize: (index) => Math.round(extremeValueAt(etcKeySizes, seededRandom(index)())),
+    valueSize: () => {
+      const size = small()
+      return size < etcSmallValues.length ? size : Math.min(etcValueBytesMax, Math.floor(large()))
+    },
+  }
+}
+
+function make(
+  { random, keys }: WorkloadSettings,
+  { reads, hits, exponent }: ValuesOf<typeof facebookParameters>,
+  { keySize, valueSize }: Cache,
+): Workload {
+  const values = new Values(random)
+  const popular = zipf(random, keys, exponent)
+  const nameOf = keptNames(keys, (index) => `${index}:`.padEnd(keySize(index), 'k'))
+  const missingNameOf = keptNames(keys, (index) => `${index}-`.padEnd(keySize(index), 'k'))
+  return {
+    marks: true,
+    bucket: { conflicts: 'last-write-wins', durability: 'memory' },
+    initial: (index) => ({ key: nameOf(index), value: values.next(valueSize()) }),
+    draw() {
+      const index = popular()
+      if (random() >= reads) return { type: 'put', key: nameOf(index), value: values.next(valueSize()) }
+      return { type: 'get', key: random() < hits ? nameOf(index) : missingNameOf(index) }
+    },
+  }
+}
+
+// One day of a service, as in figure 6 of the Dynamo paper: the rate of the run is that of the peak. At low load few keys are
+// popular, and they burden some nodes more than others. At high load there are more of them, and the nodes are in balance.
+//
+// Zipf's law over the same keys does not show it: its most popular key has the same share at any load.
+
+const diurnalParameters = {
+  trough: decimal(0.125, 0.001, 1, 'the lowest load, as a part of the peak'),
+  requests: integer(8, 1, 1_000_000, 'requests for each popular key in half an hour of the day'),
+  writes: decimal(0.05, 0, 1, 'share of writes'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a value'),
+}
+
+/** Half hours of a day. */
+const windows = 48
+
+/** A sine: the trough is at the beginning and the end of the run, the peak in its middle. */
+function loadAt({ elapsedMs, durationMs }: Moment, trough: number): number {
+  const height = (1 - Math.cos((2 * Math.PI * elapsedMs) / durationMs)) / 2
+  return trough + (1 - trough) * height
+}
+
+export const diurnal = workloadKind(
+  'diurnal',
+  'one day with a peak at noon (give a rate): the more load, the more popular keys',
+  diurnalParameters,
+  ({ random, keys, clients }, { trough, requests, writes, size }) => {
+    const values = new Values(random)
+    const nameOf = keyNames('key', keys)
+    let window = -1
+    let drawn = 0
+    let popular = 1
+    let first = 0
+
+    /** As many keys are popular as the load of the last window tells, and others than then. */
+    function beginWindow(next: number): void {
+      window = next
+      popular = Math.min(keys, Math.max(1, Math.round((drawn * clients) / requests)))
+      first = (next * 7919) % keys
+      drawn = 0
+    }
+
+    return {
+      marks: true,
+      bucket: { conflicts: 'last-write-wins' },
+      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      load: (moment) => loadAt(moment, trough),
+      draw({ elapsedMs, durationMs }) {
+        const now = Math.floor((elapsedMs * windows) / durationMs)
+        if (now !== window) beginWindow(now)
+        drawn++
+        const key = nameOf((first + Math.floor(random() * popular)) % keys)
+        return random() < writes ? { type: 'put', key, value: values.next(size) } : { type: 'get', key }
+      },
+    }
+  },
+)
+
+// A storm on one key: for a while, a large share of all requests goes to it.
+
+const hotKeyParameters = {
+  share: decimal(0.8, 0, 1, 'share of the requests for the hot key during the storm'),
+  begin: decimal(0.33, 0, 1, 'when the storm begins, as a part of the run'),
+  end: decimal(0.67, 0, 1, 'when it ends'),
+  writes: decimal(0.05, 0, 1, 'share of writes'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a value'),
+}
+
+export const hotKey = workloadKind(
+  'hot-key',
+  'a storm on one key in the middle of the run; before and after it all keys are alike',
+  hotKeyParameters,
+  ({ random, keys }, { share, begin, end, writes, size }) => {
+    const values = new Values(random)
+    const nameOf = keyNames('key', keys)
+    const any = uniform(random, keys)
+    return {
+      marks: true,
+      bucket: { conflicts: 'last-write-wins' },
+      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      draw({ elapsedMs, durationMs }) {
+        const isStorm = elapsedMs >= begin * durationMs && elapsedMs < end * durationMs
+        const key = nameOf(isStorm && random() < share ? 0 : any())
+        return random() < writes ? { type: 'put', key, value: values.next(size) } : { type: 'get', key }
+      },
+    }
+  },
+)

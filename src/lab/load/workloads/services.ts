@@ -1,0 +1,265 @@
+// Services that use a Dynamo, as in its paper: carts, sessions and a catalogue.
+//
+// Shopping carts, as in Dynamo 4.4 and 6.3: a user reads the cart, merges its versions, adds an item and writes the result. A user
+// does one thing at a time. Robots do not: several write one cart at once, and make siblings.
+
+import { limits } from '../../../base/limits.js'
+import type { Random } from '../../../base/random.js'
+import { type Draw, discrete, popularities, popularityDraw, zipf } from '../draws.js'
+import type { Workload, WorkloadSettings } from '../workload.js'
+import {
+  choice,
+  decimal,
+  integer,
+  keyNames,
+  Values,
+  type ValuesOf,
+  valueBytesMin,
+  workloadKind,
+} from './parameters.js'
+
+const parameters = {
+  robots: decimal(0.0003, 0, 1, 'share of the operations that robots do'),
+  writers: integer(4, 2, 1000, 'the most robots that write one cart at once; often they are fewer'),
+  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law, by which users are more or less active"),
+}
+
+/** Carts that the robots of one client thread write. */
+const robotCarts = 10
+
+/** Adds one item to a cart. */
+class AddItem {
+  readonly type = 'update'
+  readonly key: string
+  readonly cart: number
+  /** The latest version of the item that was written; undefined until then. */
+  item: Item | undefined
+  readonly change: (values: readonly Uint8Array[]) => Uint8Array
+
+  constructor(key: string, cart: number, client: number, number: number) {
+    this.key = key
+    this.cart = cart
+    this.change = (values) => {
+      const items = mergedItems(cart, values)
+      this.item = { order: (items[0]?.order ?? 0) + 1, client, number }
+      return encodeCart(cart, [this.item, ...items.slice(0, itemsMax - 1)])
+    }
+  }
+}
+
+function mergedItems(cart: number, values: readonly Uint8Array[]): readonly Item[] {
+  return mergeCarts(values.map((value) => decodeCart(cart, value) ?? []))
+}
+
+/** Whether the item is in the cart, or as many later ones as a cart keeps. */
+function containsItem(values: readonly Uint8Array[], { cart, item }: AddItem): boolean {
+  if (item === undefined) return true
+  const items = mergedItems(cart, values)
+  if (items.some(({ client, number }) => client === item.client && number === item.number)) return true
+  return items.length === itemsMax && compareItems(items[itemsMax - 1] as Item, item) < 0
+}
+
+export const cart = workloadKind(
+  'cart',
+  'shopping carts: read, merge, write; some by robots that write at the same time',
+  parameters,
+  makeCart,
+)
+
+function makeCart(
+  run: WorkloadSettings,
+  { robots, writers, exponent }: ValuesOf<typeof parameters>,
+): Workload {
+  const { random, client, clients } = run
+  /** Each cart belongs to one client thread, which sees whether its user is busy. */
+  const own = Math.max(1, Math.floor(run.keys / clients))
+  const drawUser = zipf(random, own, exponent)
+  /** Carts whose users wait for an answer. */
+  const busy = new Set<number>()
+  const nameOf = keyNames('cart', run.keys)
+  const drawGroup = robotGroups(random, robots, writers)
+  let items = 0
+  let robotCart = 0
+  let robotsLeft = 0
+
+  const add = (number: number) => new AddItem(nameOf(number), number, client, items++)
+
+  /** With more requests in flight than users, one of them does two things at once. */
+  function idleCart(): number {
+    for (let user = drawUser(); ; user = (user + 1) % own) {
+      const number = user * clients + client
+      if (!busy.has(number) || busy.size >= own) return number
+    }
+  }
+
+  return {
+    bucket: { conflicts: 'siblings' },
+    draw() {
+      if (robotsLeft === 0) {
+        robotsLeft = drawGroup()
+        if (robotsLeft === 0) {
+          const number = idleCart()
+          busy.add(number)
+          return add(number)
+        }
+        robotCart = own * clients + client * robotCarts + Math.floor(random() * robotCarts)
+      }
+      robotsLeft--
+      return add(robotCart)
+    },
+    ended(operation) {
+      busy.delete((operation as AddItem).cart)
+    },
+    check(operation, values) {
+      const { cart, key } = operation as AddItem
+      const wrong = values.findIndex((value) => decodeCart(cart, value) === undefined)
+      return wrong < 0
+        ? undefined
+        : `version ${wrong + 1} of ${values.length} under ${key} is not a value of this cart`
+    },
+    contains: (values, write) => containsItem(values, write as AddItem),
+  }
+}
+
+// What the value of a shopping cart holds: its latest items, newest first. Two carts merge into the latest items of both: merging
+// is commutative, associative and idempotent, and a cart does not grow for ever.
+
+export interface Item {
+  /** One more than the highest order that the writer had seen in the cart. */
+  readonly order: number
+  /** Client and number together name the item. */
+  readonly client: number
+  readonly number: number
+}
+
+/** Items that a cart keeps. Older ones count as bought. */
+export const itemsMax = 20
+
+/** Words of 32 bits: the number of the cart, then three for each item. */
+const itemBytes = 12
+const headBytes = 4
+
+export function compareItems(a: Item, b: Item): number {
+  return b.order - a.order || b.client - a.client || b.number - a.number
+}
+
+export function mergeCarts(carts: readonly (readonly Item[])[]): readonly Item[] {
+  const [first, ...others] = carts
+  if (others.length === 0) return first ?? []
+  const all = carts.flat().sort(compareItems)
+  return all.filter((item, i) => i === 0 || compareItems(all[i - 1] as Item, item) !== 0).slice(0, itemsMax)
+}
+
+export function encodeCart(cart: number, items: readonly Item[]): Uint8Array {
+  const bytes = Buffer.allocUnsafe(headBytes + items.length * itemBytes)
+  let at = bytes.writeUInt32LE(cart)
+  for (const { order, client, number } of items) {
+    at = bytes.writeUInt32LE(order, at)
+    at = bytes.writeUInt32LE(client, at)
+    at = bytes.writeUInt32LE(number, at)
+  }
+  return bytes
+}
+
+/** Undefined: these bytes are not a value of this cart. */
+export function decodeCart(cart: number, value: Uint8Array): readonly Item[] | undefined {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  const count = (bytes.length - headBytes) / itemBytes
+  if (!Number.isInteger(count) || count < 0 || count > itemsMax || bytes.readUInt32LE() !== cart)
+    return undefined
+  const items: Item[] = []
+  for (let at = headBytes; at < bytes.length; at += itemBytes) {
+    const item = {
+      order: bytes.readUInt32LE(at),
+      client: bytes.readUInt32LE(at + 4),
+      number: bytes.readUInt32LE(at + 8),
+    }
+    const last = items.at(-1)
+    if (last !== undefined && compareItems(last, item) >= 0) return undefined
+    items.push(item)
+  }
+  return items
+}
+
+// The session store of a web application (Dynamo 6): the last write wins, and a session that is not renewed expires.
+
+const sessionParameters = {
+  writes: decimal(0.3, 0, 1, 'share of the clicks that change the session, and renew it'),
+  ttl: integer(1_800_000, 1, limits.reapAfterMsMax, 'milliseconds after which a session expires'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a session'),
+  keys: choice('zipf', popularities, 'how active users are'),
+  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+}
+
+export const session = workloadKind(
+  'session',
+  'sessions of web users: the last write wins, and they expire',
+  sessionParameters,
+  ({ random, keys: users }, { writes, ttl, size, keys, exponent }) => {
+    const values = new Values(random)
+    const nameOf = keyNames('session', users)
+    const user = popularityDraw(keys, random, users, exponent)
+    return {
+      marks: true,
+      bucket: { conflicts: 'last-write-wins' },
+      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      draw() {
+        const key = nameOf(user())
+        return random() < writes ? { type: 'put', key, value: values.next(size), ttl } : { type: 'get', key }
+      },
+    }
+  },
+)
+
+// A catalogue of products (Dynamo 6): read from one replica, written to all. Now and then all entries are written anew, beside the
+// reads.
+
+const catalogueParameters = {
+  refreshes: integer(1, 0, 1000, 'how often all entries are written anew, evenly spread over the run'),
+  writes: decimal(0.5, 0.001, 1, 'share of writes during a refresh'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of an entry'),
+  keys: choice('scrambled-zipf', popularities, 'how popular products are'),
+  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+}
+
+export const catalogue = workloadKind(
+  'catalogue',
+  'products: r = 1 and w = n, read only, but for a refresh of all entries',
+  catalogueParameters,
+  ({ random, keys: products, client, clients }, { refreshes, writes, size, keys, exponent }) => {
+    const values = new Values(random)
+    const nameOf = keyNames('product', products)
+    const product = popularityDraw(keys, random, products, exponent)
+    let begun = 0
+    /** Each client writes its share of the entries, from this one on. */
+    let next = products
+    return {
+      marks: true,
+      bucket: { conflicts: 'last-write-wins', n: 3, r: 1, w: 3 },
+      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      draw({ elapsedMs, durationMs }) {
+        if (begun < refreshes && elapsedMs * refreshes >= (begun + 0.5) * durationMs) {
+          begun++
+          next = client
+        }
+        if (next >= products || random() >= writes) return { type: 'get', key: nameOf(product()) }
+        const key = nameOf(next)
+        next += clients
+        return { type: 'put', key, value: values.next(size) }
+      },
+    }
+  },
+)
+
+// Robots that come in groups of two or more, beside users who come alone. Smaller groups come more often, so that reads see two
+// versions more often than three, as in section 6.3 of the Dynamo paper.
+
+/** Draws the size of the group that comes now; 0: a user comes. `share`: of robots among all that come. */
+function robotGroups(random: Random, share: number, largest: number): Draw {
+  const weights = Array.from({ length: largest + 1 }, (_, size) => (size < 2 ? 0 : size ** -2))
+  const sum = weights.reduce((total, weight) => total + weight, 0)
+  const meanSize = weights.reduce((total, weight, size) => total + weight * size, 0) / sum
+  const size = discrete(random, weights)
+  const chance = share / (meanSize - share * (meanSize - 1))
+  return () => (random() < chance ? size() : 0)
+}

@@ -1,0 +1,132 @@
+// Figure 4: mean and 99.9th percentile of reads and writes while the load rises and falls as over a day, which takes a minute or two here.
+
+import type { Point } from '../../../monitor/charts/plot.js'
+import { runLoad } from '../../load/load.js'
+import type { OnRow } from '../../load/options.js'
+import type { LoadReport } from '../../load/scale.js'
+import type { WorkloadKind } from '../../load/workload.js'
+import {
+  drawable,
+  type Finding,
+  gets,
+  judged,
+  type Lesson,
+  medianOf,
+  puts,
+  rounded,
+  type Second,
+  typicalMean,
+  type Window,
+  windowRequests,
+  windowsOf,
+  withCluster,
+} from '../lesson.js'
+
+/** Of reads, and of writes. At night there are an eighth as many. */
+const peakPerSecond = 2_000
+const troughPerSecond = peakPerSecond / 8
+const keys = 5_000
+
+interface Day {
+  readonly report: LoadReport
+  /** At night a second has too few requests for its slowest thousandth. */
+  readonly windows: readonly Window[]
+}
+
+export const figure4: Lesson = {
+  id: 'fig-4',
+  section: '6.1',
+  title: 'Latencies during a day',
+  question: 'How much slower than the mean is the slowest thousandth of requests?',
+  method: 'measured on this machine',
+  seconds: { quick: 25, whole: 110 },
+  run: (laboratory) =>
+    withCluster(laboratory, async (target) => {
+      const { isQuick, seed, signal } = laboratory
+      const seconds = isQuick ? 20 : 96
+      const rate = { type: 'sine', low: troughPerSecond, high: peakPerSecond } as const
+      const shared = { target, arrivals: { rate }, seconds, warmUpSeconds: 2, keys, seed, signal }
+      // Together: reads and writes share the nodes.
+      const measure = async (workload: WorkloadKind): Promise<Day> => {
+        const all: Second[] = []
+        const onRow: OnRow = (row, latencies) => {
+          if (row.second >= 0) all.push({ row, latencies })
+        }
+        const report = await runLoad({ ...shared, workload, onRow })
+        return { report, windows: windowsOf(all) }
+      }
+      const [reads, writes] = await Promise.all([measure(gets), measure(puts)])
+      return judged(findingOf(reads, writes, seconds), [reads.report, writes.report])
+    }),
+}
+
+/** As the generator offers it: of reads or writes, a second. */
+function loadAt(hour: number): number {
+  const day = (1 - Math.cos((2 * Math.PI * hour) / 24)) / 2
+  return troughPerSecond + (peakPerSecond - troughPerSecond) * day
+}
+
+function findingOf(reads: Day, writes: Day, seconds: number): Finding {
+  const typical = ({ report, windows }: Day) => ({
+    mean: typicalMean(report),
+    p999: medianOf(windows.map(({ p999 }) => p999)),
+  })
+  const [get, put] = [typical(reads), typical(writes)]
+  const hour = (second: number) => ((second + 0.5) * 24) / seconds
+  const line = (name: string, colour: number, points: readonly Point[]) => ({
+    name,
+    as: 'line' as const,
+    colour,
+    points: drawable(points.map(([second, ms]) => [hour(second), ms])),
+  })
+  const slowest = ({ windows }: Day) => windows.map(({ second, p999 }) => [second, p999] as const)
+  const means = ({ report }: Day) =>
+    report.rows.flatMap(({ second, latencies: { count, mean } }) =>
+      count > 0 ? [[second, mean] as const] : [],
+    )
+  const holds = put.mean > get.mean && put.p999 > 4 * put.mean
+  return {
+    compared: [
+      { name: 'p99.9 of writes', unit: 'ms', paper: 200, ours: put.p999 },
+      { name: 'p99.9 of reads', unit: 'ms', paper: 200, ours: get.p999 },
+      { name: 'p99.9 of writes over their mean', unit: 'times', paper: 10, ours: put.p999 / put.mean },
+      {
+        name: 'mean of writes over mean of reads',
+        unit: 'times',
+        paper: undefined,
+        ours: put.mean / get.mean,
+      },
+    ],
+    plots: [
+      {
+        type: 'series',
+        title: 'Latencies of reads and writes during a day',
+        x: { title: 'time of day (hours)', min: 0, max: 24 },
+        y: { title: 'latency (ms)', scale: 'log' },
+        right: { title: 'requests a second', min: 0 },
+        series: [
+          line('writes, p99.9', 2, slowest(writes)),
+          line('reads, p99.9', 1, slowest(reads)),
+          line('writes, mean', 2, means(writes)),
+          line('reads, mean', 1, means(reads)),
+          {
+            name: 'load',
+            as: 'line',
+            colour: 6,
+            isRight: true,
+            isReference: true,
+            points: writes.report.rows.map(({ second }) => [hour(second), 2 * loadAt(hour(second))]),
+          },
+        ],
+      },
+    ],
+    settings: {
+      'requests a second': `${2 * troughPerSecond} to ${2 * peakPerSecond}, half of them reads`,
+      'a day takes': `${seconds} s`,
+      '(n, r, w)': '(3, 2, 2), one copy on disk before the answer',
+      'p99.9': `of at least ${windowRequests.toLocaleString('en')} requests at a time`,
+    },
+    holds,
+    verdict: `The slowest thousandth of writes takes ${rounded(put.p999 / put.mean)} times as long as the mean. In the mean a write takes ${rounded(put.mean)} ms, and a read ${rounded(get.mean)} ms.`,
+  }
+}

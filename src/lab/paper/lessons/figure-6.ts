@@ -1,0 +1,138 @@
+// Figure 6: how many nodes are out of balance in each half hour of a day. Requests are drawn, and the ring's own code says which nodes
+// serve them.
+//
+// At night few keys are popular, and each falls on three nodes; by day many keys are, and even each other out. So the number of popular
+// keys grows with the load here. Requests by Zipf's law over fixed keys would show no such curve: one key has 8 % of them at any hour.
+
+import { type Random, seededRandom } from '../../../base/random.js'
+import type { NodeId } from '../../../base/units.js'
+import { amount, type Finding, type Lesson, meanOf, pause } from '../lesson.js'
+import { outOfBalance, type Partitioning, partitioning, requestLoads } from '../strategies.js'
+
+const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
+const copies = 3
+const windows = 48
+/** In a window, when most users are awake. At night there are an eighth as many. */
+const requestsAtPeak = 64_000
+const requestsOfKey = 8
+/** The paper's nodes had random tokens then. It does not say how many. */
+const tokens = 48
+const partitions = 960
+
+export const figure6: Lesson = {
+  id: 'fig-6',
+  section: '6.2',
+  title: 'Nodes out of balance during a day',
+  question: 'Is the load less even when there is little of it?',
+  method: 'computed',
+  seconds: { quick: 3, whole: 20 },
+  run: async ({ seed, isQuick, signal }) => {
+    const days = isQuick ? 5 : 40
+    const random = seededRandom(seed, 6)
+    const placed = Array.from({ length: days }, () => ({
+      paper: remembered(partitioning(1, { nodes, copies, tokens, random })),
+      ours: remembered(partitioning(3, { nodes, copies, partitions, random })),
+    }))
+    const all: HalfHour[] = []
+    for (let window = 0; window < windows; window++) {
+      await pause(signal)
+      const load = loadAt((window + 0.5) / windows)
+      const requests = Math.round(requestsAtPeak * load)
+      const shares = (kind: 'paper' | 'ours') =>
+        100 * meanOf(placed.map((day) => shareOut(day[kind], requests, random)))
+      const hour = (24 * (window + 0.5)) / windows
+      all.push({ hour, load, paper: shares('paper'), ours: shares('ours') })
+    }
+    return findingOf(all, days)
+  },
+}
+
+/** Walks the ring once for each range, not in each half hour. */
+function remembered(placed: Partitioning): Partitioning {
+  const lists: (readonly NodeId[])[] = []
+  return {
+    ...placed,
+    preferenceList: (range) => {
+      lists[range] ??= placed.preferenceList(range, copies)
+      return lists[range]
+    },
+  }
+}
+
+/** Of the peak: an eighth at night. */
+function loadAt(day: number): number {
+  return 1 / 8 + (7 / 8) * ((1 - Math.cos(2 * Math.PI * day)) / 2)
+}
+
+function shareOut(placed: Partitioning, requests: number, random: Random): number {
+  const popular = Array.from({ length: requests / requestsOfKey }, () => Math.floor(random() * 2 ** 32))
+  const next = () => popular[Math.floor(random() * popular.length)] as number
+  return outOfBalance(requestLoads(placed, copies, requests, next))
+}
+
+interface HalfHour {
+  readonly hour: number
+  readonly load: number
+  readonly paper: number
+  readonly ours: number
+}
+
+function findingOf(all: readonly HalfHour[], days: number): Finding {
+  const byLoad = [...all].sort((a, b) => a.load - b.load)
+  const quiet = byLoad.slice(0, 8)
+  const busy = byLoad.slice(-8)
+  const mean = (some: readonly HalfHour[], kind: 'paper' | 'ours') => meanOf(some.map((each) => each[kind]))
+  const [night, day] = [mean(quiet, 'paper'), mean(busy, 'paper')]
+  const [oursAtNight, oursByDay] = [mean(quiet, 'ours'), mean(busy, 'ours')]
+  const holds = night > day && oursAtNight > oursByDay
+  return {
+    compared: [
+      { name: 'out of balance at low load, random tokens', unit: '%', paper: 20, ours: night },
+      { name: 'out of balance at high load, random tokens', unit: '%', paper: 10, ours: day },
+      { name: 'at low load, equal partitions', unit: '%', paper: undefined, ours: oursAtNight },
+      { name: 'at high load, equal partitions', unit: '%', paper: undefined, ours: oursByDay },
+    ],
+    plots: [
+      {
+        type: 'series',
+        title: 'Nodes out of balance in each half hour of a day',
+        x: { title: 'time of day (hours)', min: 0, max: 24 },
+        y: { title: 'out of balance (%)' },
+        right: { title: 'load (%)', min: 0, max: 100 },
+        series: [
+          {
+            name: 'random tokens',
+            as: 'line',
+            colour: 2,
+            points: all.map((each) => [each.hour, each.paper]),
+          },
+          {
+            name: 'equal partitions',
+            as: 'line',
+            colour: 1,
+            points: all.map((each) => [each.hour, each.ours]),
+          },
+          {
+            name: 'load',
+            as: 'line',
+            colour: 6,
+            isRight: true,
+            isReference: true,
+            points: all.map((each) => [each.hour, 100 * each.load]),
+          },
+        ],
+      },
+    ],
+    settings: {
+      nodes: nodes.length,
+      copies,
+      'requests in half an hour at the peak': requestsAtPeak,
+      'requests a popular key': requestsOfKey,
+      'random tokens a node': tokens,
+      'equal partitions': partitions,
+      days,
+    },
+    holds,
+    verdict: `When load is high, ${amount(day, '%')} of the nodes are out of balance with random tokens, and ${amount(oursByDay, '%')} with the equal partitions of this system. When it is low, ${amount(night, '%')} and ${amount(oursAtNight, '%')} are.`,
+  }
+}

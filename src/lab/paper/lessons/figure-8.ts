@@ -1,0 +1,118 @@
+// Figure 8: how evenly the three strategies of partitioning spread load, for the memory that each node needs to know the ring. Computed
+// from the shares that nodes hold, by the code that clusters run (the third strategy) and its two predecessors.
+
+import { seededRandom } from '../../../base/random.js'
+import { type Finding, type Lesson, meanOf, pause } from '../lesson.js'
+import { efficiency, ownership, partitioning, type Strategy } from '../strategies.js'
+
+const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
+const copies = 3
+
+/** Tokens a node, and the rings over which the mean is taken: a few tokens differ more from ring to ring. */
+const randomTokens = [
+  { tokens: 8, rings: 60 },
+  { tokens: 32, rings: 30 },
+  { tokens: 64, rings: 20 },
+  { tokens: 128, rings: 10 },
+  { tokens: 256, rings: 6 },
+  { tokens: 512, rings: 4 },
+] as const
+const equalPartitions = [64, 128, 256, 480, 512, 960, 1024, 2048, 4096] as const
+
+interface Measured {
+  /** T for random tokens, Q for equal partitions. */
+  readonly size: number
+  readonly bytes: number
+  readonly efficiency: number
+}
+
+export const figure8: Lesson = {
+  id: 'fig-8',
+  section: '6.2',
+  title: 'Three ways to place partitions',
+  question: 'Which strategy spreads load most evenly?',
+  method: 'computed',
+  seconds: { quick: 4, whole: 20 },
+  run: async ({ seed, isQuick, signal }) => {
+    const scale = isQuick ? 1 : 5
+    const byTokens = async (strategy: Strategy) => {
+      const found: Measured[] = []
+      for (const { tokens, rings } of randomTokens) {
+        // Partitions far smaller than the ranges between tokens.
+        const partitions = Math.min(65_536, Math.max(4096, tokens * nodes.length * 8))
+        const count = strategy === 1 ? rings * scale : Math.ceil((rings * scale) / 4)
+        const reached: number[] = []
+        let bytes = 0
+        for (let ring = 0; ring < count; ring++) {
+          await pause(signal)
+          const random = seededRandom(seed + ring, strategy)
+          const drawn = partitioning(strategy, { nodes, copies, tokens, partitions, random })
+          reached.push(efficiency(ownership(drawn, copies)))
+          bytes = drawn.metadataBytes
+        }
+        found.push({ size: tokens, bytes, efficiency: meanOf(reached) })
+      }
+      return found
+    }
+    const equal = equalPartitions.map((partitions): Measured => {
+      const one = partitioning(3, { nodes, copies, partitions, random: seededRandom(seed) })
+      return { size: partitions, bytes: one.metadataBytes, efficiency: efficiency(ownership(one, copies)) }
+    })
+    return findingOf(await byTokens(1), await byTokens(2), equal)
+  },
+}
+
+function findingOf(
+  first: readonly Measured[],
+  second: readonly Measured[],
+  third: readonly Measured[],
+): Finding {
+  const sizeOf = (some: readonly Measured[], size: number) =>
+    some.find((one) => one.size === size) as Measured
+  const [one, two] = [sizeOf(first, 128), sizeOf(second, 128)]
+  const three = sizeOf(third, 960)
+  const holds = three.efficiency > one.efficiency && three.efficiency > two.efficiency
+  const points = (some: readonly Measured[]) => some.map((each) => [each.bytes, each.efficiency] as const)
+  return {
+    compared: [
+      { name: '1: random tokens, 128 a node', unit: 'ratio', paper: undefined, ours: one.efficiency },
+      {
+        name: '2: equal partitions, 128 random tokens a node',
+        unit: 'ratio',
+        paper: [0.84, 0.88],
+        ours: two.efficiency,
+      },
+      { name: '3: equal partitions, as many a node', unit: 'ratio', paper: 1, ours: three.efficiency },
+    ],
+    plots: [
+      {
+        type: 'series',
+        title: 'Efficiency of load balancing by the size of the ring',
+        x: { title: 'size of the ring on each node (bytes)', scale: 'log', min: 100, max: 100_000 },
+        y: { title: 'mean load / load of the hottest node', min: 0.6, max: 1 },
+        series: [
+          { name: '1: random tokens', as: 'line', colour: 2, points: points(first) },
+          { name: '2: equal partitions, random tokens', as: 'line', colour: 3, points: points(second) },
+          { name: '3: equal partitions, as many a node', as: 'line', colour: 1, points: points(third) },
+        ],
+      },
+    ],
+    table: {
+      titles: ['tokens a node', 'strategy 1', 'strategy 2'],
+      rows: first.map(({ size, efficiency: found }, at) => [
+        String(size),
+        found.toFixed(3),
+        (second[at] as Measured).efficiency.toFixed(3),
+      ]),
+    },
+    settings: { nodes: nodes.length, copies },
+    holds,
+    verdict: holds
+      ? `Equal partitions, as many on each node, are the most even: the load of the hottest node is ${percentMore(three)} above the mean; with 128 random tokens it is ${percentMore(one)} above. The ring takes ${three.bytes.toLocaleString('en')} bytes instead of ${one.bytes.toLocaleString('en')}.`
+      : 'In this run, equal partitions were not the most even.',
+  }
+}
+
+function percentMore({ efficiency: found }: Measured): string {
+  return `${Math.round(Math.max(0, 100 / found - 100))} %`
+}

@@ -1,0 +1,193 @@
+// Section 6: what n, r and w cost and give. Latencies are measured on this machine, the share of stale reads is predicted from them
+// (src/lab/tune), and availability is tried in the simulated world.
+
+import type { NodeId } from '../../../base/units.js'
+import type { SimNode } from '../../sim/node.js'
+import { World } from '../../sim/world.js'
+import { type MatrixRow, quorumMatrix } from '../../tune/matrix.js'
+import { amount, type Finding, type Lesson, pause, type Table, troubleIn } from '../lesson.js'
+
+const nodes = 5
+/** As the paper's services. */
+const n = 3
+
+export const quorums: Lesson = {
+  id: 'quorums',
+  section: '6',
+  title: 'n, r and w',
+  question: 'What do the numbers of copies, reads and writes cost, and what do they give?',
+  method: 'measured on this machine',
+  seconds: { quick: 12, whole: 70 },
+  run: async (laboratory) => {
+    const { isQuick, seed, signal } = laboratory
+    const answered = await availabilities({ seed, nodes, n, keys: isQuick ? 20 : 100, signal })
+    const durationMs = isQuick ? 8_000 : 60_000
+    const { rows, cores, puts, gets, failures } = await quorumMatrix({
+      dir: laboratory.directory(),
+      nodes,
+      durationMs,
+      progress: () => signal.throwIfAborted(),
+    })
+    // The disk would take longer than the other replicas, and hide how they differ.
+    const usual = rows.filter((row) => row.n === n && row.dw === 0)
+    const finding = findingOf(usual, answered, cores)
+    const requests = { operations: puts + gets + failures, failed: failures, unsent: 0, check: undefined }
+    return { ...finding, verdict: `${finding.verdict}${troubleIn([requests]).text}` }
+  },
+}
+
+const isStrict = ({ r, w }: MatrixRow) => r + w > n
+
+function findingOf(rows: readonly MatrixRow[], answered: readonly Availability[], cores: number): Finding {
+  const rowOf = (r: number, w: number) => rows.find((row) => row.r === r && row.w === w) as MatrixRow
+  const missed = ({ stale }: MatrixRow) => 100 * (stale[0] ?? 0)
+  const missedByStrict = Math.max(...rows.filter(isStrict).map(missed))
+  const holds = missedByStrict === 0
+  const worst = rows.reduce((most, row) => (missed(row) > missed(most) ? row : most))
+  const worstName = `(${n}, ${worst.r}, ${worst.w})`
+  const tolerated = (kind: 'reads' | 'writes', { r, w }: MatrixRow) =>
+    Math.max(
+      ...answered.filter((one) => one.r === r && one.w === w && one[kind] === 1).map(({ down }) => down),
+    )
+  const names = Array.from({ length: n }, (_, index) => String(index + 1))
+  return {
+    compared: [
+      {
+        name: 'reads that miss the latest write, (3, 2, 2)',
+        unit: '%',
+        paper: undefined,
+        ours: missed(rowOf(2, 2)),
+      },
+      { name: `the most of all settings, ${worstName}`, unit: '%', paper: undefined, ours: missed(worst) },
+      { name: 'p99.9 of writes, (3, 2, 2)', unit: 'ms', paper: undefined, ours: rowOf(2, 2).writes.p999 },
+      {
+        name: 'p99.9 of writes, (3, 1, 3), a read engine',
+        unit: 'ms',
+        paper: undefined,
+        ours: rowOf(1, 3).writes.p999,
+      },
+    ],
+    plots: [
+      {
+        type: 'grid',
+        title: 'Reads that miss a write as soon as it is acknowledged',
+        x: { title: 'w', names },
+        y: { title: 'r', names },
+        cells: rows.map((row) => {
+          const value = missed(row)
+          return { x: row.w - 1, y: row.r - 1, value, text: amount(value, '%') }
+        }),
+        steps: [0.001, 5, 15, 30],
+      },
+    ],
+    table: tableOf(rows, missed, tolerated),
+    settings: {
+      nodes,
+      n,
+      dw: 0,
+      cores,
+      'with r = w = 1': 'reads prefer the first replica, which coordinates the writes',
+      'stale reads': 'predicted from the measured times at which replicas store a write',
+      'nodes down': 'simulated: all reads of older keys, and all writes, were answered',
+    },
+    holds,
+    verdict: holds
+      ? `With r + w > n no read misses an acknowledged write; with ${worstName} ${amount(missed(worst), '%')} do, if they come at once. With w = 1 writes go on when ${tolerated('writes', rowOf(1, 1))} of ${nodes} nodes are down, with w = 2 when ${tolerated('writes', rowOf(2, 2))} are.`
+      : `With r + w > n, up to ${amount(missedByStrict, '%')} of the reads missed an acknowledged write.`,
+  }
+}
+
+function tableOf(
+  rows: readonly MatrixRow[],
+  missed: (row: MatrixRow) => number,
+  tolerated: (kind: 'reads' | 'writes', row: MatrixRow) => number,
+): Table {
+  return {
+    titles: [
+      'r',
+      'w',
+      'read p50, p99.9 (ms)',
+      'write p50, p99.9 (ms)',
+      'stale reads at once, after 1 ms (%)',
+      `of ${nodes} nodes down: reads, writes go on`,
+    ],
+    rows: rows.map((row) => [
+      String(row.r),
+      String(row.w),
+      `${row.reads.p50.toFixed(3)}, ${row.reads.p999.toFixed(2)}`,
+      `${row.writes.p50.toFixed(2)}, ${row.writes.p999.toFixed(1)}`,
+      `${missed(row).toFixed(1)}, ${(100 * (row.stale[3] ?? 0)).toFixed(1)}`,
+      `${tolerated('reads', row)}, ${tolerated('writes', row)}`,
+    ]),
+  }
+}
+
+// Which requests are answered while nodes are down, for each setting of n, r and w: tried in the simulated world, where nodes stay down
+// as long as a measurement needs.
+
+export interface Availability {
+  readonly n: number
+  readonly r: number
+  readonly w: number
+  readonly down: number
+  /** Shares of the requests that were answered, from 0 to 1. Reads are of keys that were written before. */
+  readonly reads: number
+  readonly writes: number
+}
+
+interface AvailabilityOptions {
+  readonly seed: number
+  readonly nodes: number
+  readonly n: number
+  /** Keys that are read and written with each setting. */
+  readonly keys: number
+  /** Aborting it ends the trial with an error. */
+  readonly signal: AbortSignal
+}
+
+/** For every r and w, and for every number of nodes that are down. */
+async function availabilities(options: AvailabilityOptions): Promise<Availability[]> {
+  const { seed, nodes, n, keys, signal } = options
+  const world = new World({ seed, nodes, n, transcript: 'digest' }).start()
+  const found: Availability[] = []
+  const names = Array.from({ length: keys }, (_, index) => `key${index}`)
+  for (const name of names) world.client.put(name, 'first', { n, w: n })
+  world.pass(1_000)
+  for (let down = 0; down < nodes; down++) {
+    if (down > 0) takeDown(world, [down])
+    for (let r = 1; r <= n; r++) {
+      for (let w = 1; w <= n; w++) {
+        await pause(signal)
+        const gets = names.map((name) => world.client.get(name, { n, r }))
+        // Each round has keys of its own: hints of earlier ones do not answer the reads.
+        const puts = names.map((name) => world.client.put(`${name} ${down} ${r} ${w}`, 'next', { n, w }))
+        world.runUntil(() => [...gets, ...puts].every(({ answer }) => answer !== undefined))
+        const share = (
+          some: readonly { readonly answer: { readonly type: string } | undefined }[],
+          type: string,
+        ) => some.filter(({ answer }) => answer?.type === type).length / keys
+        found.push({ n, r, w, down, reads: share(gets, 'get-answered'), writes: share(puts, 'put-answered') })
+      }
+    }
+  }
+  return found
+}
+
+// Stops nodes of the simulated world for good.
+
+/** The supervisor learns that this was intended, so it restarts none. */
+export function takeDown(world: World, nodes: readonly NodeId[]): void {
+  for (const number of nodes) {
+    const node = world.nodes.get(number) as SimNode
+    const { generation } = node
+    node.loseMemory('process')
+    world.tellSupervisor({
+      type: 'node-exited',
+      node: number,
+      generation,
+      reason: 'taken down',
+      failure: false,
+    })
+  }
+  world.pass(5)
+}

@@ -1,0 +1,143 @@
+// Section 6.3: how many versions the reads of shopping carts find. A user writes one thing after the other and sees one version; robots
+// write a cart at once and leave several. Nodes that die leave some too.
+
+import type { LocalCluster } from '../../../client/cluster.js'
+import { runLoad } from '../../load/load.js'
+import type { Versions } from '../../load/measured.js'
+import type { LoadReport } from '../../load/scale.js'
+import { cart } from '../../load/workloads/services.js'
+import {
+  amount,
+  type Finding,
+  type Laboratory,
+  type Lesson,
+  rounded,
+  troubleIn,
+  withCluster,
+} from '../lesson.js'
+
+/** Shares of the operations. The second is the default of the workload `cart`. */
+const robotShares = [0, 0.0003, 0.003, 0.03, 0.3] as const
+const defaultShare = robotShares[1]
+const manyRobots = robotShares[3]
+/** Of the paper's reads, three of so many find several versions. */
+const readsMin = 5_000
+
+export const section63: Lesson = {
+  id: 'section-6.3',
+  section: '6.3',
+  title: 'Divergent versions',
+  question: 'How often does a reader find more than one version, and why?',
+  method: 'measured on this machine',
+  seconds: { quick: 40, whole: 160 },
+  run: (laboratory) =>
+    withCluster(laboratory, async (cluster) => {
+      const byRobots: LoadReport[] = []
+      for (const robots of robotShares) byRobots.push(await measure(laboratory, cluster, robots))
+      let deaths = 0
+      const withFailures = await measure(laboratory, cluster, 0, () => {
+        const { nodes } = cluster.status()
+        // One at a time: two of three copies answer.
+        if (nodes.every(({ state, complete }) => state === 'up' && complete))
+          cluster.faults.kill((deaths++ % nodes.length) + 1)
+      })
+      return findingOf(byRobots, withFailures, deaths)
+    }),
+}
+
+/** `eachSecond` is called during the run, not in its last second: the clean-up after it needs all nodes. */
+async function measure(
+  laboratory: Laboratory,
+  target: LocalCluster,
+  robots: number,
+  eachSecond?: () => void,
+): Promise<LoadReport> {
+  const { isQuick, seed, signal } = laboratory
+  const seconds = isQuick ? 10 : 25
+  const hasEnough = new AbortController()
+  let reads = 0
+  signal.throwIfAborted()
+  return runLoad({
+    target,
+    workload: cart,
+    parameters: { robots },
+    seconds,
+    onRow: ({ second, versions }) => {
+      if (second < 0) return
+      reads += readsOf(versions)
+      if (eachSecond !== undefined && second < seconds - 2) eachSecond()
+      // Not while nodes die: the clean-up needs them.
+      if (isQuick && eachSecond === undefined && reads >= readsMin) hasEnough.abort()
+    },
+    warmUpSeconds: 0.5,
+    keys: 5_000,
+    seed,
+    signal: AbortSignal.any([signal, hasEnough.signal]),
+  })
+}
+
+/** Reads that found the cart. */
+function readsOf({ one, two, more }: Versions): number {
+  return one + two + more
+}
+
+/** Of these, in percent. */
+function several(versions: Versions): number {
+  return (100 * (versions.two + versions.more)) / readsOf(versions)
+}
+
+function told(versions: Versions, percent: number): string {
+  const reads = readsOf(versions)
+  return reads < readsMin
+    ? `too few reads to tell (${reads.toLocaleString('en')})`
+    : `${amount(percent, '%')} of ${reads.toLocaleString('en')}`
+}
+
+function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, deaths: number): Finding {
+  const seen = [...byRobots, withFailures].map(({ versions }) => versions)
+  const seenAt = (share: (typeof robotShares)[number]) => seen[robotShares.indexOf(share)] as Versions
+  const usual = seenAt(defaultShare)
+  const all = readsOf(usual)
+  const single = 100 - several(usual)
+  const [robots, failures] = [several(seenAt(manyRobots)), several(withFailures.versions)]
+  const shares = seen.map(several)
+  const isEnough = seen.every((versions) => readsOf(versions) >= readsMin)
+  const { lost, text } = troubleIn([...byRobots, withFailures])
+  return {
+    compared: [
+      { name: 'reads with one version', unit: '%', paper: 99.94, ours: single },
+      { name: 'with two', unit: '%', paper: undefined, ours: (100 * usual.two) / all },
+      { name: 'with three or more', unit: '%', paper: undefined, ours: (100 * usual.more) / all },
+      { name: 'with several, 3 % of operations by robots', unit: '%', paper: undefined, ours: robots },
+      { name: 'with several, no robots, nodes die', unit: '%', paper: undefined, ours: failures },
+    ],
+    plots: [
+      {
+        type: 'series',
+        title: 'Reads that find several versions, by the share of robots',
+        x: {
+          title: 'operations by robots (%)',
+          scale: 'names',
+          names: [...robotShares.map((share) => rounded(100 * share)), 'nodes die'],
+        },
+        y: { title: 'reads with several versions (%)', scale: 'log', min: 0.001, max: 100 },
+        series: [
+          {
+            name: 'reads that find two or more; without a bar: none',
+            as: 'bars',
+            // A logarithmic axis has no 0.
+            points: shares.flatMap((share, at) => (share > 0 ? [[at, share] as const] : [])),
+          },
+        ],
+      },
+    ],
+    settings: {
+      'default share of robots': `${rounded(100 * defaultShare)} %`,
+      'robots that write one cart at once': 4,
+      'nodes that died': `${deaths}, each when all were up`,
+      'reads at the default share': all,
+    },
+    holds: isEnough && lost === 0 && single >= 99.94 && robots > failures,
+    verdict: `Reads that find one version: ${told(usual, single)}. Reads that find several: ${told(seenAt(manyRobots), robots)} when robots do 3 % of the operations, several at once; ${told(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run).${text}`,
+  }
+}

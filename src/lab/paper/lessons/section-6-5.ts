@@ -1,0 +1,206 @@
+// Section 6.5: requests while a node that has lost everything takes its data from the others, with admission control and without. The
+// rebuilding node and its sources have the same cores as the requests. Two clusters take turns, so that other work on the machine disturbs
+// both.
+
+import { RingspunError } from '../../../base/errors.js'
+import type { Millis, NodeId } from '../../../base/units.js'
+import type { LocalCluster } from '../../../client/cluster.js'
+import { now, setTimeout } from '../../../runtime/threads/clock.js'
+import { runLoad } from '../../load/load.js'
+import type { LoadReport, Row } from '../../load/scale.js'
+import {
+  drawable,
+  type Finding,
+  getsAndPuts,
+  judged,
+  type Laboratory,
+  type Lesson,
+  meanOf,
+  medianOf,
+  p999Of,
+  typicalP999,
+  value,
+  withCluster,
+} from '../lesson.js'
+
+const nodes = 4
+const requestsPerSecond = 1_000
+const keys = 2_000
+const atOnce = 5_000
+const rebuildSecondsMax = 90
+
+interface Rebuild {
+  readonly before: LoadReport
+  /** Its rows begin when the node loses its data, and end when it has them again. */
+  readonly during: LoadReport
+  readonly ms: Millis
+}
+
+export const section65: Lesson = {
+  id: 'section-6.5',
+  section: '6.5',
+  title: 'Admission control',
+  question: 'Do requests notice when a node is rebuilt?',
+  method: 'measured on this machine',
+  seconds: { quick: 35, whole: 170 },
+  run: (laboratory) =>
+    withRebuilds(laboratory, true, (controlled) =>
+      withRebuilds(laboratory, false, async (free) => {
+        const found: Record<'controlled' | 'free', Rebuild[]> = { controlled: [], free: [] }
+        const rounds = laboratory.isQuick ? 1 : 3
+        for (let round = 0; round < rounds; round++) {
+          found.controlled.push(await controlled(round + 1))
+          found.free.push(await free(round + 1))
+        }
+        const { controlled: on, free: off } = found
+        const reports = [...on, ...off].flatMap(({ before, during }) => [before, during])
+        return judged(findingOf(on, off, objectsOf(laboratory)), reports)
+      }),
+    ),
+}
+
+/** Each on three of four nodes. */
+function objectsOf({ isQuick }: Laboratory): number {
+  return isQuick ? 80_000 : 200_000
+}
+
+/** Fills a cluster. The function that `use` gets empties a node, and measures until it has its data again. */
+function withRebuilds<T>(
+  laboratory: Laboratory,
+  yields: boolean,
+  use: (rebuild: (node: NodeId) => Promise<Rebuild>) => Promise<T>,
+): Promise<T> {
+  const fill = async (cluster: LocalCluster) => {
+    const ballast = cluster.bucket('ballast', { conflicts: 'last-write-wins' })
+    for (let first = 0; first < objectsOf(laboratory); first += atOnce) {
+      laboratory.signal.throwIfAborted()
+      await ballast.putMany(Array.from({ length: atOnce }, (_, index) => [`object${first + index}`, value]))
+    }
+    await cluster.admin.flush()
+    return use((node) => rebuild(laboratory, cluster, node))
+  }
+  return withCluster(laboratory, fill, { nodes, dw: 0 }, { yields })
+}
+
+async function rebuild(
+  { isQuick, seed, signal }: Laboratory,
+  target: LocalCluster,
+  node: NodeId,
+): Promise<Rebuild> {
+  signal.throwIfAborted()
+  const shared = { target, workload: getsAndPuts, arrivals: requestsPerSecond, keys, seed }
+  const before = await runLoad({ ...shared, seconds: isQuick ? 5 : 10, warmUpSeconds: 2, signal })
+  const isWhole = new AbortController()
+  let begin = () => {}
+  let secondsDone = 0
+  const hasBegun = new Promise<void>((resolve) => {
+    begin = resolve
+  })
+  const running = runLoad({
+    ...shared,
+    seconds: rebuildSecondsMax,
+    // After the warm-up: the preparation of the run needs all nodes.
+    onRow: ({ second }) => {
+      secondsDone = second + 1
+      begin()
+    },
+    signal: AbortSignal.any([signal, isWhole.signal]),
+  })
+  try {
+    await Promise.race([hasBegun, running])
+    const first = secondsDone
+    const ms = await loseAndWait(target, node, signal)
+    isWhole.abort()
+    const during = await running
+    const rows = during.rows.flatMap((row) =>
+      row.second < first ? [] : [{ ...row, second: row.second - first }],
+    )
+    if (rows.length === 0)
+      throw new RingspunError('load-failed', `no request was measured while node ${node} was rebuilt`)
+    return { before, during: { ...during, rows }, ms }
+  } finally {
+    isWhole.abort()
+    // The cluster is closed next.
+    await running.catch(() => {})
+  }
+}
+
+/** Empties the node. Resolves when it has its data again, with the time that this took. */
+async function loseAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSignal): Promise<Millis> {
+  const statusOf = () => cluster.status().nodes[node - 1]
+  const before = statusOf()?.generation ?? 0
+  const begun = now()
+  await cluster.faults.wipe(node)
+  while (now() < begun + rebuildSecondsMax * 1_000) {
+    signal.throwIfAborted()
+    const status = statusOf()
+    if (status?.state === 'up' && status.generation > before && status.complete) return now() - begun
+    await new Promise((resolve) => setTimeout(resolve, 50))
+  }
+  const reason = `node ${node} did not have its data again ${rebuildSecondsMax} s after it had lost them`
+  throw new RingspunError('recovering', reason, { node })
+}
+
+const rowsOf = (some: readonly Rebuild[], when: 'before' | 'during'): readonly Row[] =>
+  some.flatMap((each) => each[when].rows)
+
+function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], objects: number): Finding {
+  const all = [...controlled, ...free]
+  // Without a rebuild both clusters are alike.
+  const base = typicalP999({ rows: rowsOf(all, 'before') })
+  const ratio = (some: readonly Rebuild[]) => typicalP999({ rows: rowsOf(some, 'during') }) / base
+  const seconds = (some: readonly Rebuild[]) => meanOf(some.map(({ ms }) => ms)) / 1000
+  const [on, off] = [ratio(controlled), ratio(free)]
+  const last = Math.max(...all.map(({ during }) => during.rows.length)) - 1
+  return {
+    compared: [
+      {
+        name: 'p99.9 during the rebuild over that before, controlled',
+        unit: 'times',
+        paper: undefined,
+        ours: on,
+      },
+      { name: 'the same without control', unit: 'times', paper: undefined, ours: off },
+      { name: 'time to rebuild, controlled', unit: 'seconds', paper: undefined, ours: seconds(controlled) },
+      { name: 'time to rebuild without control', unit: 'seconds', paper: undefined, ours: seconds(free) },
+    ],
+    plots: [
+      {
+        type: 'series',
+        title: 'Latency of the slowest thousandth of requests while a node is rebuilt',
+        x: { title: 'time since the node lost its data (s)' },
+        y: { title: 'p99.9 of requests (ms)', scale: 'log' },
+        series: [
+          { name: 'without control', as: 'line', colour: 2, points: bySecond(free) },
+          { name: 'admission control', as: 'line', colour: 1, points: bySecond(controlled) },
+          {
+            name: 'before',
+            as: 'line',
+            colour: 6,
+            isReference: true,
+            points: [0, last].map((at) => [at, base]),
+          },
+        ],
+      },
+    ],
+    settings: {
+      nodes,
+      objects,
+      'requests a second': `${requestsPerSecond}, half of them reads`,
+      rebuilds: controlled.length,
+      'p99.9': 'that of the middle second',
+    },
+    holds: on <= 1.5 && off > on,
+    verdict: `While a node is rebuilt, the slowest thousandth of requests takes ${on.toFixed(1)} times as long as before with admission control, and ${off.toFixed(1)} times without.`,
+  }
+}
+
+/** The middle one of the rebuilds, second by second. */
+function bySecond(some: readonly Rebuild[]): readonly (readonly [number, number])[] {
+  const seconds = new Map<number, number[]>()
+  for (const row of rowsOf(some, 'during'))
+    seconds.set(row.second, [...(seconds.get(row.second) ?? []), p999Of(row)])
+  return drawable(
+    [...seconds].sort(([a], [b]) => a - b).map(([second, values]) => [second, medianOf(values)]),
+  )
+}

@@ -1,0 +1,231 @@
+// The three partitioning strategies of Dynamo 6.2 behind one interface, for comparison. Clusters use the third (core/ring/ring.ts).
+//
+//     1  T random tokens a node; a range ends at a token           |--a-|-b-|------c-----|a|--b--|
+//     2  Q equal partitions, T random tokens a node                |  a  |  c  |  c  |  a  |  b  |
+//        that only place: first tokens from a partition's end          ^b    ^    ^c ^a      ^b
+//     3  Q equal partitions, Q/S a node                            |  a  |  b  |  c  |  a  |  b  |
+//
+// Invariants: the ranges cover the hashes 0 to 2^32 - 1 once; a preference list names every node once.
+
+import { assert } from '../../base/assert.js'
+import type { Random } from '../../base/random.js'
+import type { NodeId } from '../../base/units.js'
+import { placeOwners } from '../../core/ring/placement.js'
+
+export type Strategy = 1 | 2 | 3
+
+export interface Partitioning {
+  readonly name: Strategy
+  readonly nodes: readonly NodeId[]
+  /** Number of ranges, at least 1. */
+  readonly ranges: number
+  /** The range of a hash, 0 <= hash < 2^32. */
+  rangeOf(hash: number): number
+  /** Size of a range as a share of the ring; all sum to 1. */
+  share(range: number): number
+  /** All nodes in order of preference, each once, or the first `most` of them. A new array each time. */
+  preferenceList(range: number, most?: number): readonly NodeId[]
+  /** Bytes of membership metadata on each node: 4 for a token, 2 for a node. */
+  readonly metadataBytes: number
+}
+
+interface PartitioningOptions {
+  readonly nodes: readonly NodeId[]
+  readonly copies: number
+  /** T, the tokens of each node, for strategies 1 and 2. */
+  readonly tokens?: number
+  /** Q, for strategies 2 and 3. */
+  readonly partitions?: number
+  /** Draws the tokens of strategies 1 and 2. */
+  readonly random: Random
+}
+
+const hashes = 0x1_0000_0000
+const tokenBytes = 4
+const nodeBytes = 2
+
+export function partitioning(strategy: Strategy, options: PartitioningOptions): Partitioning {
+  const { nodes, copies, tokens = 0, partitions = 0, random } = options
+  assert(nodes.length >= 1, 'a ring has nodes')
+  assert(strategy === 3 || tokens >= 1, 'random placement has tokens')
+  assert(strategy === 1 || partitions >= 1, 'equal ranges have a number')
+  switch (strategy) {
+    case 1:
+      return byTokens(nodes, drawTokens(nodes, tokens, random))
+    case 2:
+      return placedByTokens(nodes, partitions, drawTokens(nodes, tokens, random))
+    case 3:
+      return byOwners(nodes, placeOwners(partitions, nodes, copies))
+  }
+}
+
+/** Strategy 3 with given owners, for example after a change of members. */
+export function byOwners(nodes: readonly NodeId[], owners: Uint16Array): Partitioning {
+  return {
+    ...equalRanges(owners.length),
+    name: 3,
+    nodes,
+    preferenceList: (range, most) => walk(owners, range, nodes, most),
+    metadataBytes: owners.length * nodeBytes,
+  }
+}
+
+/** Strategy 1: a range ends at its token, inclusive, and begins after the token before. */
+function byTokens(nodes: readonly NodeId[], tokens: Tokens): Partitioning {
+  const { positions, owners } = tokens
+  const ranges = positions.length
+  return {
+    name: 1,
+    nodes,
+    ranges,
+    rangeOf: (hash) => firstToken(tokens, hash),
+    share: (range) => {
+      const before =
+        range === 0 ? (positions[ranges - 1] as number) - hashes : (positions[range - 1] as number)
+      return ((positions[range] as number) - before) / hashes
+    },
+    preferenceList: (range, most) => walk(owners, range, nodes, most),
+    metadataBytes: ranges * (tokenBytes + nodeBytes),
+  }
+}
+
+/** Strategy 2: "the first N unique nodes that are encountered from the end of the partition". */
+function placedByTokens(nodes: readonly NodeId[], partitions: number, tokens: Tokens): Partitioning {
+  return {
+    ...equalRanges(partitions),
+    name: 2,
+    nodes,
+    preferenceList: (range, most) => {
+      const end = Math.ceil(((range + 1) * hashes) / partitions)
+      return walk(tokens.owners, firstToken(tokens, end), nodes, most)
+    },
+    metadataBytes: tokens.owners.length * (tokenBytes + nodeBytes),
+  }
+}
+
+/** As `partitionOf` in core/ring/ring.ts. */
+function equalRanges(partitions: number): Pick<Partitioning, 'ranges' | 'rangeOf' | 'share'> {
+  return {
+    ranges: partitions,
+    rangeOf: (hash) => Math.floor((hash * partitions) / hashes),
+    share: () => 1 / partitions,
+  }
+}
+
+/** Distinct positions in ascending order, 0 <= position < 2^32, and the node of each. */
+interface Tokens {
+  readonly positions: Float64Array
+  readonly owners: Uint16Array
+}
+
+function drawTokens(nodes: readonly NodeId[], each: number, random: Random): Tokens {
+  const taken = new Set<number>()
+  const drawn: { readonly position: number; readonly node: NodeId }[] = []
+  for (const node of nodes) {
+    for (let i = 0; i < each; i++) {
+      let position = Math.floor(random() * hashes)
+      while (taken.has(position)) position = Math.floor(random() * hashes)
+      taken.add(position)
+      drawn.push({ position, node })
+    }
+  }
+  drawn.sort((a, b) => a.position - b.position)
+  return {
+    positions: Float64Array.from(drawn, ({ position }) => position),
+    owners: Uint16Array.from(drawn, ({ node }) => node),
+  }
+}
+
+/** The first token at or clockwise after `position`. */
+function firstToken({ positions }: Tokens, position: number): number {
+  let low = 0
+  let high = positions.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((positions[middle] as number) < position) low = middle + 1
+    else high = middle
+  }
+  return low === positions.length ? 0 : low
+}
+
+/** Clockwise from an index, each node once; nodes without partitions come last. */
+function walk(
+  owners: Uint16Array,
+  from: number,
+  nodes: readonly NodeId[],
+  most = nodes.length,
+): readonly NodeId[] {
+  const seen = new Set<NodeId>()
+  for (let step = 0; step < owners.length && seen.size < Math.min(most, nodes.length); step++) {
+    const at = from + step
+    seen.add(owners[at < owners.length ? at : at - owners.length] as NodeId)
+  }
+  for (const node of nodes) if (seen.size < most) seen.add(node)
+  return [...seen]
+}
+
+// How evenly a partitioning spreads load (Dynamo 6.2, figure 8): "load balancing efficiency is the ratio of the average number
+// of requests served by each node to the maximum number of requests served by the hottest node". Measured by the share of
+// hashes that a node holds, or by given requests.
+//
+// Invariant: every range, and every request, counts once for each of its first `copies` nodes.
+
+/** Load of each node, as a share of the ring or as a number of requests. */
+export type Loads = ReadonlyMap<NodeId, number>
+
+/** The share of the ring that each node holds; all sum to `copies`. */
+export function ownership(partitioning: Partitioning, copies: number): Loads {
+  const loads = noLoad(partitioning.nodes)
+  for (let range = 0; range < partitioning.ranges; range++) {
+    const share = partitioning.share(range)
+    for (const node of partitioning.preferenceList(range, copies)) add(loads, node, share)
+  }
+  return loads
+}
+
+/** Requests that each node serves. `requests` are the hashes of their keys, 0 <= hash < 2^32. */
+export function requestLoads(
+  partitioning: Partitioning,
+  copies: number,
+  requests: number,
+  nextHash: () => number,
+): Loads {
+  const loads = noLoad(partitioning.nodes)
+  const replicas = new Map<number, readonly NodeId[]>()
+  for (let i = 0; i < requests; i++) {
+    const range = partitioning.rangeOf(nextHash())
+    let nodes = replicas.get(range)
+    if (nodes === undefined) {
+      nodes = partitioning.preferenceList(range, copies)
+      replicas.set(range, nodes)
+    }
+    for (const node of nodes) add(loads, node, 1)
+  }
+  return loads
+}
+
+/** Mean over maximum: 1 is perfect, 1 / S is all load on one of S nodes. */
+export function efficiency(loads: Loads): number {
+  return meanOf(loads) / Math.max(...loads.values())
+}
+
+/** Share of the nodes whose load is 15 percent or more off the mean (figure 6: "out of balance"). */
+export function outOfBalance(loads: Loads): number {
+  const mean = meanOf(loads)
+  const off = [...loads.values()].filter((load) => Math.abs(load - mean) >= 0.15 * mean)
+  return off.length / loads.size
+}
+
+export function noLoad(nodes: readonly NodeId[]): Map<NodeId, number> {
+  return new Map(nodes.map((node) => [node, 0]))
+}
+
+export function add(loads: Map<NodeId, number>, node: NodeId, load: number): void {
+  loads.set(node, (loads.get(node) ?? 0) + load)
+}
+
+function meanOf(loads: Loads): number {
+  let sum = 0
+  for (const load of loads.values()) sum += load
+  return sum / loads.size
+}

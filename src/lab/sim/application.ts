@@ -1,0 +1,81 @@
+// An application's own data as a workload: the simulation tries its merge function and bucket settings against faults, and the
+// application checks the final values itself (Dynamo 4.4: the application "is aware of the data schema and can decide on the
+// conflict resolution method").
+
+import type { Random } from '../../base/random.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { liveSiblings } from '../../core/versions/read.js'
+import type { SimOperation } from './plan.js'
+import type { Sessions } from './sessions.js'
+
+/** Values and changes must survive JSON. */
+export interface Application<Value = unknown, Change = unknown> {
+  /** Merges two concurrent values, like the `merge` of a bucket. */
+  merge(a: Value, b: Value): Value
+  /** A change that a client wants to make, drawn from `random` (numbers in [0, 1)). `index` differs for each call. */
+  draw(random: Random, index: number): Change
+  /** The value after the change; `value` is undefined for a key without one. */
+  apply(value: Value | undefined, change: Change): Value
+  /**
+   * Checks the final value of a key. Returns what is wrong, or undefined. The value must contain every `acknowledged` change,
+   * and may contain those in `perhaps`, whose outcome is unknown.
+   */
+  check(
+    value: Value | undefined,
+    acknowledged: readonly Change[],
+    perhaps: readonly Change[],
+  ): string | undefined
+}
+
+interface Changed {
+  readonly key: string
+  readonly change: unknown
+  readonly id: string
+}
+
+/** Runs the operations of style `application`: read, merge, change, write. */
+export class ApplicationWorkload {
+  private readonly application: Application
+  private readonly changes: Changed[] = []
+
+  constructor(application: Application) {
+    this.application = application
+  }
+
+  act(sessions: Sessions, operation: SimOperation, random: Random): void {
+    const { application } = this
+    sessions.read(operation, operation.key, (object, seen) => {
+      const change = application.draw(random, operation.index)
+      const value = application.apply(this.valueOf(object, sessions), change)
+      const write = sessions.write(operation, operation.key, { body: JSON.stringify(value), seen })
+      this.changes.push({ key: write.key, change, id: write.id })
+    })
+  }
+
+  private valueOf(object: StoredObject | undefined, sessions: Sessions): unknown {
+    if (object === undefined) return undefined
+    const values = liveSiblings(object, sessions.world.wall()).map(({ value }) => bodyOf(value))
+    if (values.length < 2) return values[0]
+    return values.reduce((a, b) => this.application.merge(a, b))
+  }
+
+  /** The application's verdict on the final value of a key. */
+  problemWith(sessions: Sessions, key: string, object: StoredObject | undefined): string | undefined {
+    const { oracle } = sessions
+    const acknowledged: unknown[] = []
+    const perhaps: unknown[] = []
+    for (const each of this.changes) {
+      const write = oracle.writes.get(each.id)
+      if (each.key !== key || write === undefined || write.fate === 'refused') continue
+      if (oracle.survives(write)) acknowledged.push(each.change)
+      else perhaps.push(each.change)
+    }
+    return this.application.check(this.valueOf(object, sessions), acknowledged, perhaps)
+  }
+}
+
+/** The value without its id and its padding. */
+function bodyOf(bytes: Uint8Array): unknown {
+  const text = Buffer.from(bytes).toString()
+  return JSON.parse(text.slice(text.indexOf(' ') + 1, text.lastIndexOf(' ')))
+}

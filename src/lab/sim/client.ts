@@ -1,0 +1,269 @@
+// The client of a simulated world. It sends requests to the gateway of its own thread (client-driven coordination) or of a node
+// (server-driven), and keeps the answers. Tests use it directly; runs use it through sessions.ts.
+
+import { isAlive } from '../../actors/active-preference.js'
+import { GatewayRotation } from '../../actors/gateway/rotation.js'
+import { crc32 } from '../../base/crc.js'
+import { bucketPrefix, generationOfPrefix } from '../../base/internal-key.js'
+import { limits } from '../../base/limits.js'
+import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'
+import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
+import type { ClientMessage, Envelope, GatewayMessage } from '../../core/protocol/envelope.js'
+import type { Scan } from '../../core/protocol/pages.js'
+import type { Put } from '../../core/protocol/write.js'
+import { hashOf, type Ring } from '../../core/ring/ring.js'
+import type { Conflicts, Context, StoredObject } from '../../core/versions/object.js'
+import type { Host } from '../../runtime/host.js'
+
+export interface SimRequest {
+  readonly id: RequestId
+  readonly message: GatewayMessage
+  /** The thread of the gateway that handles the request. */
+  readonly via: NodeId
+  answer: ClientMessage | undefined
+  answeredAt: Millis | undefined
+  readonly deadline: Millis
+  /** The process died with the client: there will be no answer. */
+  forgotten: boolean
+  /** Called once, with the answer. */
+  onAnswer: ((answer: ClientMessage) => void) | undefined
+}
+
+export interface SimWrite {
+  readonly conflicts?: Conflicts
+  readonly context?: Context
+  readonly n?: number
+  readonly w?: number
+  readonly dw?: number
+  readonly pw?: number
+  readonly clockEntries?: number
+  readonly level?: Put['level']
+  readonly change?: Put['change']
+  readonly condition?: Put['condition']
+  readonly expires?: Millis
+  readonly keepExpiry?: boolean
+  readonly returnPrevious?: boolean
+  readonly exact?: boolean
+  readonly coordinator?: NodeId
+  /** How the value became bytes (client/values/codec.ts). Default: text. */
+  readonly encoding?: number
+  readonly timeoutMs?: Millis
+  /** Thread of the gateway; 'turn': the next node's. Default: the client's own. */
+  readonly via?: NodeId | 'turn'
+}
+
+export interface SimRead {
+  readonly conflicts?: Conflicts
+  readonly n?: number
+  readonly r?: number
+  readonly pr?: number
+  /** Set for an exact bucket. */
+  readonly w?: number
+  readonly timeoutMs?: Millis
+  readonly via?: NodeId | 'turn'
+}
+
+export class SimClient {
+  private readonly ring: Ring
+  private readonly deliver: (envelope: Envelope) => void
+  private readonly now: () => Millis
+  private readonly open = new Map<RequestId, SimRequest>()
+  private last: RequestId = 0
+  /** The host of the client's thread. It notes which nodes owe an answer. */
+  private host: Host | undefined
+  private wake: () => void = () => {}
+  private readonly gateways = new GatewayRotation()
+  /** Called with what nodes tell without being asked. */
+  told: ((envelope: Envelope) => void) | undefined
+
+  constructor(ring: Ring, deliver: (envelope: Envelope) => void, now: () => Millis) {
+    this.ring = ring
+    this.deliver = deliver
+    this.now = now
+  }
+
+  join(host: Host, wake: () => void): void {
+    this.host = host
+    this.wake = wake
+  }
+
+  /** Sends to an actor on a node. */
+  sendTo(envelope: Envelope): void {
+    this.host?.send(envelope)
+    this.wake()
+  }
+
+  get unanswered(): number {
+    return this.open.size
+  }
+
+  put(key: string, value: string | Uint8Array, options: SimWrite = {}): SimRequest {
+    const internal = internalKey(key)
+    const hash = hashOf(this.ring, internal)
+    const bytes = typeof value === 'string' ? Buffer.from(value) : value
+    const conflicts = options.conflicts ?? 'siblings'
+    const level = options.level ?? 'disk'
+    const message: Put = {
+      type: 'put',
+      key: internal,
+      hash,
+      change: options.change ?? 'value',
+      value: bytes,
+      encoding: options.encoding ?? 1,
+      checksum: crc32(bytes, hash),
+      context: options.context,
+      coordinator: options.coordinator ?? 0,
+      expires: options.expires ?? 0,
+      keepExpiry: options.keepExpiry ?? false,
+      condition: options.condition ?? 'none',
+      returnPrevious: options.returnPrevious ?? false,
+      exact: options.exact ?? false,
+      conflicts,
+      n: options.n ?? this.ring.copies,
+      w: options.w ?? 2,
+      dw: options.dw ?? 0,
+      level,
+      clockEntriesMax: options.clockEntries ?? limits.clockEntriesMax,
+      pw: options.pw ?? 0,
+      fallbackFor: 0,
+    }
+    return this.send(message, options.timeoutMs, options.via)
+  }
+
+  get(key: string, options: SimRead = {}): SimRequest {
+    const internal = internalKey(key)
+    const message = {
+      type: 'get',
+      key: internal,
+      hash: hashOf(this.ring, internal),
+      conflicts: options.conflicts ?? 'siblings',
+      n: options.n ?? this.ring.copies,
+      r: options.r ?? 2,
+      pr: options.pr ?? 0,
+      ...(options.w !== undefined && { w: options.w }),
+    } as const
+    return this.send(message, options.timeoutMs, options.via)
+  }
+
+  /** One page of a listing. */
+  scan(
+    question: Omit<Scan, 'type' | 'n' | 'form'> & Partial<Scan>,
+    timeoutMs?: Millis,
+    via?: NodeId,
+  ): SimRequest {
+    return this.send({ type: 'scan', form: 'objects', n: this.ring.copies, ...question }, timeoutMs, via)
+  }
+
+  /** Counts the live keys with the prefix of a bucket, by the accounts of the nodes. */
+  tally(prefix: string, r: number): SimRequest {
+    const { partitions: count, copies: n } = this.ring
+    const partitions = Array.from({ length: count }, (_, partition) => partition)
+    return this.send({ type: 'tally', prefix, partitions, n, r })
+  }
+
+  /** Compares all replicas of a partition. */
+  audit(partition: number, how: { readonly repairs: boolean; readonly deep: boolean }): SimRequest {
+    return this.send({ type: 'audit', partition, n: this.ring.copies, ...how }, 60_000)
+  }
+
+  send(
+    message: GatewayMessage,
+    timeoutMs: Millis = 5_000,
+    wanted: NodeId | 'turn' = supervisorThread,
+  ): SimRequest {
+    const via = wanted === 'turn' ? this.nextGateway() : wanted
+    const deadline = this.now() + timeoutMs
+    const request: SimRequest = {
+      id: ++this.last,
+      message,
+      via,
+      answer: undefined,
+      answeredAt: undefined,
+      deadline,
+      forgotten: false,
+      onAnswer: undefined,
+    }
+    this.open.set(request.id, request)
+    const envelope: Envelope = {
+      to: singleAddress('gateway', via),
+      from: singleAddress('client', supervisorThread),
+      request: request.id,
+      deadline,
+      message,
+    }
+    if (via === supervisorThread) this.deliver(envelope)
+    else this.sendTo(envelope)
+    return request
+  }
+
+  private nextGateway(): NodeId {
+    const gateway = this.host?.gateway
+    if (gateway === undefined) return supervisorThread
+    return this.gateways.next(gateway, this.now(), (each) => isAlive(gateway, each)) ?? supervisorThread
+  }
+
+  /** The client stops waiting for this request. */
+  giveUp(request: SimRequest): void {
+    if (this.open.delete(request.id)) this.ended(request, false)
+  }
+
+  private ended({ via }: SimRequest, isInTime: boolean): void {
+    if (this.host !== undefined) this.gateways.ended(this.host.gateway, via, isInTime, this.now())
+  }
+
+  answer(envelope: Envelope): void {
+    if (envelope.request === 0) return this.told?.(envelope)
+    const request = this.open.get(envelope.request)
+    if (request === undefined) return
+    this.open.delete(envelope.request)
+    const message = envelope.message as ClientMessage
+    this.ended(request, !('code' in message && message.code === 'deadline'))
+    request.answer = message
+    request.answeredAt = this.now()
+    request.onAnswer?.(request.answer)
+  }
+
+  /** No open request will be answered. */
+  forget(): void {
+    for (const request of this.open.values()) request.forgotten = true
+    this.open.clear()
+  }
+}
+
+/** What keys begin with that are written as in an exact bucket. */
+export const exactPrefix = 'l.exact'
+/** The bucket of all keys. */
+export const simBucket = 'test'
+/** Stands between a key and the generation of its bucket, if that was cleared. So a cleared key and its successor are two keys. */
+const mark = '~'
+
+/** The same key in this generation of the bucket. */
+export function keyIn(generation: number, key: string): string {
+  const end = key.indexOf(mark)
+  const plain = end < 0 ? key : key.slice(0, end)
+  return generation === 0 ? plain : `${plain}${mark}${generation}`
+}
+
+export function generationOf(key: string): number {
+  const end = key.indexOf(mark)
+  return end < 0 ? 0 : Number(key.slice(end + mark.length))
+}
+
+export function internalKey(key: string): Key {
+  return (bucketPrefix(simBucket, generationOf(key)) + keyIn(0, key)) as Key
+}
+
+/** The reverse of `internalKey`. */
+export function keyOf(internal: Key): string {
+  const end = internal.indexOf('\0')
+  return keyIn(generationOfPrefix(internal.slice(0, end)), internal.slice(end + 1))
+}
+
+/** The values of an object as texts, without tombstones, sorted. */
+export function textsOf(object: StoredObject | undefined): string[] {
+  if (object === undefined) return []
+  return object.siblings
+    .filter((sibling) => !sibling.deleted)
+    .map((sibling) => Buffer.from(sibling.value).toString())
+    .sort()
+}

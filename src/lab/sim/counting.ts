@@ -1,0 +1,199 @@
+// Operations on counters and sets (core/crdt/operation.ts) as a workload. Some additions have a name, and are tried again when their outcome
+// is unknown. At the end each counter must hold what was acknowledged, and no more than was asked for; each set the members that were
+// added and not removed.
+//
+// A count, not a history: the oracle knows which acknowledged writes the faults of the run may have destroyed.
+
+import { errorTable } from '../../base/errors.js'
+import { type Random, randomBelow } from '../../base/random.js'
+import { decodeResult, encodeOperation, type Operation, operation } from '../../core/crdt/operation.js'
+import { namesOf, numberOfCounter } from '../../core/crdt/read.js'
+import type { ClientMessage } from '../../core/protocol/envelope.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { liveSiblings } from '../../core/versions/read.js'
+import type { Checks } from './checks.js'
+import { keyIn, simBucket } from './client.js'
+import type { Nemesis } from './nemesis.js'
+import type { Fate, SimWritten } from './oracle.js'
+import type { ExactPlan, SimOperation } from './plan.js'
+import type { Sessions } from './sessions.js'
+
+/** One change, however often it was tried. */
+interface Change {
+  readonly key: string
+  /** Of a counter; 0 for a member. */
+  readonly amount: number
+  readonly member: string
+  readonly isRemoval: boolean
+  readonly tries: SimWritten[]
+}
+
+/** What the names of counters in the exact bucket begin with. */
+const exactName = 't.exact'
+const triesMax = 4
+const nothing: ReadonlySet<string> = new Set()
+
+export class Counting {
+  readonly keys = new Set<string>()
+  private readonly sessions: Sessions
+  private readonly checks: Checks
+  private readonly nemesis: Nemesis
+  private readonly changes: Change[] = []
+  /** Numbers that additions were answered with, by key, while all nodes agreed. */
+  private readonly numbers = new Map<string, Set<bigint>>()
+
+  private readonly exact: ExactPlan | undefined
+
+  constructor(sessions: Sessions, checks: Checks, nemesis: Nemesis, exact: ExactPlan | undefined) {
+    this.exact = exact
+    this.sessions = sessions
+    this.checks = checks
+    this.nemesis = nemesis
+  }
+
+  act(asked: SimOperation, random: Random): void {
+    const { world } = this.sessions
+    if (this.exact !== undefined && random() < 0.7) return this.addExactly(asked, random, this.exact)
+    const name = `t.${random() < 0.7 ? 'count' : 'set'}${randomBelow(random, 2)}`
+    const key = keyIn(world.generations.of(simBucket), name)
+    this.keys.add(key)
+    if (name.startsWith('t.set')) return this.changeSet(asked, key)
+    const amount = 1 + randomBelow(random, 5)
+    const id = random() < 0.5 ? `o${asked.index}` : ''
+    const wanted = operation('add', [], { amount: BigInt(amount), id })
+    const change = { key, amount, member: '', isRemoval: false, tries: [] }
+    this.send(asked, change, wanted, id === '' ? 1 : triesMax)
+  }
+
+  private addExactly(asked: SimOperation, random: Random, { w, level }: ExactPlan): void {
+    const { world } = this.sessions
+    const key = keyIn(world.generations.of(simBucket), `${exactName}${randomBelow(random, 2)}`)
+    this.keys.add(key)
+    const amount = 1 + randomBelow(random, 5)
+    const change = { key, amount, member: '', isRemoval: false, tries: [] }
+    const wanted = operation('add', [], { amount: BigInt(amount) })
+    this.send({ ...asked, w, dw: w, level, isStrict: true }, change, wanted, 1)
+  }
+
+  /** Adds a member that no other operation uses, and mostly removes it again. */
+  private changeSet(asked: SimOperation, key: string): void {
+    const member = `m${asked.index}`
+    const change = { key, amount: 0, member, isRemoval: false, tries: [] }
+    this.send(asked, change, operation('add-members', [Buffer.from(member)]), triesMax, () => {
+      if (asked.index % 3 === 0) return
+      const removal = { ...change, isRemoval: true, tries: [] }
+      this.send(asked, removal, operation('delete-members', [Buffer.from(member)]), 1)
+    })
+  }
+
+  private send(
+    asked: SimOperation,
+    change: Change,
+    wanted: Operation,
+    triesLeft: number,
+    done: () => void = () => {},
+  ): void {
+    const { sessions, checks, nemesis } = this
+    const { world } = sessions
+    const { key } = change
+    if (change.tries.length === 0) this.changes.push(change)
+    const { w, dw, level, isStrict, timeoutMs, via } = asked
+    const written = { ...unwritten, key, w, dw, level, isStrict, at: world.now() }
+    change.tries.push(written)
+    const conflicts = 'last-write-wins'
+    const isExact = key.startsWith(exactName)
+    const options = {
+      exact: isExact,
+      conflicts,
+      change: 'operation',
+      w,
+      dw,
+      level,
+      pw: isStrict ? w : 0,
+      timeoutMs,
+      via,
+    } as const
+    const wasCalm = nemesis.isCalm
+    const request = world.client.put(key, encodeOperation(wanted), options)
+    sessions.open.set(request, asked)
+    request.onAnswer = (answer) => {
+      sessions.open.delete(request)
+      checks.checkAnswer(request, answer, via)
+      written.answeredAt = world.now()
+      written.fate = fateOf(answer)
+      sessions.outcomes[written.fate === 'open' ? 'unknown' : written.fate]++
+      if (written.fate === 'ok') {
+        if (isExact || (wasCalm && nemesis.isCalm && change.amount > 0))
+          this.checkNumber(key, answer, isExact ? change.amount : 1)
+        done()
+      } else if (triesLeft > 1) {
+        world.schedule(50, () => this.send(asked, change, wanted, triesLeft - 1, done))
+      }
+    }
+  }
+
+  /**
+   * Two additions never get the same number while one node decides. In an exact bucket each addition has all numbers up to its own for
+   * itself.
+   */
+  private checkNumber(key: string, answer: ClientMessage, amount: number): void {
+    if (answer.type !== 'put-answered' || answer.result === undefined) return
+    const { count } = decodeResult(answer.result)
+    const known = this.numbers.get(key) ?? new Set()
+    this.numbers.set(key, known)
+    for (let number = count; number > count - BigInt(amount); number--) {
+      if (known.has(number)) this.checks.fail('a count is wrong', `${key}: two additions have got ${number}`)
+      known.add(number)
+    }
+  }
+
+  /** Compares the final value of a key with all changes. */
+  compare(key: string, object: StoredObject | undefined): void {
+    const { sessions, checks } = this
+    if (sessions.oracle.isCleared(key)) return
+    const [live] = object === undefined ? [] : liveSiblings(object, sessions.world.wall())
+    const changes = this.changes.filter((change) => change.key === key)
+    const isCertain = ({ tries }: Change) => tries.some((written) => sessions.oracle.survives(written))
+    const mayBe = ({ tries }: Change) => tries.some(({ fate }) => fate !== 'refused')
+    if (!key.startsWith('t.set')) {
+      const sum = (these: readonly Change[]) => these.reduce((total, { amount }) => total + amount, 0)
+      const found = live === undefined ? 0 : Number(numberOfCounter(live.value))
+      const [least, most] = [sum(changes.filter(isCertain)), sum(changes.filter(mayBe))]
+      if (found >= least && found <= most) return
+      return checks.fail('a count is wrong', `${key} is ${found}, and must be from ${least} to ${most}`)
+    }
+    const members = new Set(live === undefined ? [] : namesOf(live.value))
+    for (const change of changes) {
+      const { member, isRemoval } = change
+      const removals = changes.filter((each) => each.isRemoval && each.member === member)
+      if (!isRemoval && isCertain(change) && !removals.some(mayBe) && !members.has(member))
+        checks.fail('a count is wrong', `${key} lacks ${member}`)
+    }
+    for (const member of members) {
+      const added = changes.filter((each) => !each.isRemoval && each.member === member)
+      if (!added.some(mayBe)) checks.fail('a count is wrong', `${key} has ${member} from nowhere`)
+    }
+  }
+}
+
+const unwritten: SimWritten = {
+  id: '',
+  key: '',
+  isDelete: false,
+  isFirst: false,
+  history: nothing,
+  covered: nothing,
+  w: 0,
+  dw: 0,
+  level: 'disk',
+  isStrict: false,
+  expires: 0,
+  at: 0,
+  answeredAt: 0,
+  fate: 'open',
+}
+
+function fateOf(answer: ClientMessage): Fate {
+  if (answer.type !== 'put-failed') return 'ok'
+  return errorTable[answer.code]?.outcome === 'refused' ? 'refused' : 'unknown'
+}

@@ -1,0 +1,57 @@
+// The table of deciders, as a thread of a simulated world sees it. On real threads all others go on between any two looks at shared
+// memory, and a simulated turn runs as a whole. So at a look another node may take the word here, or the thread may stand still while the
+// others go on, and may die there.
+
+import type { Deciders, DeciderWord, SettledTerm } from '../../actors/deciders.js'
+import { deciderWord, stampIn } from '../../actors/deciders.js'
+import type { Millis, NodeId, Partition } from '../../base/units.js'
+import type { Stamp } from '../../core/versions/object.js'
+
+/** What happens at a look: another node takes the word, or the thread stands still for `ms`. */
+export type Interruption =
+  | { readonly kind: 'word-taken'; readonly by: NodeId }
+  | { readonly kind: 'thread-stalled'; readonly ms: Millis }
+
+export class InterruptedDeciders implements Deciders {
+  private readonly table: Deciders
+  private readonly draw: () => Interruption | undefined
+  private readonly stall: (ms: Millis) => void
+
+  constructor(table: Deciders, draw: () => Interruption | undefined, stall: (ms: Millis) => void) {
+    this.table = table
+    this.draw = draw
+    this.stall = stall
+  }
+
+  read(partition: Partition): DeciderWord {
+    this.interrupt(partition)
+    return this.table.read(partition)
+  }
+
+  replace(partition: Partition, seen: DeciderWord, next: DeciderWord): boolean {
+    this.interrupt(partition)
+    const isReplaced = this.table.replace(partition, seen, next)
+    this.interrupt(partition)
+    return isReplaced
+  }
+
+  publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void {
+    this.table.publishTerm(partition, since, strayUntil)
+  }
+
+  publishSettled(partition: Partition, word: DeciderWord): void {
+    this.table.publishSettled(partition, word)
+  }
+
+  settledAt(partition: Partition, word: DeciderWord): SettledTerm | undefined {
+    return this.table.settledAt(partition, word)
+  }
+
+  private interrupt(partition: Partition): void {
+    const what = this.draw()
+    if (what === undefined) return
+    if (what.kind === 'thread-stalled') return this.stall(what.ms)
+    const word = this.table.read(partition)
+    this.table.replace(partition, word, deciderWord(stampIn(word) + 1, what.by))
+  }
+}

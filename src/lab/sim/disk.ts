@@ -1,0 +1,163 @@
+// The disk of a simulated node, with faults: slow, stalled, full, failing (no writes until the store is opened again), or
+// returning errors and flipped bits. There is one for each life of a node, over a store that survives; faults belong to the
+// node and outlast its lives.
+//
+// A new disk fault is a field of `DiskFaults`, its effect here, and its case in `Nemesis.onDisk`.
+
+import { RingspunError } from '../../base/errors.js'
+import { type Random, randomBelow } from '../../base/random.js'
+import type { Millis } from '../../base/units.js'
+import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../../storage/store.js'
+
+/** The instant at which each fault ends; 0 for none. */
+export interface DiskFaults {
+  slowUntil: Millis
+  slowMs: Millis
+  stalledUntil: Millis
+  failingUntil: Millis
+  fullUntil: Millis
+  rottenUntil: Millis
+}
+
+export function noDiskFaults(): DiskFaults {
+  return { slowUntil: 0, slowMs: 0, stalledUntil: 0, failingUntil: 0, fullUntil: 0, rottenUntil: 0 }
+}
+
+export interface DiskPorts {
+  readonly random: Random
+  now(): Millis
+  schedule(delay: Millis, run: () => void): void
+  /** True when the node's life has ended: it gets no more answers. */
+  isOver(): boolean
+  /** The longest commit of a healthy disk. */
+  readonly commitMsMax: Millis
+  /** How long each page of objects takes throughout the run, as in a very large store or on a slow machine. */
+  readonly pageMs?: Millis | undefined
+}
+
+/** Only rows of objects rot: a hint has no second copy to repair it from. */
+const objectRows = 'o'
+const rotChance = 0.5
+
+export class FaultyDisk implements Store {
+  private readonly inner: Store
+  private readonly faults: DiskFaults
+  private readonly ports: DiskPorts
+  private failed: string | undefined
+  /** When the last pending commit takes effect. Commits stay in order. */
+  private busyUntil: Millis = 0
+
+  constructor(inner: Store, faults: DiskFaults, ports: DiskPorts) {
+    this.inner = inner
+    this.faults = faults
+    this.ports = ports
+  }
+
+  commit(writes: readonly Write[], level: CommitLevel, done: Done): void {
+    this.change(done, (at, answer) => this.inner.commit(writes, at === 'failing' ? 'os' : level, answer))
+  }
+
+  private change(done: Done, change: (at: 'failing' | 'well', answer: Done) => void): void {
+    const now = this.ports.now()
+    const { faults } = this
+    const answer = this.late(done)
+    if (this.failed === undefined && now < faults.fullUntil) this.failed = 'ENOSPC'
+    else if (this.failed === undefined && now < faults.failingUntil) {
+      this.failed = 'EIO'
+      // A failed commit may have reached the disk all the same.
+      if (this.ports.random() < 0.5) return change('failing', () => answer(this.failure()))
+    }
+    if (this.failed !== undefined) this.ports.schedule(0, () => answer(this.failure()))
+    else this.inTurn(() => change('well', answer))
+  }
+
+  /**
+   * A change takes effect some time between the call and its answer. A node that dies in between cannot know whether it did.
+   */
+  private inTurn(change: () => void): void {
+    const { ports } = this
+    const now = ports.now()
+    this.busyUntil = Math.max(this.busyUntil, now + ports.commitMsMax * ports.random())
+    ports.schedule(this.busyUntil - now, change)
+  }
+
+  deleteRange(from: RowKey, to: RowKey, done: Done): void {
+    this.change(done, (_at, answer) => this.inner.deleteRange(from, to, answer))
+  }
+
+  private failure(): RingspunError {
+    const reason = `injected: ${this.failed}`
+    return new RingspunError('storage-failed', reason, { reason })
+  }
+
+  read(
+    rows: readonly RowKey[],
+    done: (error: Error | undefined, values: readonly (Uint8Array | Error | undefined)[]) => void,
+  ): void {
+    const answer = this.late(done)
+    this.inner.read(rows, (error, values) => {
+      if (!this.isRotten) return answer(error, values)
+      const seen = values.map((value, at) =>
+        value instanceof Uint8Array ? this.damage(rows[at] as RowKey, value) : value,
+      )
+      answer(error, seen)
+    })
+  }
+
+  walk(
+    after: RowKey,
+    before: RowKey,
+    limit: number,
+    done: (error: Error | undefined, rows: readonly Row[]) => void,
+    backwards?: boolean,
+  ): void {
+    const answer = this.late(done, after.startsWith(objectRows) ? this.ports.pageMs : 0)
+    const read: typeof done = (error, rows) => {
+      if (!this.isRotten) return answer(error, rows)
+      const seen: Row[] = []
+      for (const { row, value } of rows) {
+        const damaged = this.damage(row, value)
+        if (damaged instanceof Error) return answer(damaged, [])
+        seen.push({ row, value: damaged })
+      }
+      answer(error, seen)
+    }
+    this.inner.walk(after, before, limit, read, backwards)
+  }
+
+  close(done: Done): void {
+    this.inner.close(done)
+  }
+
+  private get isRotten(): boolean {
+    return this.ports.now() < this.faults.rottenUntil
+  }
+
+  private damage(row: RowKey, value: Uint8Array): Uint8Array | Error {
+    const { random } = this.ports
+    if (!row.startsWith(objectRows) || value.length === 0 || random() >= rotChance) return value
+    if (random() < 0.3) return new RingspunError('storage-failed', 'injected: EIO', { reason: 'EIO' })
+    const seen = new Uint8Array(value)
+    const at = randomBelow(random, seen.length)
+    seen[at] = (seen[at] as number) ^ (1 << randomBelow(random, 8))
+    return seen
+  }
+
+  /** Delays the answer by the faults of the disk. */
+  private late<A extends unknown[]>(
+    done: (...answer: A) => void,
+    extraMs: Millis = 0,
+  ): (...answer: A) => void {
+    const { faults, ports } = this
+    const now = ports.now()
+    let delay = 0
+    if (now < faults.slowUntil) delay = faults.slowMs * ports.random()
+    if (now < faults.stalledUntil) delay = Math.max(delay, faults.stalledUntil - now)
+    delay += extraMs
+    const told = (...answer: A) => {
+      if (!ports.isOver()) done(...answer)
+    }
+    if (delay === 0) return told
+    return (...answer) => ports.schedule(delay, () => told(...answer))
+  }
+}

@@ -1,0 +1,231 @@
+// The end of a run. All faults are healed; then, within a bounded time, replicas must be equal, hints delivered, the ring
+// complete, and every acknowledged write present or replaced.
+//
+// A new invariant on the final state goes into `firstProblem` if the cluster needs time to reach it, else into
+// `compareWithHistory`.
+
+import type { Millis, Partition } from '../../base/units.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import { hashOf, partitionOf } from '../../core/ring/ring.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { liveSiblings, sameObject } from '../../core/versions/read.js'
+import { ClearedKeys } from '../../runtime/shared/generations.js'
+import type { ApplicationWorkload } from './application.js'
+import type { Checks } from './checks.js'
+import { internalKey, keyIn, keyOf, simBucket } from './client.js'
+import type { Counting } from './counting.js'
+import type { Nemesis } from './nemesis.js'
+import { foundOf, Oracle } from './oracle.js'
+import { describe, objectsOf } from './recount.js'
+import { copiesOf, damaged } from './replicas.js'
+import type { Sessions } from './sessions.js'
+import type { World } from './world.js'
+
+/** The cluster must have recovered so long after the last fault. */
+const settleMsMax: Millis = 240_000
+const lookMs: Millis = 2_000
+/** Counts look for expired keys ten times a second. So they are compared when none has expired for so long, nor will. */
+const countLagMs: Millis = 200
+
+export class Ending {
+  private readonly world: World
+  private readonly sessions: Sessions
+  private readonly checks: Checks
+  private readonly nemesis: Nemesis
+  private readonly partitions: number
+  private readonly applying: ApplicationWorkload | undefined
+  private readonly counting: Counting
+
+  constructor(
+    world: World,
+    sessions: Sessions,
+    checks: Checks,
+    nemesis: Nemesis,
+    applying: ApplicationWorkload | undefined,
+    counting: Counting,
+  ) {
+    this.counting = counting
+    this.applying = applying
+    this.world = world
+    this.sessions = sessions
+    this.checks = checks
+    this.nemesis = nemesis
+    this.partitions = world.ring.partitions
+  }
+
+  run(): void {
+    const { world, nemesis, checks, sessions } = this
+    nemesis.heal()
+    world.runUntil(() => sessions.open.size === 0, 90_000)
+    for (const [request, { via }] of sessions.open) {
+      // A client of a node that died learns that its connection is closed.
+      if (via === 0)
+        checks.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
+    }
+    let wrong: string | undefined = 'not looked at'
+    for (let waited = 0; waited < settleMsMax && wrong !== undefined; waited += lookMs) {
+      world.pass(lookMs)
+      checks.checkLimits()
+      wrong = this.firstProblem()
+      // Only a read finds and repairs a copy that the disk damaged.
+      if (wrong?.includes(damaged)) this.readAll()
+    }
+    if (wrong !== undefined) {
+      const [check, text] = wrong.split('|') as ['replicas differ', string]
+      checks.fail(check, text)
+    } else this.compareCount()
+    this.compareWithHistory()
+    this.checkExact()
+  }
+
+  /** The requests for each exact key must have an order. */
+  private checkExact(): void {
+    const { world, sessions, checks } = this
+    const { exact, open, oracle } = sessions
+    sessions.rereadExact()
+    world.runUntil(() => open.size === 0, 90_000)
+    for (const key of exact.keys) {
+      const problem = oracle.isCleared(key) ? undefined : exact.problemOf(key)
+      if (problem !== undefined) checks.fail('an exact bucket is not linearizable', problem)
+    }
+  }
+
+  /** Equal replicas know how many keys live, without reading them. */
+  private compareCount(): void {
+    const { world, checks } = this
+    const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
+    const isExpiring = () =>
+      this.countLive(prefix, [], -countLagMs) !== this.countLive(prefix, [], countLagMs)
+    while (isExpiring()) world.pass(countLagMs)
+    const request = world.client.tally(prefix, Math.min(2, world.copies))
+    world.runUntil(() => request.answer !== undefined, 10_000)
+    const { answer } = request
+    if (answer?.type !== 'tally-answered')
+      return checks.fail('an account is wrong', `no answer: ${answer?.type}`)
+    const { keys, unknown } = answer
+    const live = this.countLive(prefix, unknown)
+    if (keys !== live) checks.fail('an account is wrong', `${keys} keys are counted, and ${live} live`)
+  }
+
+  /** The keys that live `ms` from now, without those of the `unknown` partitions. */
+  private countLive(prefix: string, unknown: readonly Partition[], ms: Millis = 0): number {
+    const { world } = this
+    const at = world.wall() + ms
+    let live = 0
+    for (const key of this.keys) {
+      const internal = internalKey(key)
+      // Clients read the partitions that are unknown, such as those whose keys have expired in the store alone.
+      const isCounted = !unknown.includes(partitionOf(world.ring, hashOf(world.ring, internal)))
+      if (!internal.startsWith(prefix) || !isCounted) continue
+      const object = copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+      if (object !== undefined && liveSiblings(object, at).length > 0) live++
+    }
+    return live
+  }
+
+  /** The first thing that is not as it should be, as `check|text`. */
+  private firstProblem(): string | undefined {
+    const { world } = this
+    if (!world.whole) return `the cluster is not whole|${this.lives()}`
+    if (world.ring.change !== undefined) return `the ring is wrong|it is still changing: ${this.transfers()}`
+    const wrong = this.ringProblem()
+    if (wrong !== undefined) return wrong
+    for (const { node, host } of world.nodes.values()) {
+      const kept = host?.hints.filter(({ count }) => count > 0) ?? []
+      if (kept.length > 0)
+        return `hints are left|node ${node} for ${kept.map(({ owner }) => owner).join(' ')}`
+    }
+    return this.clearedKeys() ?? this.differences()
+  }
+
+  /** Every node must have dropped its copies of cleared keys. */
+  private clearedKeys(): string | undefined {
+    const cleared = new ClearedKeys(this.world.generations)
+    for (const node of this.world.nodes.values()) {
+      for (const key of objectsOf(node).keys())
+        if (cleared.has(key)) return `cleared keys are left|node ${node.node}: ${keyOf(key)}`
+    }
+    return undefined
+  }
+
+  private lives(): string {
+    return [...this.world.nodes.values()]
+      .map(
+        ({ node, host }) => `${node} ${host === undefined ? 'down' : host.catchingUp ? 'catching up' : 'up'}`,
+      )
+      .join(', ')
+  }
+
+  private transfers(): string {
+    return this.world.transfers.map(({ stage, reason }) => `${stage}: ${reason}`).join('; ')
+  }
+
+  private ringProblem(): string | undefined {
+    const { world } = this
+    const { ring } = world
+    for (let partition = 0; partition < this.partitions; partition++) {
+      const replicas = preferenceList(ring, partition).slice(0, world.copies)
+      const distinct = new Set(replicas).size
+      const isFull = distinct === Math.min(world.copies, ring.nodes.length)
+      if (!isFull || replicas.some((node) => !world.nodes.has(node))) {
+        return `the ring is wrong|partition ${partition} is at ${replicas.join(' ')}`
+      }
+    }
+    for (const { node, host } of world.nodes.values()) {
+      if (host !== undefined && host.ringEpoch !== ring.epoch && ring.nodes.includes(node)) {
+        return `the ring is wrong|node ${node} knows epoch ${host.ringEpoch}, not ${ring.epoch}`
+      }
+    }
+    return undefined
+  }
+
+  private get keys(): readonly string[] {
+    return [...this.sessions.oracle.keys, ...this.counting.keys]
+  }
+
+  private readAll(): void {
+    const { client, copies } = this.world
+    for (const key of this.keys) client.get(key, { r: copies })
+  }
+
+  /** The first key whose replicas differ. */
+  private differences(): string | undefined {
+    const { world } = this
+    for (const key of this.keys) {
+      const copies = copiesOf(world, key)
+      if (copies.includes(damaged)) return `replicas differ|${key}: ${damaged}`
+      for (const copy of copies as (StoredObject | undefined)[]) {
+        if (!sameObject(copy, copies[0] as StoredObject | undefined)) {
+          return `replicas differ|${key}: ${copies.map((each) => describe(foundOf(key, each as StoredObject | undefined))).join(' / ')}`
+        }
+      }
+    }
+    return undefined
+  }
+
+  private compareWithHistory(): void {
+    const { world, checks, sessions, counting } = this
+    const { oracle } = sessions
+    for (const key of counting.keys) {
+      const object = copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+      counting.compare(key, object)
+    }
+    for (const key of oracle.keys) {
+      const object = copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+      const found = foundOf(key, object)
+      checks.checkFound(found, object)
+      const complaint = this.applying?.problemWith(sessions, key, object)
+      if (complaint !== undefined) checks.fail('the application says so', `${key}: ${complaint}`)
+      for (const write of oracle.writesOf(key)) {
+        if (!oracle.survives(write)) continue
+        if (checks.isMissing(write, found)) {
+          checks.fail('an acknowledged write is lost', `${key}: ${describe(found)} has not seen ${write.id}`)
+        }
+        const back = Oracle.isLatest(key) ? undefined : found.ids.find((id) => oracle.hasReplaced(write, id))
+        if (back !== undefined) {
+          checks.fail('a value that was replaced is back', `${key}: ${back}, which ${write.id} had replaced`)
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,430 @@
+// A home in memory, for several simulated hosts. It can be well-behaved, or do all the bad things that the port allows: lose
+// answers, accept two puts for one revision, fall silent, be set back.
+
+import type { Random } from '../../../base/random.js'
+import type { Millis } from '../../../base/units.js'
+import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../../../replication/home.js'
+import type { CarrierClock } from '../../../replication/owed-keys.js'
+
+// What a simulated home does wrong, each as the probability that it happens to one call. All of it was seen on real engines.
+
+export interface HomeFaults {
+  /** The longest way to the home, and the longest way back. */
+  readonly latencyMsMax: Millis
+  /** The home does what it was asked, and the answer is lost. */
+  readonly lost: number
+  /** The call fails without effect. */
+  readonly failed: number
+  /** A put is refused although it names the right revision. */
+  readonly refused: number
+  /** A second put for a revision that was replaced just now is accepted too. */
+  readonly twice: number
+  /** `get` answers with the entry that was replaced just now. */
+  readonly late: number
+  /** A watch falls silent for ever, without a word. */
+  readonly deadWatch: number
+}
+
+export const noHomeFaults: HomeFaults = {
+  latencyMsMax: 2,
+  lost: 0,
+  failed: 0,
+  refused: 0,
+  twice: 0,
+  late: 0,
+  deadWatch: 0,
+}
+
+/** Some of the faults, each as often as the seed says. */
+export function drawHomeFaults(random: Random): HomeFaults {
+  const some = (most: number) => (random() < 0.5 ? 0 : random() * most)
+  return {
+    latencyMsMax: 1 + random() * 30,
+    lost: some(0.1),
+    failed: some(0.1),
+    refused: some(0.1),
+    twice: some(1),
+    late: some(0.5),
+    deadWatch: some(0.01),
+  }
+}
+
+/** What was replaced within this time may still be named, and replaced a second time. */
+const justMs: Millis = 2_000
+const retryMs: Millis = 50
+
+interface SimulatedHomeOptions {
+  readonly clock: CarrierClock
+  readonly random: Random
+  readonly faults?: HomeFaults
+  readonly entryBytesMax?: number
+}
+
+export class SimulatedHome {
+  faults: HomeFaults
+  readonly stored = new StoredHome()
+  readonly entryBytesMax: number
+  readonly clock: CarrierClock
+  private readonly random: Random
+  private readonly watches = new Set<SimulatedWatch>()
+  private readonly cut = new Set<string>()
+  private silentUntil: Millis = 0
+  private watchesSilentUntil: Millis = 0
+  private confusedUntil: Millis = 0
+
+  constructor({ clock, random, faults = noHomeFaults, entryBytesMax = 1_000_000 }: SimulatedHomeOptions) {
+    this.clock = clock
+    this.random = random
+    this.faults = faults
+    this.entryBytesMax = entryBytesMax
+  }
+
+  /** The home as one host sees it. */
+  connect(host: string): Home {
+    return new Connection(this, host)
+  }
+
+  /** Nothing passes between this host and the home until `mend`. */
+  cutOff(host: string): void {
+    this.cut.add(host)
+  }
+
+  mend(host: string): void {
+    this.cut.delete(host)
+  }
+
+  /** The home answers nothing for a while, or its watches alone tell nothing. */
+  silence(ms: Millis, watchesOnly = false): void {
+    const until = this.clock.now() + ms
+    if (!watchesOnly) this.silentUntil = until
+    this.watchesSilentUntil = until
+  }
+
+  /** For a while after a restart `get` names earlier entries, and puts that replace the last one are refused. */
+  confuse(ms: Millis): void {
+    this.confusedUntil = this.clock.now() + ms
+  }
+
+  /** The home loses all that it has stored after this revision, and is away meanwhile. 0: it is empty. */
+  setBack(revision: Revision, awayMs: Millis): void {
+    this.stored.setBack(revision)
+    for (const watch of this.watches) watch.isInterrupted = true
+    this.silence(awayMs)
+  }
+
+  /** From now on it behaves. Watches that are dead stay so. */
+  heal(): void {
+    this.faults = noHomeFaults
+    this.cut.clear()
+    this.silentUntil = 0
+    this.watchesSilentUntil = 0
+    this.confusedUntil = 0
+  }
+
+  get isConfused(): boolean {
+    return this.clock.now() < this.confusedUntil
+  }
+
+  happens(fault: Exclude<keyof HomeFaults, 'latencyMsMax'>): boolean {
+    return this.faults[fault] > 0 && this.random() < this.faults[fault]
+  }
+
+  reaches(host: string): boolean {
+    return !this.cut.has(host) && this.clock.now() >= this.silentUntil
+  }
+
+  watchesReach(host: string): boolean {
+    return this.reaches(host) && this.clock.now() >= this.watchesSilentUntil
+  }
+
+  /** Runs when a message has arrived. */
+  afterWay(run: () => void): void {
+    this.clock.after(this.random() * this.faults.latencyMsMax, run)
+  }
+
+  /** A call that fails because there is no connection; or that has no answer at all. */
+  fail(reject: (error: Error) => void): void {
+    if (this.random() < 0.5) this.afterWay(() => reject(new Error('no connection to the home')))
+  }
+
+  replace(subject: Subject, bytes: Uint8Array, expected: Revision): Revision | 'changed' {
+    const { stored, clock } = this
+    const last = stored.lastOf(subject)
+    const isRight = expected === (last?.revision ?? 0)
+    if (isRight && (this.happens('refused') || (this.isConfused && last?.previous !== undefined)))
+      return 'changed'
+    if (!isRight && !(this.isReplacedJustNow(last, expected) && this.happens('twice'))) return 'changed'
+    const revision = stored.store(subject, bytes, clock.wall())
+    for (const watch of this.watches) watch.wake()
+    return revision
+  }
+
+  private isReplacedJustNow(last: Stored | undefined, expected: Revision): boolean {
+    return last !== undefined && expected === (last.previous?.revision ?? 0) && this.isNew(last)
+  }
+
+  private isNew({ at }: Stored): boolean {
+    return this.clock.wall() - at < justMs
+  }
+
+  find(subject: Subject): Stored | undefined {
+    const last = this.stored.lastOf(subject)
+    if (last?.previous === undefined) return last
+    return this.isConfused || (this.isNew(last) && this.happens('late')) ? last.previous : last
+  }
+
+  follow(watch: SimulatedWatch): void {
+    this.watches.add(watch)
+    watch.wake()
+  }
+
+  unfollow(watch: SimulatedWatch): void {
+    this.watches.delete(watch)
+  }
+}
+
+class Connection implements Home {
+  entryBytesMax = 0
+  private readonly home: SimulatedHome
+  private readonly host: string
+  private readonly watches = new Set<SimulatedWatch>()
+  private isClosed = false
+
+  constructor(home: SimulatedHome, host: string) {
+    this.home = home
+    this.host = host
+  }
+
+  private call<T>(work: () => T): Promise<T> {
+    const { home, host } = this
+    return new Promise((resolve, reject) => {
+      if (this.isClosed) return reject(new Error('the home is closed'))
+      if (!home.reaches(host)) return home.fail(reject)
+      home.afterWay(() => {
+        if (!home.reaches(host) || home.happens('failed')) return home.fail(reject)
+        const result = work()
+        if (home.happens('lost')) return undefined
+        return home.afterWay(() => {
+          if (home.reaches(host)) resolve(result)
+        })
+      })
+    })
+  }
+
+  async join(proposed: string): Promise<string> {
+    const text = await this.call(() => this.home.stored.join(proposed))
+    this.entryBytesMax = this.home.entryBytesMax
+    return text
+  }
+
+  put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'> {
+    if (bytes.length > this.home.entryBytesMax) return Promise.reject(new Error('the entry is too large'))
+    return this.call(() => this.home.replace(`key ${key}`, bytes, expected))
+  }
+
+  get(key: HomeKey): Promise<HomeEntry | undefined> {
+    return this.call(() => {
+      const found = this.home.find(`key ${key}`)
+      return found && { revision: found.revision, bytes: found.bytes }
+    })
+  }
+
+  watch(
+    after: Revision,
+    tell: (news: HomeNews) => void | Promise<void>,
+    interrupted: () => void = () => {},
+  ): Promise<HomeWatch> {
+    return this.call(() => {
+      const watch = new SimulatedWatch(this.home, this.host, after, tell, interrupted)
+      this.watches.add(watch)
+      this.home.follow(watch)
+      return watch
+    })
+  }
+
+  forget(key: HomeKey, revision: Revision): Promise<void> {
+    return this.call(() => this.home.stored.forget(`key ${key}`, revision))
+  }
+
+  beat(text: string, expected: Revision): Promise<Revision | 'changed'> {
+    return this.call(() => this.home.replace(`host ${this.host}`, Buffer.from(text), expected))
+  }
+
+  async close(): Promise<void> {
+    this.isClosed = true
+    for (const watch of this.watches) watch.close()
+  }
+}
+
+/** Tells one entry after the other. It goes on after an outage, unless it has died. */
+class SimulatedWatch implements HomeWatch {
+  /** The connection was lost, and the host has not been told. */
+  isInterrupted = false
+  private readonly home: SimulatedHome
+  private readonly host: string
+  private readonly tell: (news: HomeNews) => void | Promise<void>
+  private readonly interrupted: () => void
+  private after: Revision
+  private isBusy = false
+  private isOver = false
+
+  constructor(
+    home: SimulatedHome,
+    host: string,
+    after: Revision,
+    tell: (news: HomeNews) => void | Promise<void>,
+    interrupted: () => void,
+  ) {
+    this.home = home
+    this.host = host
+    this.after = after
+    this.tell = tell
+    this.interrupted = interrupted
+  }
+
+  close(): void {
+    this.isOver = true
+    this.home.unfollow(this)
+  }
+
+  wake(): void {
+    if (this.isBusy || this.isOver || this.home.stored.after(this.after) === undefined) return
+    this.isBusy = true
+    this.home.afterWay(() => void this.deliver())
+  }
+
+  private async deliver(): Promise<void> {
+    const { home, host } = this
+    if (this.isOver) return
+    if (!home.watchesReach(host)) {
+      home.clock.after(retryMs, () => void this.deliver())
+      return
+    }
+    if (home.happens('deadWatch')) return this.close()
+    if (this.isInterrupted) {
+      this.isInterrupted = false
+      this.interrupted()
+    }
+    const found = home.stored.after(this.after)
+    if (found !== undefined) {
+      this.after = found.next.revision
+      await this.tell(newsOf(found.next, found.others))
+    }
+    this.isBusy = false
+    this.wake()
+  }
+}
+
+function newsOf({ subject, revision, bytes, at }: Stored, pending: number): HomeNews {
+  const id = subject.slice(subject.indexOf(' ') + 1)
+  if (subject.startsWith('key ')) return { type: 'entry', key: id, entry: { revision, bytes }, pending }
+  return { type: 'beat', host: id, text: Buffer.from(bytes).toString(), revision, at, pending }
+}
+
+// What a simulated home has stored: the last entry of each key and the last beat of each host, under one sequence of revisions. It remembers
+// what was replaced, so that it can be set back to any earlier state.
+
+/** Of a key, or of a host. */
+export type Subject = `key ${HomeKey}` | `host ${string}`
+
+export interface Stored {
+  readonly subject: Subject
+  readonly revision: Revision
+  readonly bytes: Uint8Array
+  readonly at: Millis
+  /** What it has replaced. */
+  readonly previous: Stored | undefined
+  /** The home was at this revision when the entry was replaced or forgotten. */
+  goneAt: Revision | undefined
+}
+
+class StoredHome {
+  /** The text that describes the home. */
+  text: string | undefined
+  private latest: Revision = 0
+  private textAt: Revision = 0
+  /** By revision. */
+  private all: Stored[] = []
+  private readonly last = new Map<Subject, Stored>()
+
+  get revision(): Revision {
+    return this.latest
+  }
+
+  join(proposed: string): string {
+    if (this.text === undefined) {
+      this.text = proposed
+      this.textAt = ++this.latest
+    }
+    return this.text
+  }
+
+  lastOf(subject: Subject): Stored | undefined {
+    return this.last.get(subject)
+  }
+
+  /** The entries of all keys. */
+  get entries(): readonly Stored[] {
+    return this.all.filter(({ subject, goneAt }) => goneAt === undefined && subject.startsWith('key '))
+  }
+
+  store(subject: Subject, bytes: Uint8Array, at: Millis): Revision {
+    const previous = this.last.get(subject)
+    const revision = ++this.latest
+    if (previous !== undefined) previous.goneAt = revision
+    const stored: Stored = {
+      subject,
+      revision,
+      bytes: new Uint8Array(bytes),
+      at,
+      previous,
+      goneAt: undefined,
+    }
+    this.all.push(stored)
+    this.last.set(subject, stored)
+    return revision
+  }
+
+  forget(subject: Subject, revision: Revision): void {
+    const last = this.last.get(subject)
+    if (last === undefined || last.revision > revision) return
+    last.goneAt = this.latest + 1
+    this.last.delete(subject)
+  }
+
+  /** The first entry or beat after this revision, and how many others there are. */
+  after(revision: Revision): { readonly next: Stored; readonly others: number } | undefined {
+    let next: Stored | undefined
+    let others = 0
+    for (let at = this.indexAfter(revision); at < this.all.length; at++) {
+      const stored = this.all[at] as Stored
+      if (stored.goneAt !== undefined) continue
+      if (next === undefined) next = stored
+      else others++
+    }
+    return next && { next, others }
+  }
+
+  private indexAfter(revision: Revision): number {
+    let low = 0
+    let high = this.all.length
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if ((this.all[middle] as Stored).revision <= revision) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  /** As after the loss of all that was stored since. 0: of everything. */
+  setBack(revision: Revision): void {
+    this.latest = Math.min(this.latest, revision)
+    if (this.textAt > revision) this.text = undefined
+    this.all = this.all.slice(0, this.indexAfter(revision))
+    this.last.clear()
+    for (const stored of this.all) {
+      if (stored.goneAt !== undefined && stored.goneAt > revision) stored.goneAt = undefined
+      if (stored.goneAt === undefined) this.last.set(stored.subject, stored)
+    }
+  }
+}

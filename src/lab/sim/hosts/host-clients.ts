@@ -1,0 +1,176 @@
+// Clients of several hosts. They wander from one to the other and take the contexts of their reads along, as browsers behind a load balancer
+// do. The oracle records every write before it is sent.
+
+import { errorTable } from '../../../base/errors.js'
+import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
+import type { Millis } from '../../../base/units.js'
+import { contextOf } from '../../../core/versions/read.js'
+import { foundOf, Oracle, type SimWritten } from '../oracle.js'
+import { type Memory, nothingSeen } from '../sessions.js'
+import type { SimHost } from './host.js'
+import { clockEntries } from './host.js'
+import type { HostFaults } from './host-faults.js'
+import type { HostJudge } from './host-judge.js'
+import type { HostOperation } from './plan.js'
+
+interface Writing {
+  readonly isDelete?: boolean
+  readonly expires?: Millis
+  readonly seen: Memory
+}
+
+const timeoutMs: Millis = 5_000
+const lifetimeMsMax = 6_000
+
+export class HostClients {
+  readonly outcomes = { ok: 0, refused: 0, unknown: 0, reads: 0, failedReads: 0, carried: 0, refreshed: 0 }
+  private readonly seed: number
+  private readonly hosts: readonly SimHost[]
+  private readonly oracle: Oracle
+  private readonly judge: HostJudge
+  private readonly memories = new Map<string, Memory>()
+  private readonly open = new Map<SimWritten, SimHost>()
+
+  constructor(seed: number, hosts: readonly SimHost[], oracle: Oracle, judge: HostJudge, faults: HostFaults) {
+    this.seed = seed
+    this.hosts = hosts
+    this.oracle = oracle
+    this.judge = judge
+    faults.hostDied = (host) => this.hostDied(host)
+  }
+
+  /** Writes that have no answer yet. */
+  get unanswered(): number {
+    return this.open.size
+  }
+
+  perform(operation: HostOperation): void {
+    const random = seededRandom(this.seed, 50_000 + operation.index)
+    const host = this.hosts[operation.host] as SimHost
+    // The cluster of this host is not open.
+    if (host.carrier === undefined) return
+    if (operation.style === 'cart')
+      return this.read(host, operation, (seen) => this.write(host, operation, { seen }))
+    const what = random()
+    if (what < 0.35) return this.read(host, operation, () => {})
+    const seen = what < 0.5 ? nothingSeen : this.memoryOf(operation)
+    if (what > 0.85 && seen.context !== undefined)
+      return this.write(host, operation, { seen, isDelete: true })
+    this.write(host, operation, { seen, expires: this.expiryOf(host, operation, random) })
+  }
+
+  private expiryOf({ world }: SimHost, { style }: HostOperation, random: Random): Millis {
+    return style === 'expiry' ? Math.floor(world.wall()) + 50 + randomBelow(random, lifetimeMsMax) : 0
+  }
+
+  private memoryOf({ client, key }: HostOperation): Memory {
+    return this.memories.get(`${client} ${key}`) ?? nothingSeen
+  }
+
+  private write(
+    host: SimHost,
+    operation: HostOperation,
+    { seen, isDelete = false, expires = 0 }: Writing,
+  ): void {
+    const { oracle, outcomes, open } = this
+    const { key, client, dw, level, isHomed } = operation
+    const { world } = host
+    const id = oracle.nextId()
+    const w = Math.floor(world.copies / 2) + 1
+    const history = new Set(seen.history).add(id)
+    const covered = new Set(seen.covered).add(id)
+    const about = {
+      id,
+      key,
+      isDelete,
+      isFirst: false,
+      history,
+      covered,
+      w,
+      dw,
+      level,
+      isStrict: false,
+      expires,
+    }
+    const write: SimWritten = { ...about, at: world.now(), answeredAt: 0, fate: 'open' }
+    oracle.begin(write)
+    open.set(write, host)
+    this.judge.writtenOn(write, host)
+    const request = world.client.put(key, isDelete ? '' : id, {
+      conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
+      change: isDelete ? 'delete' : 'value',
+      ...{ w, dw, level, expires, clockEntries, timeoutMs },
+      ...(seen.context && { context: seen.context }),
+    })
+    request.onAnswer = (answer) => {
+      open.delete(write)
+      write.answeredAt = world.now()
+      if (answer.type === 'put-answered') {
+        write.fate = 'ok'
+        this.memories.set(`${client} ${key}`, { context: answer.context, history, covered })
+        if (isHomed) this.waitForHome(host, write)
+      } else if (answer.type === 'put-failed')
+        write.fate = errorTable[answer.code].outcome === 'refused' ? 'refused' : 'unknown'
+      outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
+    }
+  }
+
+  /** The rest of a put with `home: true`. */
+  private waitForHome(host: SimHost, write: SimWritten): void {
+    host.carried(write.key)?.then(
+      () => {
+        this.outcomes.carried++
+        this.judge.carried(write)
+      },
+      () => {},
+    )
+  }
+
+  private read(host: SimHost, operation: HostOperation, then: (seen: Memory) => void): void {
+    if (!operation.isHomed) return this.readHere(host, operation, [], then)
+    const due = this.judge.dueEverywhere(operation.key)
+    host.refresh(operation.key)?.then(
+      () => {
+        this.outcomes.refreshed++
+        this.readHere(host, operation, due, then)
+      },
+      () => {
+        this.outcomes.failedReads++
+      },
+    )
+  }
+
+  private readHere(
+    { world }: SimHost,
+    { key, client }: HostOperation,
+    due: readonly SimWritten[],
+    then: (seen: Memory) => void,
+  ): void {
+    const { oracle, outcomes } = this
+    const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
+    const request = world.client.get(key, { r: Math.floor(world.copies / 2) + 1, conflicts, timeoutMs })
+    request.onAnswer = (answer) => {
+      if (answer.type !== 'get-answered') {
+        outcomes.failedReads++
+        return
+      }
+      outcomes.reads++
+      oracle.wallMax = Math.max(oracle.wallMax, world.wall())
+      const { object } = answer
+      const found = foundOf(key, object)
+      this.judge.checkRead(found, object, due)
+      const context = object && contextOf(object)
+      const seen = { context, history: oracle.historyOf(found), covered: oracle.coveredBy(found) }
+      this.memories.set(`${client} ${key}`, seen)
+      then(seen)
+    }
+  }
+
+  private hostDied(dead: SimHost): void {
+    for (const [write, host] of this.open) {
+      if (host !== dead) continue
+      write.fate = 'unknown'
+      this.open.delete(write)
+    }
+  }
+}

@@ -1,0 +1,151 @@
+// Injects the faults of a plan into hosts and their home, ends them, and heals everything at the end of the run. It also records what may
+// have destroyed data, because that decides what the checks may demand.
+
+import { randomBelow, seededRandom } from '../../../base/random.js'
+import type { Millis, NodeId } from '../../../base/units.js'
+import type { Revision } from '../../../replication/home.js'
+import type { SimulatedHome } from '../home/simulated-home.js'
+import type { SimWritten } from '../oracle.js'
+import type { World } from '../world.js'
+import type { SimHost } from './host.js'
+import type { HostFault, HostFaultKind, HostsPlan } from './plan.js'
+import type { WaitingTimeline } from './waiting-timeline.js'
+
+const hour: Millis = 3_600_000
+const clockJumps: readonly Millis[] = [hour, -hour, 600_000, -600_000, 5_000, -5_000, 0]
+/** A home that was restored from a backup was away for some seconds. */
+const restoreMsMin: Millis = 7_000
+const pauseMsMax: Millis = 5_000
+/** The oldest backup of the home, as a part of the time for which deleted keys leave a tombstone. */
+const backupAge = 0.5
+const noteMs: Millis = 250
+
+export class HostFaults {
+  readonly counts = new Map<HostFaultKind, number>()
+  clockIsTrue = true
+  /** The home answers with what it has stored last, and has lost nothing. */
+  homeIsTrue: boolean
+  isOver = false
+  /** Called when the process of a host has died. */
+  hostDied: (host: SimHost) => void = () => {}
+  private readonly plan: HostsPlan
+  private readonly hosts: readonly SimHost[]
+  private readonly home: SimulatedHome
+  private readonly timeline: WaitingTimeline
+  /** Of the home, one after the other. */
+  private readonly revisions: Revision[] = []
+  private readonly deaths: {
+    readonly host: SimHost
+    readonly at: Millis
+    readonly kind: 'process' | 'power'
+  }[] = []
+
+  constructor(plan: HostsPlan, hosts: readonly SimHost[], home: SimulatedHome, timeline: WaitingTimeline) {
+    this.plan = plan
+    this.hosts = hosts
+    this.home = home
+    this.timeline = timeline
+    this.homeIsTrue = plan.homeFaults.twice === 0 && plan.homeFaults.late === 0
+    for (const fault of plan.faults) timeline.schedule(fault.at, () => this.begin(fault))
+    if (plan.faults.some(({ kind }) => kind === 'home-set-back')) this.noteRevision()
+  }
+
+  private noteRevision(): void {
+    this.revisions.push(this.home.stored.revision)
+    this.timeline.schedule(noteMs, () => this.isOver || this.noteRevision())
+  }
+
+  /** Until a node has died or stood still alone: then its host's reads and writes may miss each other for a while. */
+  get nodesAreUp(): boolean {
+    return !this.counts.has('node-dies') && !this.counts.has('node-pauses')
+  }
+
+  /** True when the disks of this host must still have an acknowledged write. */
+  isKept(host: SimHost, { at, dw, level }: SimWritten): boolean {
+    const deaths = this.deaths.filter((death) => death.host === host && death.at >= at)
+    if (deaths.length === 0) return true
+    return dw > 0 && (level === 'disk' || deaths.every(({ kind }) => kind === 'process'))
+  }
+
+  private begin(fault: HostFault): void {
+    if (this.isOver) return
+    const { kind, ms, amount } = fault
+    const host = this.hosts[fault.host] as SimHost
+    this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1)
+    host.world.note(`fault ${fault.index}: ${kind}, ${ms.toFixed(0)} ms`)
+    if (this.onHome(fault, host)) return
+    const { world } = host
+    const node = 1 + randomBelow(seededRandom(this.plan.seed, 40_000 + fault.index), world.nodes.size)
+    switch (kind) {
+      case 'node-dies':
+        if (world.nodes.get(node)?.alive) world.kill(node)
+        return
+      case 'node-pauses':
+        return world.pause(node as NodeId, Math.min(ms, pauseMsMax))
+      case 'process-dies':
+        return this.kill(host, 'process', fault)
+      case 'power-fails':
+        return this.kill(host, 'power', fault)
+      case 'clock-set':
+        this.clockIsTrue = false
+        world.wallOffset = clockJumps[Math.floor(amount * clockJumps.length)] as Millis
+        return
+      case 'clock-drifts':
+        this.clockIsTrue = false
+        return setDrift(world, (amount - 0.5) * 0.02)
+      default:
+    }
+  }
+
+  private onHome({ kind, ms, amount }: HostFault, { name }: SimHost): boolean {
+    const { home, timeline } = this
+    switch (kind) {
+      case 'cut-off':
+        home.cutOff(name)
+        timeline.schedule(ms, () => home.mend(name))
+        return true
+      case 'home-silent':
+        home.silence(ms)
+        return true
+      case 'watches-silent':
+        home.silence(ms, true)
+        return true
+      case 'home-confused':
+        this.homeIsTrue = false
+        home.confuse(ms)
+        return true
+      case 'home-set-back': {
+        this.homeIsTrue = false
+        // From an older backup, values return whose deletion all hosts have forgotten.
+        const ageMs = amount * backupAge * this.plan.forgetAfterMs
+        const noted = this.revisions.at(-1 - Math.ceil(ageMs / noteMs)) ?? 0
+        home.setBack(amount < 0.2 ? 0 : noted, restoreMsMin + ms / 5)
+        return true
+      }
+      default:
+        return false
+    }
+  }
+
+  private kill(host: SimHost, kind: 'process' | 'power', { ms, amount }: HostFault): void {
+    this.deaths.push({ host, at: this.timeline.now, kind })
+    host.die(kind, amount, ms)
+    this.hostDied(host)
+  }
+
+  /** All clocks are right again. Nodes that are down come back by themselves. */
+  heal(): void {
+    this.isOver = true
+    this.home.heal()
+    for (const { world } of this.hosts) {
+      world.wallDrift = 0
+      world.wallOffset = 0
+    }
+  }
+}
+
+/** The clock goes on from where it is. */
+function setDrift(world: World, drift: number): void {
+  world.wallOffset -= world.now() * (drift - world.wallDrift)
+  world.wallDrift = drift
+}

@@ -1,0 +1,93 @@
+// What must hold for clients of several hosts, by the oracle's history of all writes.
+
+import type { Millis } from '../../../base/units.js'
+import type { StoredObject } from '../../../core/versions/object.js'
+import type { CheckName } from '../check-name.js'
+import { type Found, Oracle, type SimWritten } from '../oracle.js'
+import { describe, Judge } from '../recount.js'
+import type { SimHost } from './host.js'
+import type { HostFaults } from './host-faults.js'
+
+type HostCheckName =
+  | CheckName
+  | 'hosts do not become equal'
+  | 'what is dead is never forgotten'
+  | 'a host carries what the home has'
+
+export interface HostViolation {
+  readonly check: HostCheckName
+  readonly at: Millis
+  readonly text: string
+}
+
+const violationsMax = 20
+
+export class HostJudge {
+  readonly violations: HostViolation[] = []
+  private readonly oracle: Oracle
+  private readonly faults: HostFaults
+  private readonly now: () => Millis
+  private readonly judge: Judge
+  private readonly hostOf = new Map<SimWritten, SimHost>()
+  /** Writes that the home had when their put with `home: true` ended. */
+  private readonly inHome = new Set<SimWritten>()
+
+  constructor(oracle: Oracle, faults: HostFaults, now: () => Millis) {
+    this.oracle = oracle
+    this.faults = faults
+    this.now = now
+    this.judge = new Judge(
+      oracle,
+      () => faults.clockIsTrue,
+      (check, text) => this.fail(check, text),
+    )
+  }
+
+  fail(check: HostCheckName, text: string): void {
+    if (this.violations.length < violationsMax) this.violations.push({ check, at: this.now(), text })
+  }
+
+  writtenOn(write: SimWritten, host: SimHost): void {
+    this.hostOf.set(write, host)
+  }
+
+  carried(write: SimWritten): void {
+    this.inHome.add(write)
+  }
+
+  /** True when an acknowledged write must still exist on the hosts. */
+  private survives(write: SimWritten): boolean {
+    if (write.fate !== 'ok') return false
+    if (this.faults.homeIsTrue && this.inHome.has(write)) return true
+    return this.faults.isKept(this.hostOf.get(write) as SimHost, write)
+  }
+
+  /** What a read with `home: true` that begins now must see, on every host. */
+  dueEverywhere(key: string): SimWritten[] {
+    if (!this.faults.homeIsTrue) return []
+    return this.oracle.writesOf(key).filter((write) => this.inHome.has(write))
+  }
+
+  checkRead(found: Found, object: StoredObject | undefined, due: readonly SimWritten[]): void {
+    this.judge.checkFound(found, object)
+    if (!this.faults.homeIsTrue || !this.faults.nodesAreUp) return
+    for (const write of due)
+      if (this.judge.isMissing(write, found))
+        this.fail('a read missed what it must see', `${found.key}: ${describe(found)} lacks ${write.id}`)
+  }
+
+  /** In the end, when all hosts are equal. */
+  checkHistory(found: Found, object: StoredObject | undefined): void {
+    const { oracle, judge } = this
+    const { key, ids } = found
+    judge.checkFound(found, object)
+    for (const write of oracle.writesOf(key)) {
+      if (!this.survives(write)) continue
+      if (judge.isMissing(write, found))
+        this.fail('an acknowledged write is lost', `${key}: ${describe(found)} has not seen ${write.id}`)
+      const back = Oracle.isLatest(key) ? undefined : ids.find((id) => oracle.hasReplaced(write, id))
+      if (back !== undefined)
+        this.fail('a value that was replaced is back', `${key}: ${back}, which ${write.id} had replaced`)
+    }
+  }
+}

@@ -1,0 +1,326 @@
+// A simulated host: a whole cluster with a real carrier. Its process can die at any moment, and begins again with what its disks have.
+
+import type { ErrorCode, ErrorDetails } from '../../../base/errors.js'
+import type { Random } from '../../../base/random.js'
+import type { Millis } from '../../../base/units.js'
+import type { BucketProperties } from '../../../client/api.js'
+import type { ClusterCore } from '../../../client/core.js'
+import { ClusterCopies, type HostCluster } from '../../../client/home/local-copies.js'
+import { failureOf } from '../../../client/requests/failure.js'
+import type { Answer, ReadAnswer } from '../../../client/requests/requests.js'
+import { ClientEvents } from '../../../client/watch/client-events.js'
+import type { Timing } from '../../../client/watch/event-queue.js'
+import { supervisorThread } from '../../../core/protocol/address.js'
+import type { GatewayMessage } from '../../../core/protocol/envelope.js'
+import { travelMsOf } from '../../../core/protocol/reap.js'
+import { packAndHash } from '../../../core/ring/ring.js'
+import type { Stamp } from '../../../core/versions/object.js'
+import { Carrier, type CarrierStatus } from '../../../replication/carrier.js'
+import type { Home, HomedKey, HomeNews } from '../../../replication/home.js'
+import { hostText, parseHostText } from '../../../replication/record.js'
+import { simBucket } from '../client.js'
+import type { SimulatedHome } from '../home/simulated-home.js'
+import type { World } from '../world.js'
+import type { WaitingTimeline } from './waiting-timeline.js'
+
+interface SimHostOptions {
+  readonly name: string
+  readonly world: World
+  readonly timeline: WaitingTimeline
+  readonly home: SimulatedHome
+  readonly random: Random
+  readonly forgetAfterMs: Millis
+  readonly hostAwayMs: Millis
+}
+
+/** The host looks so often whether its nodes are up. */
+const lookMs: Millis = 50
+/** The application opens its cluster again when the home did not answer the first time. */
+const againMs: Millis = 1_000
+
+export class SimHost {
+  readonly name: string
+  readonly world: World
+  /** Undefined while the cluster is not open. */
+  carrier: Carrier | undefined
+  private readonly options: SimHostOptions
+  private life: Life
+  /** The content of home.json. */
+  private file: string | undefined
+
+  constructor(options: SimHostOptions) {
+    this.options = options
+    this.name = options.name
+    this.world = options.world
+    this.life = new Life(options.timeline)
+    this.open()
+    for (const node of this.world.nodes.keys()) this.world.spawn(node)
+  }
+
+  get status(): CarrierStatus | undefined {
+    return this.carrier?.status()
+  }
+
+  /** Opens the cluster as soon as all nodes are up. Clients may use it when the carrier has begun. */
+  private open(): void {
+    const { world, options, life } = this
+    const { timeline } = options
+    const timing = {
+      now: () => timeline.now,
+      after: (ms: Millis, run: () => void) => void timeline.after(ms, () => life.wake(run)),
+      every: (ms: Millis, run: () => void) => {
+        let isEnded = false
+        const next = () => {
+          if (isEnded || life.isOver) return
+          run()
+          timeline.schedule(ms, next)
+        }
+        timeline.schedule(ms, next)
+        return () => {
+          isEnded = true
+        }
+      },
+    }
+    const copies = new WakingCopies(timeline, clusterOf(world, life, timing), timing)
+    const look = () => {
+      const areUp = [...world.nodes.values()].every(({ host }) => host !== undefined)
+      if (areUp) void this.begin(life, copies)
+      else timeline.after(lookMs, () => life.wake(look))
+    }
+    life.wake(look)
+  }
+
+  private async begin(life: Life, local: ClusterCopies): Promise<void> {
+    const { world, options, name, file } = this
+    const { timeline, home, random, forgetAfterMs, hostAwayMs } = options
+    const carrier = new Carrier({
+      home: whileAlive(life, home.connect(name)),
+      local,
+      host: name,
+      record: file === undefined ? undefined : parseHostText(file),
+      keep: (record) => {
+        this.file = hostText(record)
+      },
+      clock: {
+        now: () => timeline.now,
+        wall: () => world.wall(),
+        after: (ms, run) => timeline.after(ms, () => life.wake(run)),
+      },
+      random,
+      log: (level, text) => world.note(`${level}: ${text}`),
+      travelMsMax: travelMsOf(world.reapAfterMs),
+      ...{ forgetAfterMs, hostAwayMs },
+      join: true,
+    })
+    try {
+      await carrier.start()
+      this.carrier = carrier
+    } catch (error) {
+      world.note(`the cluster does not open: ${String(error)}`)
+      timeline.after(againMs, () => life.wake(() => void this.begin(life, local)))
+    }
+  }
+
+  /** The process dies or the power fails. `keep`: how much of the data that was not fsynced had reached the disk, 0 to 1. */
+  die(kind: 'process' | 'power', keep: number, awayMs: Millis): void {
+    this.life.isOver = true
+    this.carrier = undefined
+    this.life = new Life(this.options.timeline)
+    this.world.crashAndRestart(kind, keep, awayMs)
+    this.open()
+  }
+
+  /** The process begins again, as if it had last compared itself with the home long ago. */
+  restartToCompare(): void {
+    if (this.file !== undefined) this.file = hostText({ ...parseHostText(this.file), comparedAt: 0 })
+    this.die('process', 1, 0)
+  }
+
+  carried(key: string): Promise<void> | undefined {
+    return this.carrier?.carried(homedKey(key))
+  }
+
+  refresh(key: string): Promise<void> | undefined {
+    return this.carrier?.refresh(homedKey(key))
+  }
+}
+
+export function homedKey(key: string): HomedKey {
+  return `${simBucket}\0${key}`
+}
+
+/** Says when the carrier hears of something: clients look for that every 50 ms, and mostly find nothing. */
+class WakingCopies extends ClusterCopies {
+  private readonly timeline: WaitingTimeline
+
+  constructor(timeline: WaitingTimeline, cluster: HostCluster, timing: Timing) {
+    super(cluster, (bucket) => bucket === simBucket, timing)
+    this.timeline = timeline
+  }
+
+  override follow(
+    wrote: (key: HomedKey, stamp: Stamp) => void,
+    missed: (until?: Promise<void>) => void,
+  ): { close(): void } {
+    const { timeline } = this
+    const hear = (key: HomedKey, stamp: Stamp) => {
+      timeline.wakes()
+      wrote(key, stamp)
+    }
+    return super.follow(hear, (until) => {
+      timeline.wakes()
+      missed(until?.then(() => timeline.wakes()))
+    })
+  }
+}
+
+class Life implements HostLife {
+  isOver = false
+  private readonly timeline: WaitingTimeline
+
+  constructor(timeline: WaitingTimeline) {
+    this.timeline = timeline
+  }
+
+  wake(run: () => void): void {
+    if (this.isOver) return
+    this.timeline.wakes()
+    run()
+  }
+}
+
+/** After the end of the life no answer reaches its carrier, and no call leaves it. */
+function whileAlive(life: HostLife, home: Home): Home {
+  const passed = <A extends unknown[], R>(call: (...all: A) => Promise<R>) => {
+    return (...all: A) =>
+      new Promise<R>((resolve, reject) => {
+        if (life.isOver) return
+        const pass =
+          <T>(settle: (result: T) => void) =>
+          (result: T) => {
+            if (!life.isOver) settle(result)
+          }
+        call(...all).then(pass(resolve), pass(reject))
+      })
+  }
+  return {
+    get entryBytesMax() {
+      return home.entryBytesMax
+    },
+    join: passed((proposed) => home.join(proposed)),
+    put: passed((key, bytes, expected) => home.put(key, bytes, expected)),
+    get: passed((key) => home.get(key)),
+    watch: passed((after, tell, interrupted) =>
+      home.watch(
+        after,
+        (news: HomeNews) => (life.isOver ? undefined : tell(news)),
+        () => life.isOver || interrupted?.(),
+      ),
+    ),
+    forget: passed((key, revision) => home.forget(key, revision)),
+    beat: passed((text, expected) => home.beat(text, expected)),
+    close: passed(() => home.close()),
+  }
+}
+
+// The cluster of a simulated host, in the form that the client's part for homes takes (client/home/local-copies.ts). So that part runs here as it
+// is: the same requests, events and walks as in the product.
+
+/** One run of a host's process. After its end nothing of it acts. */
+export interface HostLife {
+  readonly isOver: boolean
+  /** Runs what may resolve promises of this life. */
+  wake(run: () => void): void
+}
+
+/** Requests are late for so long, again and again. */
+const lateMs: Millis = 3_000
+const lateEveryMs: Millis = 10_000
+
+/** A put with a context must find what it replaces, however many lives have written the key. */
+export const clockEntries = 32
+
+function clusterOf(world: World, life: HostLife, timing: Timing): HostCluster {
+  const { ring, generations, homes, copies: n } = world
+  const quorum = Math.floor(n / 2) + 1
+  const properties: BucketProperties = {
+    ...{ conflicts: 'siblings', n, r: quorum, w: quorum, dw: 1, durability: 'disk', clockEntries, ttl: 0 },
+  }
+  const propertiesOf = () => properties
+  const events = new ClientEvents({
+    thread: supervisorThread,
+    send: (envelope) => world.client.sendTo(envelope),
+    // For messages of channels.
+    requests: undefined as never,
+    generations,
+    rOf: () => properties.r,
+    timing,
+  })
+  world.client.told = (envelope) => life.wake(() => events.receive(envelope))
+  world.news = (message) => {
+    if (message.type === 'nodes-changed') life.wake(() => events.nodesChanged(message))
+  }
+  const core: Partial<ClusterCore> = {
+    ...{ generations, homes, events, propertiesOf, partitions: ring.partitions, shared: world.shared },
+    requests: new SimRequests(world, life) as unknown as ClusterCore['requests'],
+    flow: { pass: passAtOnce } as unknown as ClusterCore['flow'],
+    hashKey: (words, key) => packAndHash(ring, words, key),
+    areRequestsLate: () => timing.now() % lateEveryMs < lateMs,
+  }
+  return {
+    core: core as ClusterCore,
+    hasBucket: (name) => name === simBucket,
+    storedBucket: () => undefined,
+    storedNames: () => [simBucket],
+  }
+}
+
+const passAtOnce = <R>(
+  _bytes: number,
+  timeoutMs: Millis,
+  send: (timeoutMs: Millis) => Promise<R>,
+): Promise<R> => send(timeoutMs)
+
+/** The requests of a life, through the gateway of the client's thread. */
+class SimRequests {
+  private readonly world: World
+  private readonly life: HostLife
+
+  constructor(world: World, life: HostLife) {
+    this.world = world
+    this.life = life
+  }
+
+  check(): void {}
+
+  refuses(): boolean {
+    return false
+  }
+
+  send(message: GatewayMessage, timeoutMs: Millis): Promise<Answer> {
+    return this.sendFor(message, timeoutMs, undefined, (answer) => answer)
+  }
+
+  sendFor<M extends GatewayMessage, R>(
+    message: M,
+    timeoutMs: Millis,
+    _signal: undefined,
+    read: ReadAnswer<M, R>,
+  ): Promise<R> {
+    const { world, life } = this
+    return new Promise((resolve, reject) => {
+      if (life.isOver) return
+      const request = world.client.send(message, timeoutMs)
+      request.onAnswer = (answer) =>
+        life.wake(() => {
+          const { code, details } = answer as { readonly code?: ErrorCode; readonly details?: ErrorDetails }
+          if (code !== undefined) return reject(failureOf(message, code, details))
+          try {
+            resolve(read(answer as Answer, message))
+          } catch (error) {
+            reject(error)
+          }
+        })
+    })
+  }
+}

@@ -1,0 +1,138 @@
+// The end of a run of several hosts. All faults are healed. Then, within a bounded time, hosts and home must be equal, and every acknowledged
+// write present or replaced. At last all of them must forget what is dead.
+
+import type { StoredObject } from '../../../core/versions/object.js'
+import { liveSiblings, sameObject } from '../../../core/versions/read.js'
+import { readEntry } from '../../../replication/entry.js'
+import type { SimulatedHome } from '../home/simulated-home.js'
+import { foundOf, idOf, type Oracle } from '../oracle.js'
+import { copiesOf, damaged } from '../replicas.js'
+import { beginning } from '../world.js'
+import { homedKey, type SimHost } from './host.js'
+import type { HostClients } from './host-clients.js'
+import type { HostFaults } from './host-faults.js'
+import type { HostJudge } from './host-judge.js'
+import type { WaitingTimeline } from './waiting-timeline.js'
+
+const secondsMax = 180
+/** Mostly hosts forget within this time. */
+const forgetSecondsMax = 40
+/** Without a write, no host has anything to carry. */
+const restMs = 3_000
+
+interface Ended {
+  readonly hosts: readonly SimHost[]
+  readonly home: SimulatedHome
+  readonly timeline: WaitingTimeline
+  readonly oracle: Oracle
+  readonly judge: HostJudge
+  readonly clients: HostClients
+  readonly faults: HostFaults
+}
+
+export async function endHosts(ended: Ended): Promise<void> {
+  const { home, timeline, oracle, judge, faults } = ended
+  faults.heal()
+  const difference = await waitWhile(ended, () => differenceOf(ended))
+  if (difference !== undefined) return judge.fail('hosts do not become equal', difference)
+  const { revision } = home.stored
+  await timeline.pass(restMs)
+  const needless = home.stored.entries.filter((entry) => entry.revision > revision)
+  if (needless.length > 0) judge.fail('a host carries what the home has', `${needless.length} entries`)
+  checkHistory(ended)
+  // A clock that was ahead has made tombstones that die later.
+  if (faults.clockIsTrue) await forget(ended)
+  const later = await waitWhile(ended, () => differenceOf(ended))
+  if (later !== undefined) judge.fail('hosts do not become equal', `at the end: ${later}`)
+  for (const key of oracle.keys)
+    judge.checkHistory(foundOf(key, heldBy(ended.hosts[0] as SimHost, key)), undefined)
+}
+
+async function forget(ended: Ended): Promise<void> {
+  const look = () => firstDead(ended)
+  if ((await waitWhile(ended, look, forgetSecondsMax)) === undefined) return
+  // What a host had to forget in the home when it died, it finds by its weekly comparison.
+  for (const host of ended.hosts) host.restartToCompare()
+  const dead = await waitWhile(ended, look)
+  if (dead !== undefined) ended.judge.fail('what is dead is never forgotten', dead)
+}
+
+/** Undefined as soon as nothing is wrong. */
+async function waitWhile(
+  { timeline, oracle }: Ended,
+  wrong: () => string | undefined,
+  seconds = secondsMax,
+): Promise<string | undefined> {
+  let found: string | undefined
+  for (let second = 0; second < seconds; second++) {
+    await timeline.pass(1_000)
+    oracle.wallMax = Math.max(oracle.wallMax, beginning + timeline.now)
+    found = wrong()
+    if (found === undefined) return undefined
+  }
+  return found
+}
+
+function checkHistory({ hosts, oracle, judge }: Ended): void {
+  for (const key of oracle.keys) {
+    const object = heldBy(hosts[0] as SimHost, key)
+    judge.checkHistory(foundOf(key, object), object)
+  }
+}
+
+function heldBy({ world }: SimHost, key: string): StoredObject | undefined {
+  return copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+}
+
+/** The first thing that is not as it should be. */
+function differenceOf(ended: Ended): string | undefined {
+  const { hosts, home, oracle, clients } = ended
+  if (clients.unanswered > 0) return `${clients.unanswered} writes have no answer`
+  for (const { name, world, status } of hosts) {
+    if (!world.whole) return `not all nodes of ${name} are up`
+    if (status === undefined) return `${name} is not open`
+    const { connected, owedKeys, behindMs } = status
+    if (!connected || owedKeys > 0 || behindMs > 0) return `${name} is not done: ${JSON.stringify(status)}`
+  }
+  const inHome = entriesOf(home)
+  for (const key of oracle.keys) {
+    const there = liveIn(inHome.get(homedKey(key)))
+    for (const { name, world } of hosts) {
+      const copies = copiesOf(world, key)
+      const [first] = copies
+      if (
+        copies.includes(damaged) ||
+        !copies.every((copy) => sameObject(copy as StoredObject, first as StoredObject))
+      )
+        return `the replicas of ${key} differ on ${name}`
+      const here = liveIn(first as StoredObject | undefined)
+      if (here !== there) return `${name} has ${here} in ${key}, and the home ${there}`
+    }
+  }
+  return undefined
+
+  function liveIn(object: StoredObject | undefined): string {
+    const live = object === undefined ? [] : liveSiblings(object, beginning + ended.timeline.now)
+    return `[${live.map(({ value }) => idOf(value)).join(' ')}]`
+  }
+}
+
+function entriesOf({ stored }: SimulatedHome): Map<string, StoredObject> {
+  const objects = new Map<string, StoredObject>()
+  for (const { bytes } of stored.entries) {
+    const entry = readEntry(bytes)
+    if (entry !== undefined) objects.set(entry.key, entry.object)
+  }
+  return objects
+}
+
+/** The first key of which only dead values are left, on a host or in the home. */
+function firstDead({ hosts, home, oracle, timeline }: Ended): string | undefined {
+  const isDead = (object: StoredObject | undefined) =>
+    object !== undefined && liveSiblings(object, beginning + timeline.now).length === 0
+  for (const [key, object] of entriesOf(home))
+    if (isDead(object)) return `${key.replace('\0', '/')} in the home`
+  for (const key of oracle.keys)
+    for (const host of hosts) if (isDead(heldBy(host, key))) return `${key} on ${host.name}`
+  return undefined
+}

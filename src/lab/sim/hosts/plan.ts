@@ -1,0 +1,156 @@
+// Draws the plan of a run of several hosts from its seed: the hosts, what happens to them and to their home, and what their clients do. A plan
+// is data. Each fault and operation has a random stream of its own, so that leaving one out does not change the others.
+
+import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
+import type { Millis } from '../../../base/units.js'
+import type { Level } from '../../../core/protocol/write.js'
+import type { HomeFaults } from '../home/simulated-home.js'
+import { drawHomeFaults, noHomeFaults } from '../home/simulated-home.js'
+
+export const hostFaultKinds = [
+  'node-dies',
+  'node-pauses',
+  'process-dies',
+  'power-fails',
+  'cut-off',
+  'clock-set',
+  'clock-drifts',
+  'home-silent',
+  'watches-silent',
+  'home-confused',
+  'home-set-back',
+] as const
+
+export type HostFaultKind = (typeof hostFaultKinds)[number]
+
+export interface HostFault {
+  readonly index: number
+  readonly at: Millis
+  readonly kind: HostFaultKind
+  /** From 0. */
+  readonly host: number
+  readonly ms: Millis
+  /** Severity, in [0, 1). */
+  readonly amount: number
+}
+
+/** cart: reads, and writes the merge of all values with an item more. latest: last write wins, as all keys that begin with `l.`. */
+export type HostStyle = 'register' | 'cart' | 'latest' | 'expiry'
+
+export interface HostOperation {
+  readonly index: number
+  readonly at: Millis
+  readonly host: number
+  /** Clients wander from host to host, and keep their contexts. */
+  readonly client: number
+  readonly style: HostStyle
+  readonly key: string
+  readonly dw: number
+  readonly level: Level
+  /** Writes wait until the home has them, reads ask the home first. */
+  readonly isHomed: boolean
+}
+
+export interface HostsPlan {
+  readonly seed: number
+  readonly hosts: number
+  readonly nodes: number
+  readonly reapAfterMs: Millis
+  readonly forgetAfterMs: Millis
+  readonly hostAwayMs: Millis
+  readonly seconds: number
+  /** Probability of a rare branch (`Turn.rarely`). */
+  readonly rare: number
+  readonly homeFaults: HomeFaults
+  readonly faults: readonly HostFault[]
+  readonly operations: readonly HostOperation[]
+}
+
+export interface HostsPlanOptions {
+  /** 2 to 4. */
+  readonly hosts: number
+  /** Of each host. Default: drawn, 1 to 3. */
+  readonly nodes?: number | undefined
+  /** Virtual time with faults. Default: drawn. */
+  readonly seconds?: number | undefined
+  /** Indexes of the faults and operations to keep. Default: all. */
+  readonly faults?: ReadonlySet<number> | undefined
+  readonly operations?: ReadonlySet<number> | undefined
+  /** The kinds of faults. Default: drawn. */
+  readonly kinds?: readonly HostFaultKind[] | undefined
+}
+
+const day: Millis = 86_400_000
+const minute: Millis = 60_000
+const styles: readonly HostStyle[] = ['register', 'register', 'cart', 'latest', 'expiry']
+const keysOf: Readonly<Record<HostStyle, number>> = { register: 5, cart: 2, latest: 4, expiry: 2 }
+
+export function hostsPlanOf(seed: number, options: HostsPlanOptions): HostsPlan {
+  const random = seededRandom(seed, 1)
+  const nodesDrawn = 1 + randomBelow(random, 3)
+  const secondsDrawn = 15 + randomBelow(random, 25)
+  const isHomeBad = random() < 0.5
+  const plan = {
+    seed,
+    hosts: options.hosts,
+    nodes: options.nodes ?? nodesDrawn,
+    reapAfterMs: 2_000,
+    forgetAfterMs: 4_000 + randomBelow(random, 8_000),
+    hostAwayMs: 30 * day,
+    seconds: options.seconds ?? secondsDrawn,
+    rare: random() < 0.6 ? 0 : random() * 0.1,
+    homeFaults: isHomeBad ? drawHomeFaults(random) : { ...noHomeFaults, latencyMsMax: 1 + random() * 60 },
+  }
+  const kindsDrawn = hostFaultKinds.filter(() => random() < 0.4)
+  const faults = drawFaults(plan, options.kinds ?? kindsDrawn, randomBelow(random, 14))
+  const operations = drawOperations(plan, 60 + randomBelow(random, 120))
+  return {
+    ...plan,
+    faults: faults.filter(({ index }) => options.faults?.has(index) ?? true),
+    operations: operations.filter(({ index }) => options.operations?.has(index) ?? true),
+  }
+}
+
+type Drawn = Pick<HostsPlan, 'seed' | 'hosts' | 'seconds'>
+
+function drawFaults(plan: Drawn, kinds: readonly HostFaultKind[], count: number): HostFault[] {
+  if (kinds.length === 0) return []
+  return Array.from({ length: count }, (_, index) => {
+    const random = seededRandom(plan.seed, 10_000 + index)
+    const kind = kinds[randomBelow(random, kinds.length)] as HostFaultKind
+    return {
+      index,
+      at: random() * plan.seconds * 1_000,
+      kind,
+      host: randomBelow(random, plan.hosts),
+      ms: durationOf(kind, random),
+      amount: random(),
+    }
+  })
+}
+
+function durationOf(kind: HostFaultKind, random: Random): Millis {
+  const short = random() * random() * 15_000
+  // Minutes of virtual time take long: few seeds have them.
+  return kind === 'cut-off' && random() < 0.01 ? minute * (1 + 4 * random()) : short
+}
+
+function drawOperations(plan: Drawn, count: number): HostOperation[] {
+  return Array.from({ length: count }, (_, index) => {
+    const random = seededRandom(plan.seed, 20_000 + index)
+    const style = styles[randomBelow(random, styles.length)] as HostStyle
+    const isLatest = style === 'latest' || (style === 'expiry' && random() < 0.5)
+    const client = randomBelow(random, 4)
+    return {
+      index,
+      at: random() * plan.seconds * 1_000,
+      host: random() < 0.7 ? client % plan.hosts : randomBelow(random, plan.hosts),
+      client,
+      style,
+      key: `${isLatest ? 'l' : 's'}.${style}${randomBelow(random, keysOf[style])}`,
+      dw: random() < 0.7 ? 1 : 0,
+      level: random() < 0.7 ? 'disk' : 'os',
+      isHomed: random() < 0.15,
+    }
+  })
+}

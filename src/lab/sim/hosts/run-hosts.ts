@@ -1,0 +1,126 @@
+// Runs one plan of several hosts with one home, and returns the violations. The same plan gives the same run, event for event.
+//
+//   plan.ts              draws hosts, faults and operations from a seed
+//   host.ts              a whole cluster (world.ts) with the real carrier, over the client's real part for homes
+//   waiting-timeline.ts  one clock for all, and promises that settle between events
+//   host-faults.ts       what happens to hosts and home            to add a fault, begin there
+//   host-clients.ts      what clients do                           to add a workload, begin there
+//   host-judge.ts        what must hold for them                   to add an invariant, begin there
+//   hosts-ending.ts      heals all faults and checks the final state
+
+import type { RareBranch } from '../../../actors/actor.js'
+import { type Random, seededRandom } from '../../../base/random.js'
+import type { Millis } from '../../../base/units.js'
+import { SimulatedHome } from '../home/simulated-home.js'
+import { Oracle } from '../oracle.js'
+import { beginning, World } from '../world.js'
+import { SimHost } from './host.js'
+import { HostClients } from './host-clients.js'
+import { HostFaults } from './host-faults.js'
+import { HostJudge, type HostViolation } from './host-judge.js'
+import { endHosts } from './hosts-ending.js'
+import type { HostFaultKind, HostsPlan } from './plan.js'
+import { WaitingTimeline } from './waiting-timeline.js'
+
+export interface HostsOutcome {
+  readonly seed: number
+  readonly violations: readonly HostViolation[]
+  readonly digest: string
+  readonly virtualMs: Millis
+  readonly events: number
+  readonly faults: ReadonlyMap<HostFaultKind, number>
+  readonly outcomes: HostClients['outcomes']
+  /** The transcripts of all hosts, with `trace`. */
+  readonly lines: readonly string[]
+}
+
+interface HostsRunOptions {
+  /** Resolves when no promise can go on by itself. */
+  readonly settle: () => Promise<void>
+  /** Keep the transcripts as readable lines. */
+  readonly trace?: boolean
+}
+
+/** All hosts meet the home before the first fault. */
+const peaceMs: Millis = 1_500
+const partitions = 4
+const memoryBytes = 512 * 1024
+
+export async function runHosts(
+  plan: HostsPlan,
+  { settle, trace = false }: HostsRunOptions,
+): Promise<HostsOutcome> {
+  const { seed, forgetAfterMs, hostAwayMs } = plan
+  const timeline = new WaitingTimeline(settle)
+  const home = new SimulatedHome({
+    clock: {
+      now: () => timeline.now,
+      wall: () => beginning + timeline.now,
+      after: (ms, run) => timeline.after(ms, run),
+    },
+    random: seededRandom(seed, 2),
+  })
+  let isOver = false
+  const hosts = Array.from({ length: plan.hosts }, (_, at) => {
+    const world = worldOf(plan, at, timeline, trace, () => isOver)
+    const random = seededRandom(seed, 100 + at)
+    return new SimHost({ name: `host-${at + 1}`, world, timeline, home, random, forgetAfterMs, hostAwayMs })
+  })
+  await timeline.pass(peaceMs)
+  home.faults = plan.homeFaults
+  const faults = new HostFaults(plan, hosts, home, timeline)
+  const oracle = new Oracle([], true)
+  const judge = new HostJudge(oracle, faults, () => timeline.now)
+  const clients = new HostClients(seed, hosts, oracle, judge, faults)
+  for (const operation of plan.operations) timeline.schedule(operation.at, () => clients.perform(operation))
+  try {
+    for (let second = 0; second < plan.seconds; second++) {
+      await timeline.pass(1_000)
+      for (const { world } of hosts) oracle.wallMax = Math.max(oracle.wallMax, world.wall())
+    }
+    isOver = true
+    await endHosts({ hosts, home, timeline, oracle, judge, clients, faults })
+  } catch (error) {
+    judge.fail(
+      'an invariant is broken',
+      error instanceof Error ? (error.stack ?? error.message) : String(error),
+    )
+  }
+  return {
+    seed,
+    violations: judge.violations,
+    digest: [home.stored.revision, ...hosts.map(({ world }) => world.transcript.digest)].join(' '),
+    virtualMs: timeline.now,
+    events: timeline.happened,
+    faults: faults.counts,
+    outcomes: clients.outcomes,
+    lines: trace ? storyOf(hosts) : [],
+  }
+}
+
+function worldOf(
+  { seed, nodes, reapAfterMs, rare }: HostsPlan,
+  at: number,
+  timeline: WaitingTimeline,
+  trace: boolean,
+  isOver: () => boolean,
+): World {
+  const random: Random = seededRandom(seed, 200 + at)
+  const rarely = (_branch: RareBranch) => !isOver() && random() < rare
+  return new World({
+    // Other lives of nodes, and other seeds of rings, than on the other hosts.
+    seed: seed * 8 + at,
+    ...{ nodes, partitions, memoryBytes, reapAfterMs, timeline },
+    antiEntropyEveryMs: 1_000,
+    transcript: trace ? 'lines' : 'digest',
+    ...(rare > 0 && { rarely }),
+  })
+}
+
+/** The transcripts by time, each line with its host. */
+function storyOf(hosts: readonly SimHost[]): string[] {
+  const all = hosts.flatMap(({ name, world }) =>
+    world.transcript.lines.map((line) => ({ at: Number.parseFloat(line), text: `${name} ${line}` })),
+  )
+  return all.sort((a, b) => a.at - b.at).map(({ text }) => text)
+}

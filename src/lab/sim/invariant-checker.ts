@@ -1,0 +1,226 @@
+// Checks messages between actors against the memory and disks of the nodes. For promises whose breach another part repairs
+// within moments, so that no later check would notice: hints, and forgetting dead objects.
+//
+// `check` sees every message that arrives. A new invariant is a case there; it compares what the message claims with `held` and
+// `hintAt`.
+
+import type { Key, NodeId, RequestId } from '../../base/units.js'
+import { sign } from '../../core/merkle/tree.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import { type FetchHint, type HintFetched, hintKey } from '../../core/protocol/hint.js'
+import type { Reap } from '../../core/protocol/reap.js'
+import { partitionOf } from '../../core/ring/ring.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { decodeObject } from '../../core/versions/object-codec.js'
+import { contextOf } from '../../core/versions/read.js'
+import { covers, seen } from '../../core/versions/vector.js'
+import { ClearedKeys } from '../../runtime/shared/generations.js'
+import { objectRow } from '../../storage/row-keys.js'
+import type { CheckName } from './check-name.js'
+import type { World } from './world.js'
+
+interface Pending {
+  readonly owner: NodeId
+  readonly key: Key
+  readonly hash: number
+  readonly object: Uint8Array
+}
+
+/** By then the turn has ended, and its writes are in memory. */
+const turnMs = 0.01
+const askedMax = 4_096
+
+export class InvariantChecker {
+  private readonly world: World
+  private readonly fail: (check: CheckName, text: string) => void
+  /** True while no fault has lost acknowledged data and the ring has not changed. */
+  private readonly nothingLost: () => boolean
+  /** Pending messages, by addressee, sender and request number: hints to store, deliveries, reads of hints. */
+  private readonly keeping = new Map<string, Pending>()
+  private readonly delivering = new Map<string, Pending>()
+  private readonly questions = new Map<string, Pending>()
+  /** Acknowledged hints, by fallback, owner and key. */
+  private readonly kept = new Map<string, Pending[]>()
+  private readonly cleared: ClearedKeys
+
+  constructor(world: World, fail: (check: CheckName, text: string) => void, nothingLost: () => boolean) {
+    this.world = world
+    this.fail = fail
+    this.nothingLost = nothingLost
+    this.cleared = new ClearedKeys(world.generations)
+  }
+
+  check({ message, from, to, request }: Envelope): void {
+    switch (message.type) {
+      case 'reap':
+        if (from.kind === 'reaper') this.checkReaped(message, from.node)
+        return
+      case 'store-hint':
+        return note(this.keeping, wayOf(to, from, request), message)
+      case 'replicate':
+        if (from.kind === 'hinted-handoff')
+          note(this.delivering, wayOf(to, from, request), { ...message, owner: to.node })
+        return
+      case 'replicated':
+        if (from.kind === 'hinted-handoff') this.noteStored(from, to, request)
+        else if (to.kind === 'hinted-handoff') this.noteDelivered(from, to, request)
+        return
+      case 'fetch-hint':
+        // One read can ask a fallback about several owners.
+        return this.noteFetch(message, to.node, `${wayOf(to, from, request)} ${message.owner}`)
+      case 'hint-fetched':
+        this.checkFetched(message, from.node, `${wayOf(from, to, request)} ${message.owner}`)
+        return
+      default:
+    }
+  }
+
+  /** The object at a node, from memory, or from disk where memory has evicted it. */
+  private held(node: NodeId, partition: number, key: Key, hash: number): StoredObject | undefined {
+    const life = this.world.nodes.get(node)
+    // A deleted row stays on disk until the next batch.
+    const isDeleted = life?.host?.journal?.isDeleted(key) ?? false
+    const row = isDeleted ? undefined : life?.disk.peek(objectRow(partition, key))
+    const view = life?.storage?.memory.peek(key, hash) ?? row
+    if (view === undefined) return undefined
+    try {
+      return decodeObject(new Uint8Array(view), hash)
+    } catch {
+      return undefined
+    }
+  }
+
+  private hintAt(node: NodeId, owner: NodeId, key: Key, hash: number): StoredObject | undefined {
+    return this.held(node, partitionOf(this.world.ring, hash), hintKey(owner, key), hash)
+  }
+
+  // -- hints --------------------------------------------------------------------------------------------
+
+  private noteStored(fallback: Address, asker: Address, request: RequestId): void {
+    const asked = takePending(this.keeping, wayOf(fallback, asker, request))
+    if (asked === undefined || !this.nothingLost()) return
+    const place = `${fallback.node} ${asked.owner} ${asked.key}`
+    const before = this.kept.get(place)
+    if (before === undefined) this.kept.set(place, [asked])
+    else before.push(asked)
+  }
+
+  private noteDelivered(owner: Address, fallback: Address, request: RequestId): void {
+    const asked = takePending(this.delivering, wayOf(owner, fallback, request))
+    if (asked !== undefined)
+      this.world.schedule(turnMs, () => this.checkDelivered(fallback.node, owner.node, asked))
+  }
+
+  /** A hint may be deleted only when its owner has every version that was added to it. */
+  private checkDelivered(fallback: NodeId, owner: NodeId, { key, hash }: Pending): void {
+    const place = `${fallback} ${owner} ${key}`
+    const versions = this.kept.get(place)
+    const isThere = this.world.nodes.get(fallback)?.host !== undefined
+    if (versions === undefined || !isThere) return
+    if (this.hintAt(fallback, owner, key, hash) !== undefined) return
+    this.kept.delete(place)
+    // An owner does not store what was cleared.
+    if (!this.nothingLost() || this.cleared.has(key)) return
+    const home = this.held(owner, partitionOf(this.world.ring, hash), key, hash)
+    for (const { object } of versions) {
+      const version = decodeObject(object, hash)
+      if (isDead(version) || (home !== undefined && has(home, version))) continue
+      this.fail('a hint is gone before its owner has it', `${key} of node ${owner}, at node ${fallback}`)
+      return
+    }
+  }
+
+  /**
+   * A repeated message is answered each time, so the state at its first arrival counts. The next life of a sender may reuse the
+   * number for another key: then no answer can be told apart, and none is checked.
+   */
+  private noteFetch(question: FetchHint, fallback: NodeId, way: string): void {
+    const { owner, key, hash } = question
+    const before = this.questions.get(way)
+    if (before?.key === key) return
+    const isThere = before === undefined && this.hintAt(fallback, owner, key, hash) !== undefined
+    note(this.questions, way, { owner: isThere ? owner : nobody, key, hash, object: nothing })
+  }
+
+  /** Fails when the hint was there at the request and still is, but the answer denies it. */
+  private checkFetched(message: HintFetched, fallback: NodeId, way: string): void {
+    const asked = this.questions.get(way)
+    if (asked === undefined || asked.owner === nobody || message.object !== undefined) return
+    if (this.hintAt(fallback, asked.owner, asked.key, asked.hash) === undefined) return
+    this.fail('a keeper denies its hint', `${asked.key} of node ${asked.owner}, at node ${fallback}`)
+  }
+
+  // -- dead objects -------------------------------------------------------------------------------------
+
+  /** No node may hold an older version, as an object or a hint: it would come back to life. */
+  private checkReaped({ key, hash, high, low }: Reap, leader: NodeId): void {
+    const { world } = this
+    const partition = partitionOf(world.ring, hash)
+    const dead = this.held(leader, partition, key, hash)
+    if (dead === undefined || !isSigned(dead, hash, high, low)) return
+    for (const node of world.nodes.keys()) {
+      const copies = [this.held(node, partition, key, hash)]
+      for (const owner of world.nodes.keys()) copies.push(this.hintAt(node, owner, key, hash))
+      for (const copy of copies) {
+        if (copy === undefined || isSigned(copy, hash, high, low) || !hasSeen(dead, copy)) continue
+        this.fail('what is dead is forgotten too early', `${key}: node ${node} holds what came before`)
+        return
+      }
+    }
+  }
+}
+
+/** There was no hint when the request came. */
+const nobody = 0
+const nothing = new Uint8Array(0)
+
+/** With the vnode's partition, because each vnode numbers its own requests. */
+function wayOf(asked: Address, asker: Address, request: RequestId): string {
+  return `${whoIs(asked)} ${whoIs(asker)} ${request}`
+}
+
+function whoIs({ kind, node, partition }: Address): string {
+  return `${kind} ${node} ${partition}`
+}
+
+/** Drops the oldest beyond `askedMax`: answers come soon or never. */
+function note(open: Map<string, Pending>, way: string, { owner, key, hash, object }: Pending): void {
+  open.set(way, { owner, key, hash, object })
+  if (open.size <= askedMax) return
+  for (const oldest of open.keys()) {
+    open.delete(oldest)
+    return
+  }
+}
+
+function takePending(open: Map<string, Pending>, way: string): Pending | undefined {
+  const asked = open.get(way)
+  open.delete(way)
+  return asked
+}
+
+function isDead({ siblings }: StoredObject): boolean {
+  return siblings.every(({ deleted, expires }) => deleted || expires !== 0)
+}
+
+/**
+ * True when `object` has every version of `other`, or later ones. The clock of `other` may have older entries that `object` has
+ * cut.
+ */
+function has(object: StoredObject, other: StoredObject): boolean {
+  return other.siblings.every(({ dot }) => seen(object.clock, dot)) || hasSeen(object, other)
+}
+
+/** A last-write-wins clock names one event only, so the stamp decides. */
+function hasSeen(object: StoredObject, other: StoredObject): boolean {
+  if (covers(object.clock, other.clock)) return true
+  const isLatest = object.clock.length === 1 && other.clock.length === 1
+  return isLatest && contextOf(object).stamp >= contextOf(other).stamp
+}
+
+function isSigned(object: StoredObject, hash: number, high: number, low: number): boolean {
+  const signature = { high: 0, low: 0 }
+  sign(object.encoded, hash, signature)
+  return signature.high === high && signature.low === low
+}

@@ -1,0 +1,95 @@
+// Checks the sorted lists of a node (runtime/lists) against its objects, twice: the rows of each list against
+// the object rows on the disk, and what the list would answer against the present objects.
+
+import { end } from '../../core/indexing/pages.js'
+import type { Entry, Piece } from '../../core/indexing/sorted-list.js'
+import { countEntry, emptyTally } from '../../core/indexing/tally.js'
+import { hashOf, type Ring } from '../../core/ring/ring.js'
+import { endOf } from '../../core/versions/lifetime.js'
+import { hasValidChecksum } from '../../core/versions/object-codec.js'
+import { List, locate } from '../../runtime/lists/list.js'
+import { decodeHeader, entryBounds, entryOfRow, listsAfter } from '../../storage/list-rows.js'
+import type { MemoryStore } from '../../storage/memory-store.js'
+import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
+import type { SimNode } from './node.js'
+import { type Held, heldBy } from './recount.js'
+
+type Objects = readonly Pick<Held, 'key' | 'object'>[]
+
+/** Describes the first list of a running node that does not match its objects. */
+export function wrongList(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
+  const { host, disk } = node
+  if (host?.lists === undefined) return undefined
+  let wrong = wrongOnDisk(disk, ring)
+  for (const list of host.lists.all) if (list.isReady) wrong ??= wrongInMemory(list, disk, ring, held)
+  return wrong && `node ${node.node}, ${wrong}`
+}
+
+/** This must hold after every batch, because the node may crash at any time. */
+function wrongOnDisk(disk: MemoryStore, ring: Ring): string | undefined {
+  for (let id = 0; ; ) {
+    const { after, before } = listsAfter(id)
+    const [header] = disk.rowsWithin(after, before)
+    if (header === undefined) return undefined
+    const list = new List(decodeHeader(header), true)
+    id = list.id
+    if (list.built < ring.partitions) continue
+    const rows = disk.rowsWithin(partitionBounds(0).after, partitionBounds(0xffff).before)
+    const objects = rows.map(({ row, value }) => ({ key: keyOfRow(row), object: value }))
+    const expected = entriesOf(list, objects, ring)
+    const wrong = expected && difference(storedEntries(list, disk), expected)
+    if (wrong !== undefined) return `rows of ${list.name}: ${wrong}`
+  }
+}
+
+function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects): string | undefined {
+  const expected = entriesOf(list, held, ring)
+  if (expected === undefined) return undefined
+  const stored = storedEntries(list, disk).filter(({ entry }) => !list.isPending(list.keyOf(entry)))
+  const { sorted } = list
+  for (const [at, piece] of sorted.pieces.entries()) {
+    const isWithin = ({ entry }: Entry) => entry >= piece.from && entry < sorted.endOf(at)
+    const found = piece.entries.map((entry, place) => ({ entry, ends: piece.ends[place] as number }))
+    const own = expected.filter(isWithin)
+    const wrong =
+      difference(piece.isLoaded ? found : [...stored.filter(isWithin), ...found], own) ??
+      wrongSummary(list, piece, own)
+    if (wrong !== undefined) return `${list.name}: ${wrong}`
+  }
+  return undefined
+}
+
+function wrongSummary({ sorted: { slots } }: List, { tally, lastEnd }: Piece, own: readonly Entry[]) {
+  if (own.some(({ ends }) => ends > lastEnd)) return 'an entry outlives its piece'
+  if (tally === undefined || slots === undefined) return undefined
+  const counted = emptyTally(slots)
+  for (const { entry, ends } of own) countEntry(counted, slots, entry, ends, 1)
+  return counted.join() === tally.join() ? undefined : `the tally is ${tally.join()}, not ${counted.join()}`
+}
+
+/** Returns undefined if an object of the bucket is corrupt, so that its entry is unknown. */
+function entriesOf(list: List, objects: Objects, ring: Ring): Entry[] | undefined {
+  const entries: Entry[] = []
+  for (const { key, object } of objects) {
+    if (!key.startsWith(list.prefix)) continue
+    if (!hasValidChecksum(object, hashOf(ring, key))) return undefined
+    const entry = list.entryOf(key, locate(object))
+    if (entry !== undefined)
+      entries.push({ entry, ends: endOf(object, 0, object.length, Number.NEGATIVE_INFINITY) })
+  }
+  return entries
+}
+
+function storedEntries({ id }: List, disk: MemoryStore): Entry[] {
+  const { after, before } = entryBounds(id, { from: '', to: end })
+  return disk.rowsWithin(after, before).map(entryOfRow)
+}
+
+function difference(found: readonly Entry[], expected: readonly Entry[]): string | undefined {
+  const namesOf = (entries: readonly Entry[]) =>
+    new Set(entries.map(({ entry, ends }) => `${JSON.stringify(entry)} until ${ends}`))
+  const left = namesOf(found)
+  for (const name of namesOf(expected)) if (!left.delete(name)) return `${name} is missing`
+  const [stale] = left
+  return stale && `${stale} is stale`
+}

@@ -1,0 +1,91 @@
+// The claimant's thread of the simulated world; client/operator/membership.ts is its counterpart on real threads. It learns of
+// membership changes by gossip, starts new nodes, and has the ring changed, one change at a time.
+
+import { gossipDefaults } from '../../actors/gossip/gossip.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import { nextOwners } from '../../core/membership/fold.js'
+import { appendChange, emptyHistory, type History, mergeHistories } from '../../core/membership/history.js'
+import { supervisorThread } from '../../core/protocol/address.js'
+import { rebalance } from '../../core/ring/planning/rebalance.js'
+import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
+import type { HostPorts } from '../../runtime/ports.js'
+
+interface MembersWorld {
+  readonly ring: Ring
+  readonly copies: number
+  readonly gossipEveryMs: Millis
+  readonly nodes: ReadonlyMap<NodeId, unknown>
+  wall(): Millis
+  begin(node: NodeId): void
+  change(owners: Uint16Array): void
+  schedule(delay: Millis, run: () => void): void
+}
+
+/** From starting a node to its first request. */
+const beginMs: Millis = 20
+
+export class SimMembership {
+  history: History
+  /** The content of ring.json in the cluster's directory. */
+  ringFile = ''
+  private settled: History
+  private readonly founding: History
+  private readonly world: MembersWorld
+  private readonly seeds: readonly NodeId[]
+
+  constructor(world: MembersWorld, nodes: readonly NodeId[]) {
+    this.world = world
+    this.keepRing(world.ring)
+    this.seeds = nodes.slice(0, 3)
+    const joins = nodes.map((node) => ({ kind: 'join', node, weight: 1, host: '', zone: '' }) as const)
+    this.founding = appendChange(emptyHistory, nodes[0] as NodeId, world.wall(), joins)
+    this.history = this.founding
+    this.settled = this.founding
+  }
+
+  /** Options for the gossip actor of a thread. */
+  gossip(thread: NodeId, kept: History = emptyHistory): Pick<HostPorts, 'gossip' | 'membershipHeard'> {
+    const everyMs = this.world.gossipEveryMs
+    const history = mergeHistories(this.founding, kept)
+    if (thread !== supervisorThread) {
+      return {
+        gossip: { ...gossipDefaults, everyMs, history, seeds: this.seeds, observers: [supervisorThread] },
+      }
+    }
+    const gossip = { ...gossipDefaults, everyMs, history, seeds: [], fanout: 0 }
+    return { gossip, membershipHeard: (heard) => this.heard(heard) }
+  }
+
+  /** Writes ring.json. */
+  keepRing(ring: Ring): void {
+    this.ringFile = JSON.stringify(ringToJson(ring))
+  }
+
+  /** Reads ring.json, as a new process does. */
+  readRing(): Ring {
+    return ringFromJson(JSON.parse(this.ringFile))
+  }
+
+  private heard(history: History): void {
+    this.history = mergeHistories(this.history, history)
+    this.world.schedule(0, () => this.act())
+  }
+
+  /** Starts the next ring change that the history asks for, unless one is under way. */
+  act(): void {
+    const { world, history, settled } = this
+    if (world.gossipEveryMs === 0 || world.ring.change !== undefined || history === settled) return
+    const owners = nextOwners({ history: settled, ring: world.ring }, history, rebalance, world.copies)
+    if (owners === undefined) {
+      this.settled = history
+      return
+    }
+    const fresh = [...new Set(owners)].filter((node) => !world.nodes.has(node))
+    if (fresh.length > 0) {
+      for (const node of fresh) world.begin(node)
+      return world.schedule(beginMs, () => this.act())
+    }
+    this.settled = history
+    world.change(owners)
+  }
+}

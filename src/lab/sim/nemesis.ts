@@ -1,0 +1,372 @@
+// Injects the faults of a plan: starts each at its time, ends it after its duration, and heals everything at the end of the
+// run. It also records which data a fault has destroyed, because that decides what the checks may demand.
+//
+// To add a fault: add its kind to `faultKinds` in plan.ts, and its case here, to `onNetwork`, `onDisk` or `begin`. A fault that
+// lasts ends itself by `later`, and `heal` must end it early. If it destroys acknowledged data, add it to `damages`, and to
+// `budgetOfKind` in plan.ts, so that it is not combined with others that would destroy the last copy. If a check must be more
+// lenient during it, say so in `isCalm`, `isOnlyLate` or `ringIsFixed`.
+
+import { randomBelow, seededRandom } from '../../base/random.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
+import { rebalance } from '../../core/ring/planning/rebalance.js'
+import { type DiskFaults, FaultyDisk, noDiskFaults } from './disk.js'
+import { threadNetwork } from './network.js'
+import type { SimNode } from './node.js'
+import type { FaultKind, SimFault, SimPlan } from './plan.js'
+import type { World } from './world.js'
+
+/** A fault that destroyed data. */
+export interface Damage {
+  readonly at: Millis
+  readonly kind: 'process' | 'power' | 'wipe'
+}
+
+/** Short enough that no node is suspected: reads and writes must still overlap. */
+const lateMsMax: Millis = 4_000
+const lateEveryMs: Millis = 250
+const lateness: ReadonlySet<FaultKind> = new Set([
+  'ring',
+  'tail',
+  'clog',
+  'reordering',
+  'slow-disk',
+  'audit',
+  'clear',
+])
+
+export class Nemesis {
+  readonly damages: Damage[] = []
+  readonly counts = new Map<FaultKind, number>()
+  /** False once a fault has moved the wall clock. */
+  clockIsTrue = true
+  ringIsFixed = true
+  private readonly world: World
+  private readonly plan: SimPlan
+  private readonly disks = new Map<NodeId, DiskFaults>()
+  private readonly held: [NodeId, NodeId][] = []
+  isOver = false
+  /** Called when the whole process has died, clients included. */
+  processDied: () => void = () => {}
+  /** Called when a node has lost its data. */
+  nodeLost: () => void = () => {}
+
+  constructor(world: World, plan: SimPlan) {
+    this.world = world
+    this.plan = plan
+    for (const fault of plan.faults) world.schedule(fault.at, () => this.begin(fault))
+  }
+
+  /** Wraps the store of a node with the faults of its disk. */
+  static wrapDisk(
+    nemesis: () => Nemesis | undefined,
+    world: () => World,
+    { seed, commitMsMax, pageMs }: SimPlan,
+  ): (node: NodeId, store: FaultyDisk['inner']) => FaultyDisk {
+    let lives = 0
+    return (node, store) => {
+      const random = seededRandom(seed, 30_000 + ++lives)
+      const faults = nemesis()?.faultsOf(node) ?? noDiskFaults()
+      const life = world().nodes.get(node)
+      const generation = life?.generation
+      return new FaultyDisk(store, faults, {
+        random,
+        now: () => world().now(),
+        schedule: (delay, run) => world().scheduleFor(node, delay, run),
+        isOver: () => life?.alive !== true || life.generation !== generation,
+        commitMsMax,
+        pageMs,
+      })
+    }
+  }
+
+  faultsOf(node: NodeId): DiskFaults {
+    let faults = this.disks.get(node)
+    if (faults === undefined) {
+      faults = noDiskFaults()
+      this.disks.set(node, faults)
+    }
+    return faults
+  }
+
+  /** True until the first fault. Changes of the ring and clears do not count. */
+  get isCalm(): boolean {
+    const { counts } = this
+    const changes = (counts.has('ring') ? 1 : 0) + (counts.has('clear') ? 1 : 0)
+    return counts.size === changes && this.plan.rare === 0 && !this.isInterrupted
+  }
+
+  /** True until a fault does more than delay messages and disks: all nodes are up, and all messages arrive. */
+  get isOnlyLate(): boolean {
+    return !this.isInterrupted && [...this.counts.keys()].every((kind) => lateness.has(kind))
+  }
+
+  /** Threads may stand still in the middle of a turn. */
+  private get isInterrupted(): boolean {
+    return this.plan.exact !== undefined && this.plan.exact.interruptions > 0
+  }
+
+  private begin(fault: SimFault): void {
+    if (this.isOver) return
+    const { world } = this
+    this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1)
+    world.note(`fault ${fault.index}: ${fault.kind} of node ${fault.node}, ${fault.ms.toFixed(0)} ms`)
+    const node = world.nodes.get(fault.node) as SimNode
+    if (this.onNetwork(fault) || this.onDisk(fault)) return
+    switch (fault.kind) {
+      case 'kill':
+        if (node.alive) world.kill(fault.node)
+        return
+      case 'away':
+        return this.away(node, fault.ms)
+      case 'process':
+      case 'power':
+        this.damages.push({ at: world.now(), kind: fault.kind })
+        world.crashAndRestart(fault.kind, fault.amount)
+        return this.processDied()
+      case 'wipe':
+        return this.wipe(node, fault)
+      case 'restore':
+        return this.restore(node, fault)
+      case 'pause':
+        return world.pause(fault.node, fault.ms)
+      case 'jam':
+        return world.jam(fault.node, fault.ms)
+      case 'clock':
+        this.clockIsTrue = false
+        world.wallOffset += (fault.amount - 0.5) * 120_000
+        return
+      case 'drift':
+        return this.drift((fault.amount - 0.5) * 0.001)
+      case 'ring':
+        return this.changeRing(fault)
+      case 'audit':
+        return this.audit(fault)
+      case 'hold-hints':
+        return this.holdHints(fault)
+      case 'clear':
+        return world.clear()
+      default:
+    }
+  }
+
+  private later(ms: Millis, end: () => void): void {
+    this.world.schedule(ms, () => {
+      if (!this.isOver) end()
+    })
+  }
+
+  private onNetwork(fault: SimFault): boolean {
+    const { network } = this.world
+    const { node, other, ms, amount } = fault
+    const set = (change: Partial<typeof network.options>, back: Partial<typeof network.options>) => {
+      network.options = { ...network.options, ...change }
+      this.later(ms, () => {
+        network.options = { ...network.options, ...back }
+      })
+      return true
+    }
+    switch (fault.kind) {
+      case 'loss':
+        return set({ loss: 0.3 * amount }, { loss: 0 })
+      case 'duplication':
+        return set({ duplication: 0.5 * amount }, { duplication: 0 })
+      case 'reordering':
+        return set(
+          { reordering: true, delayMsMax: this.plan.delayMsMax + 20 * amount },
+          { reordering: false, delayMsMax: this.plan.delayMsMax },
+        )
+      case 'tail':
+        return set({ tail: 0.2 * amount, tailMsMax: 5_000 }, { tail: 0 })
+      case 'damage':
+        return set({ damage: 0.2 * amount }, { damage: 0 })
+      case 'clog':
+        network.clog(node, other, Math.min(ms, 2_000))
+        return true
+      case 'cut':
+        return this.cut([[node, other]], ms)
+      case 'isolate':
+        return this.cut(this.linksBetween([node]), ms)
+      case 'split':
+        return this.cut(this.linksBetween(this.oneSide(fault)), ms)
+      default:
+        return false
+    }
+  }
+
+  /** One side of a network partition: random nodes, with or without the clients. */
+  private oneSide(fault: SimFault): NodeId[] {
+    const random = seededRandom(this.plan.seed, 40_000 + fault.index)
+    return [0, ...this.world.nodes.keys()].filter(() => random() < 0.5)
+  }
+
+  /** All links between these threads and the others, in both directions. */
+  private linksBetween(side: readonly NodeId[]): [NodeId, NodeId][] {
+    const links: [NodeId, NodeId][] = []
+    for (const a of side) {
+      for (const b of [0, ...this.world.nodes.keys()]) if (!side.includes(b)) links.push([a, b], [b, a])
+    }
+    return links
+  }
+
+  private cut(links: readonly (readonly [NodeId, NodeId])[], ms: Millis): boolean {
+    const { network } = this.world
+    for (const [from, to] of links) network.cutLink(from, to)
+    this.later(ms, () => {
+      for (const [from, to] of links) network.mendLink(from, to)
+    })
+    return true
+  }
+
+  private onDisk(fault: SimFault): boolean {
+    const faults = this.faultsOf(fault.node)
+    const until = this.world.now() + fault.ms
+    switch (fault.kind) {
+      case 'slow-disk':
+        faults.slowUntil = until
+        faults.slowMs = 300 * fault.amount
+        return true
+      case 'stalled-disk':
+        faults.stalledUntil = Math.min(until, this.world.now() + 5_000)
+        return true
+      case 'failing-disk':
+        faults.failingUntil = until
+        return true
+      case 'full-disk':
+        faults.fullUntil = until
+        return true
+      case 'rot':
+        faults.rottenUntil = until
+        return true
+      default:
+        return false
+    }
+  }
+
+  /** The node's thread ends, and starts again only after `ms`. */
+  private away(node: SimNode, ms: Millis): void {
+    if (!node.alive) return
+    const { world } = this
+    const { generation } = node
+    node.die()
+    world.threads.resume(node.node)
+    world.tellSupervisor({ type: 'node-exited', node: node.node, generation, reason: 'away', failure: false })
+    this.later(ms, () => world.spawn(node.node))
+  }
+
+  /**
+   * One node loses all its data, or its redo log is damaged. Once in a run: a second node could hold the last copy of a write.
+   * With reaping the log is never damaged: a log with a gap can bring back a value whose tombstone no node has any more.
+   */
+  private wipe(node: SimNode, { amount }: SimFault): void {
+    if (this.damages.length > 0) return
+    const { world } = this
+    const { generation } = node
+    this.damages.push({ at: world.now(), kind: 'wipe' })
+    if (amount < 0.5 && this.plan.reapAfterMs === 0) node.damageLog(2 * amount)
+    else node.wipe()
+    world.threads.resume(node.node)
+    world.tellSupervisor({ type: 'node-exited', node: node.node, generation, reason: 'wiped', failure: true })
+    this.nodeLost()
+  }
+
+  /**
+   * Replaces a node's disk by a copy that is a little older, so it lacks the writes since. The copy is younger than
+   * `reapAfterMs`: nothing can tell an older value, whose tombstone is forgotten, from a new one.
+   */
+  private restore(node: SimNode, { ms, amount }: SimFault): void {
+    if (this.damages.length > 0) return
+    const { world, plan } = this
+    const backup = node.disk.copy()
+    const most = plan.reapAfterMs > 0 ? plan.reapAfterMs / 2 : ms
+    this.later(Math.min(ms, most), () => {
+      if (this.damages.length > 0) return
+      const { generation } = node
+      this.damages.push({ at: world.now(), kind: 'wipe' })
+      node.restore(backup, amount < 0.5)
+      world.threads.resume(node.node)
+      const gone = {
+        type: 'node-exited',
+        node: node.node,
+        generation,
+        reason: 'restored',
+        failure: true,
+      } as const
+      world.tellSupervisor(gone)
+      this.nodeLost()
+    })
+  }
+
+  private drift(rate: number): void {
+    this.clockIsTrue = false
+    const { world } = this
+    // Changing the rate must not make the clock jump.
+    world.wallOffset += world.now() * (world.wallDrift - rate)
+    world.wallDrift = rate
+  }
+
+  /** Nodes leave, come back, or are replaced by new ones. */
+  private changeRing(fault: SimFault): void {
+    const { world } = this
+    if (world.ring.change !== undefined) return
+    this.ringIsFixed = false
+    const here = [...world.nodes.keys()]
+    const members = new Set(world.ring.nodes)
+    if (members.has(fault.node) && members.size > this.plan.copies && fault.amount < 0.7)
+      members.delete(fault.node)
+    if (fault.amount > 0.4) members.add(fault.other === 0 ? fault.node : fault.other)
+    if (fault.amount > 0.9 && here.length < 8) {
+      const fresh = Math.max(...here) + 1
+      world.begin(fresh)
+      members.add(fresh)
+    }
+    const next = [...members].sort((a, b) => a - b).map((node) => ({ node, weight: 1, host: '', zone: '' }))
+    world.change(rebalance(world.ring.owners, next, world.copies))
+    this.tellLate(fault)
+  }
+
+  /** During a ring change some nodes learn of new rings later than others. */
+  private tellLate({ index, amount }: SimFault): void {
+    const { world, plan } = this
+    if (amount % 0.1 < 0.04) return
+    const random = seededRandom(plan.seed, 40_000 + index)
+    for (let at = 0; at < lateMsMax; at += lateEveryMs) {
+      const node = 1 + randomBelow(random, plan.nodes)
+      const ms = random() * 200
+      this.later(at, () => world.network.clog(supervisorThread, node, ms))
+    }
+  }
+
+  private audit({ node, other, amount }: SimFault): void {
+    const partition = (node * 7 + other) % this.plan.partitions
+    this.world.client.audit(partition, { repairs: amount < 0.5, deep: amount > 0.3 })
+  }
+
+  private holdHints({ node, other, ms }: SimFault): void {
+    this.pauseHints(node, other, true)
+    this.held.push([node, other])
+    this.later(ms, () => this.pauseHints(node, other, false))
+  }
+
+  /** As an operator does: hold back the hints of a node for another, or resume. */
+  private pauseHints(node: NodeId, owner: NodeId, paused: boolean): void {
+    const to = singleAddress('hinted-handoff', node)
+    const from = singleAddress('machine', supervisorThread)
+    const message = { type: 'pause-hints', owner, paused } as const
+    this.world.client.sendTo({ to, from, request: 0, deadline: 0, message })
+  }
+
+  /** Ends all faults, and starts every node that is down. */
+  heal(): void {
+    this.isOver = true
+    const { world } = this
+    world.note('all faults are over')
+    world.network.healAll()
+    const { losesRings, gathers } = world.network.options
+    world.network.options = { ...threadNetwork, losesRings, gathers, delayMsMax: this.plan.delayMsMax }
+    for (const node of world.nodes.keys()) world.jam(node, 0)
+    for (const [node, owner] of this.held) this.pauseHints(node, owner, false)
+    for (const faults of this.disks.values()) Object.assign(faults, noDiskFaults())
+    for (const node of world.nodes.values()) if (!node.alive) world.spawn(node.node)
+  }
+}

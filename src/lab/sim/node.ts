@@ -1,0 +1,307 @@
+// A node of the simulated world: the real host, actors, object buffer and recovery, on a simulated disk. As on threads, its
+// memory survives the death of the node, but not of the process.
+
+import type { RareBranch } from '../../actors/actor.js'
+import type { Deciders } from '../../actors/deciders.js'
+import { type Random, seededRandom } from '../../base/random.js'
+import type { Incarnation, Millis, NodeId } from '../../base/units.js'
+import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
+import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
+import { travelMsOf } from '../../core/protocol/reap.js'
+import type { Ring } from '../../core/ring/ring.js'
+import { endOf } from '../../core/versions/lifetime.js'
+import type { Stamp } from '../../core/versions/object.js'
+import { Host } from '../../runtime/host.js'
+import type { HostPorts, HostStorage, Life, Posted } from '../../runtime/ports.js'
+import { adoptMemory, type Recovered, recover } from '../../runtime/restart/recover.js'
+import type { Generations, Homes } from '../../runtime/shared/generations.js'
+import { ServingEntries, type ServingTable } from '../../runtime/shared/serving-table.js'
+import { createObjectBuffer } from '../../storage/buffer/layout.js'
+import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
+import { createMemoryStore, type MemoryStore } from '../../storage/memory-store.js'
+import { decodeMeta, type Meta, membershipRow, metaRow } from '../../storage/meta.js'
+import type { Verdict } from '../../storage/recovery.js'
+import { redoBounds } from '../../storage/redo-log/redo-record.js'
+import type { Store } from '../../storage/store.js'
+import { isDiskFull } from '../../storage/store.js'
+import type { SimMembership } from './membership.js'
+
+/** The randomness of a node. */
+export interface NodeDraws {
+  /** `life` counts the lives of the node. */
+  incarnation(node: NodeId, life: number): Incarnation
+  /** For the actors of one life. */
+  random(node: NodeId): Random
+}
+
+/** `sameIncarnation` plants a bug: a new life keeps the incarnation of the last. */
+export function seededDraws(seed: number, sameIncarnation: boolean): NodeDraws {
+  return {
+    incarnation: (node, life) => {
+      if (sameIncarnation) return node
+      const random = seededRandom(seed, node * 10_000 + life)
+      return Math.floor(random() * 0x1f_ffff) * 0x1_0000_0000 + Math.floor(random() * 0xffff_ffff) + 1
+    },
+    random: (node) => seededRandom(seed, 500 + node),
+  }
+}
+
+/**
+ * The client's thread makes versions too. Their stamps must be greater than all that nodes wrote in an earlier life of the
+ * process.
+ */
+export function clientLife(draws: NodeDraws, life: number, nodes: ReadonlyMap<NodeId, SimNode>): Life {
+  return {
+    incarnation: draws.incarnation(supervisorThread, life),
+    get stampFloor() {
+      return stampedBy(nodes)
+    },
+    catchUp: undefined,
+  }
+}
+
+/** The greatest stamp that any node has written. */
+export function stampedBy(nodes: ReadonlyMap<NodeId, SimNode>): Stamp {
+  return Math.max(0, ...[...nodes.values()].map(({ stamped }) => stamped))
+}
+
+export interface SimNodeWorld {
+  readonly nodes: ReadonlyMap<NodeId, SimNode>
+  readonly draws: NodeDraws
+  readonly ring: Ring
+  readonly copies: number
+  readonly memoryBytes: number
+  readonly serving: ServingTable
+  readonly generations: Generations
+  readonly homes: Homes
+  readonly warms: boolean
+  readonly members: Pick<SimMembership, 'gossip'>
+  readonly gossipEveryMs: Millis
+  readonly copiesWanted: CopiesChanged | undefined
+  /** Pause between two comparisons of replicas; 0 for none. */
+  readonly antiEntropyEveryMs: Millis
+  readonly reapAfterMs: Millis
+  readonly rarely: ((branch: RareBranch) => boolean) | undefined
+  now(): Millis
+  wall(): Millis
+  /** For what a disk tells a node: it hears that between two turns. */
+  scheduleFor(node: NodeId, delay: Millis, run: () => void): void
+  decidersOf(node: SimNode): Deciders
+  post(from: SimNode, envelope: Envelope): Posted
+  wake(node: SimNode): void
+  died(node: SimNode, reason: string): void
+  full(node: SimNode, reason: string): void
+  note(line: string): void
+  /** The last batch that each node has reported, by node number. */
+  sequences(): readonly number[]
+  peersSaw(node: NodeId): number
+  wrapStore(node: NodeId, store: Store): Store
+}
+
+export class SimNode {
+  readonly node: NodeId
+  host: Host | undefined
+  generation = 0
+  disk: MemoryStore
+  verdict: Verdict | undefined
+  /** The storage of the present life. */
+  storage: HostStorage | undefined
+  meta: Meta | undefined
+  private readonly world: SimNodeWorld
+  /** The object buffer, which outlives the thread. */
+  memory: SharedArrayBuffer | undefined
+  private highWater: number | undefined
+  /** The part that survives a power cut. */
+  private highWaterOnDisk: number | undefined
+  private newborn = true
+  private lives = 0
+  private history: History = emptyHistory
+  private closed = true
+
+  constructor(world: SimNodeWorld, node: NodeId) {
+    this.world = world
+    this.node = node
+    this.disk = createMemoryStore((task) => world.scheduleFor(node, diskMs, task))
+  }
+
+  get alive(): boolean {
+    return !this.closed
+  }
+
+  /** The last batch that is synced. */
+  get sequence(): number {
+    return this.host?.journal?.syncedSequence ?? this.meta?.sequence ?? 0
+  }
+
+  /** The greatest stamp that this node has written. */
+  get stamped(): Stamp {
+    const row = this.disk.peek(metaRow)
+    return this.host?.journal?.stampFloor ?? (row === undefined ? 0 : decodeMeta(row).stampFloor)
+  }
+
+  /** Begins a life: reads the store, recovers, and starts the host. */
+  begin(generation: number, ready: () => void): void {
+    this.generation = generation
+    this.closed = false
+    const life = ++this.lives
+    const { node, world } = this
+    this.disk.read([metaRow, membershipRow], (_error, [row, history]) => {
+      if (this.closed || life !== this.lives) return
+      this.history = history instanceof Uint8Array ? decodeHistory(history) : emptyHistory
+      this.meta = row instanceof Uint8Array ? decodeMeta(row) : undefined
+      const isLeft = this.memory !== undefined
+      this.memory ??= createObjectBuffer(world.memoryBytes)
+      const memory = new ObjectBuffer(this.memory, { wall: () => world.wall(), endOf })
+      const sources = {
+        store: this.disk,
+        isMemoryAlone: false,
+        memory,
+        adopted: isLeft ? adoptMemory(memory) : undefined,
+        ring: world.ring,
+        copies: world.copies,
+        newborn: this.newborn,
+        meta: this.meta,
+        highWater: this.highWater,
+        peersSaw: world.peersSaw(node),
+        latestStamp: stampedBy(world.nodes),
+        wall: world.wall(),
+        incarnation: world.draws.incarnation(node, life),
+        damage: undefined,
+        full: undefined,
+        begun: (_incarnation: Incarnation, sequence: number) => {
+          this.noteHighWater(sequence, true)
+          this.newborn = false
+        },
+      }
+      recover(sources, (outcome) => {
+        // A disk that fails here has crashed, and the life with it.
+        if (this.closed || life !== this.lives || !('life' in outcome)) return
+        this.run(outcome, memory, !isLeft)
+        ready()
+      })
+    })
+  }
+
+  private run({ verdict, life: begun, ...found }: Recovered, memory: ObjectBuffer, logged: boolean): void {
+    this.verdict = verdict
+    const { world } = this
+    const life = this.lives
+    const current = () => !this.closed && life === this.lives
+    const ports: HostPorts = {
+      thread: this.node,
+      now: () => world.now(),
+      wall: () => world.wall(),
+      random: world.draws.random(this.node),
+      post: (envelope) => (current() ? world.post(this, envelope) : 'dead'),
+      outside: () => {},
+      wake: () => {
+        if (current()) world.wake(this)
+      },
+      note: (text, detail = '') => world.note(`node ${this.node}: ${text}${detail}`),
+      fatal: (error) => {
+        if (!current()) return
+        if (isDiskFull(error)) world.full(this, error.message)
+        else world.died(this, error.message)
+      },
+      heard: () => {},
+      warms: world.warms,
+      keepers: world.serving,
+      deciders: world.decidersOf(this),
+      generations: world.generations,
+      homes: world.homes,
+      serving: new ServingEntries(world.serving, this.node, this.generation),
+      antiEntropyEveryMs: world.antiEntropyEveryMs,
+      ...(world.gossipEveryMs > 0 && world.members.gossip(this.node, this.history)),
+      travelMsMax: travelMsOf(world.reapAfterMs),
+      reapAfterMs: world.reapAfterMs,
+      ...(world.rarely && { rarely: world.rarely }),
+      life: begun,
+      storage: {
+        memory,
+        store: world.wrapStore(this.node, this.disk),
+        highWater: {
+          note: (_incarnation, noted, isOnDisk) => this.noteHighWater(noted, isOnDisk),
+        },
+        logged,
+        ...found,
+      },
+      peers: () => world.sequences(),
+    }
+    this.storage = ports.storage
+    this.host = new Host(ports, { supervisor: false })
+    const self = singleAddress('host', this.node)
+    const message = { type: 'ring-changed', ring: world.ring } as const
+    this.host.receive({ to: self, from: self, request: 0, deadline: 0, message })
+    this.wantCopies()
+    world.wake(this)
+  }
+
+  /** Passes the present n of all buckets to anti-entropy. */
+  wantCopies(): void {
+    const message = this.world.copiesWanted
+    const to = singleAddress('anti-entropy', this.node)
+    if (message === undefined) return
+    this.host?.receive({ to, from: to, request: 0, deadline: 0, message })
+    this.world.wake(this)
+  }
+
+  /** The thread dies; its memory stays for the next life. */
+  die(): void {
+    if (this.closed) return
+    if (this.host !== undefined && this.storage !== undefined)
+      this.storage.memory.isNodeComplete = !this.host.catchingUp
+    this.closed = true
+    this.host = undefined
+    // Pending commits happen or not; the next life gets no answer to them.
+    this.disk = this.disk.crash('process')
+  }
+
+  /**
+   * The process dies or the power fails. Memory is lost; the disk keeps what it had promised, and the part `keep` of the rest.
+   */
+  loseMemory(kind: 'process' | 'power', keep = 0): void {
+    this.closed = true
+    this.host = undefined
+    this.memory = undefined
+    this.disk = this.disk.crash(kind, keep)
+    if (kind === 'power') this.highWater = this.highWaterOnDisk
+  }
+
+  private noteHighWater(sequence: number | undefined, isOnDisk: boolean): void {
+    this.highWater = sequence
+    if (isOnDisk) this.highWaterOnDisk = sequence
+  }
+
+  /** The process dies, and one row of its redo log is damaged: the one at the fraction `at`, 0 <= at < 1. */
+  damageLog(at: number): void {
+    this.loseMemory('process')
+    this.disk.walk(redoBounds.after, redoBounds.before, Number.MAX_SAFE_INTEGER, (_error, rows) => {
+      const chosen = rows[Math.floor(at * rows.length)]
+      if (chosen === undefined) return
+      const value = new Uint8Array(chosen.value)
+      const byte = Math.floor(at * value.length)
+      value[byte] = (value[byte] as number) ^ 0x10
+      this.disk.commit([{ row: chosen.row, value }], 'disk', () => {})
+    })
+  }
+
+  /** An older copy of the directory replaces it, or an older store alone. */
+  restore(backup: MemoryStore, withHighWater: boolean): void {
+    this.loseMemory('power')
+    this.disk = backup
+    if (withHighWater) this.noteHighWater(undefined, true)
+  }
+
+  /** The directory is emptied. */
+  wipe(): void {
+    this.loseMemory('power')
+    this.disk = createMemoryStore((task) => this.world.scheduleFor(this.node, diskMs, task))
+    this.noteHighWater(undefined, true)
+    this.meta = undefined
+  }
+}
+
+/** Duration of a batch or a read. */
+const diskMs: Millis = 0.2

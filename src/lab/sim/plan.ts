@@ -1,0 +1,476 @@
+// Draws the plan of a run from its seed: the cluster, the faults and their times, and the operations of the clients. Each seed
+// leaves out some kinds of faults and has more of others (swarm testing; Groce et al., ISSTA 2012). A plan is data, so a run
+// can be repeated, and shrunk by leaving out faults and operations. Each of them has a random stream of its own, so leaving one
+// out does not change the others.
+//
+// New kinds of faults (`faultKinds`) and workloads (`styles`) begin here. Both lists are drawn from: a longer list gives every
+// seed another plan. To keep the plans of known seeds, draw a new kind from `laterRandom`, as `damage` and `restore` are.
+
+import { type Random, randomBelow, seededRandom } from '../../base/random.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import type { Level } from '../../core/protocol/write.js'
+import type { RingHash } from '../../core/ring/ring.js'
+import type { Conflicts } from '../../core/versions/object.js'
+import { exactPrefix } from './client.js'
+import { threadNetwork } from './network.js'
+
+/** The worst damage that a run may do. It decides which acknowledged writes must survive (`Oracle.survives`). */
+export type Budget =
+  /** Threads, links and disks fail for a while; no data are destroyed. */
+  | 'threads'
+  /** The process may die as well. */
+  | 'process'
+  /** The power may fail as well. */
+  | 'power'
+  /** One node loses all its data, once. */
+  | 'wipe'
+  /** The disk of one node returns flipped bits and errors. */
+  | 'rot'
+
+export const faultKinds = [
+  'kill',
+  'away',
+  'process',
+  'power',
+  'wipe',
+  'pause',
+  'jam',
+  'clock',
+  'drift',
+  'split',
+  'cut',
+  'isolate',
+  'loss',
+  'duplication',
+  'reordering',
+  'tail',
+  'clog',
+  'slow-disk',
+  'stalled-disk',
+  'failing-disk',
+  'full-disk',
+  'rot',
+  'ring',
+  'audit',
+  'hold-hints',
+  'damage',
+  'restore',
+  'clear',
+] as const
+
+/** Faults, and requests of operators at the worst moment. */
+export type FaultKind = (typeof faultKinds)[number]
+
+export interface SimFault {
+  readonly index: number
+  readonly at: Millis
+  readonly kind: FaultKind
+  readonly node: NodeId
+  readonly other: NodeId
+  /** Duration; 0 for an instantaneous fault. */
+  readonly ms: Millis
+  /** Severity, in [0, 1). */
+  readonly amount: number
+}
+
+/**
+ * Workloads (workload.ts). Others come beside them: `ranging` asks for ranges (ranging.ts), `application` runs the data of `RunOptions.application`, and `counting` changes
+ * counters and sets by operations (counting.ts).
+ */
+export const styles = [
+  'register',
+  'cart',
+  'counter',
+  'bait',
+  'hot',
+  'latest',
+  'conditional',
+  'expiry',
+  'batch',
+  'listing',
+] as const
+
+/** `exact` comes beside the others, in some runs (`drawExact`). `merging` comes only in runs of its own. */
+export type Style = (typeof styles)[number] | 'exact' | 'merging' | 'application' | 'counting' | 'ranging'
+
+export interface SimOperation {
+  readonly index: number
+  readonly at: Millis
+  readonly client: number
+  readonly style: Style
+  readonly key: string
+  readonly w: number
+  readonly r: number
+  readonly dw: number
+  readonly level: Level
+  /** Quorums count primaries only (pr = r, pw = w), not hints. */
+  readonly isStrict: boolean
+  readonly timeoutMs: Millis
+  /** Thread of the gateway; 0 is the client's own. */
+  readonly via: NodeId
+  /** For random choices while the operation runs. */
+  readonly seed: number
+}
+
+/** The exact bucket of a run. */
+export interface ExactPlan {
+  readonly w: number
+  readonly level: Level
+  /** Probability that a thread is interrupted when it looks at the table of deciders (deciders.ts). */
+  readonly interruptions: number
+  /** If false, gateways read the replicas by messages, as in a process that cannot map their memory. */
+  readonly readsMemory: boolean
+}
+
+export interface SimPlan {
+  readonly seed: number
+  readonly nodes: number
+  readonly copies: number
+  readonly partitions: number
+  readonly memoryBytes: number
+  readonly antiEntropyEveryMs: Millis
+  readonly reapAfterMs: Millis
+  readonly gossipEveryMs: Millis
+  readonly budget: Budget
+  readonly seconds: number
+  readonly paddingBytes: number
+  /** The longest delay of a healthy network. */
+  readonly delayMsMax: Millis
+  /** The longest commit of a healthy disk. */
+  readonly commitMsMax: Millis
+  /** As in `PlanOptions`. */
+  readonly pageMs?: Millis | undefined
+  /** True when the acknowledgements of a turn travel as one message, as between threads. */
+  readonly gathers: boolean
+  readonly hash: RingHash
+  /** Probability of a rare branch (`Turn.rarely`); 0 for never. */
+  readonly rare: number
+  readonly exact: ExactPlan | undefined
+  readonly faults: readonly SimFault[]
+  readonly operations: readonly SimOperation[]
+}
+
+export interface PlanOptions {
+  /** 2 to 16. Default: drawn from the seed, 3 to 6. */
+  readonly nodes?: number | undefined
+  /** Copies of each key, at most `nodes`. Default: drawn, mostly 3. */
+  readonly copies?: number | undefined
+  /** Virtual time with faults. Default: drawn, 60 to 180. */
+  readonly seconds?: number | undefined
+  /** Indexes of the faults and operations to keep. Default: all. */
+  readonly faults?: ReadonlySet<number> | undefined
+  readonly operations?: ReadonlySet<number> | undefined
+  /** How long a disk takes for each page of objects, even after the faults have ended. Default: no extra time. */
+  readonly pageMs?: Millis | undefined
+  /** The kinds of faults. Default: drawn. */
+  readonly kinds?: readonly FaultKind[] | undefined
+  /** One style for all operations, and the options of its bucket. Default: a mix, with options drawn for each operation. */
+  readonly style?: Style | undefined
+  readonly bucket?: BucketSettings | undefined
+  /** See `ExactPlan.readsMemory`. Default: true in three runs of four. */
+  readonly readsMemory?: boolean | undefined
+}
+
+/** As in the options of a bucket (Dynamo 4.5, 6). */
+export interface BucketSettings {
+  readonly r?: number | undefined
+  readonly w?: number | undefined
+  readonly dw?: number | undefined
+  readonly conflicts?: Conflicts | undefined
+}
+
+const budgetOfKind: Readonly<Partial<Record<FaultKind, Budget>>> = {
+  process: 'process',
+  power: 'power',
+  wipe: 'wipe',
+  restore: 'wipe',
+  rot: 'rot',
+}
+
+export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
+  const random = seededRandom(seed, 1)
+  // For whatever was added later, so that older seeds keep their plans.
+  const laterRandom = seededRandom(seed, 4)
+  const budget = budgetOf(random(), options.kinds)
+  // Drawn even when an option replaces it, so that the following draws stay the same.
+  const nodesDrawn = 3 + randomBelow(random, 4)
+  // A single copy cannot survive the loss of a node or of a row.
+  const copiesAt = random()
+  const copiesMin = budget === 'wipe' || budget === 'rot' ? 2 : 1
+  const copiesDrawn = copiesAt < 0.7 ? 3 : copiesAt < 0.82 ? 2 : copiesMin
+  const secondsDrawn = 60 + randomBelow(random, 120)
+  const nodes = options.nodes ?? nodesDrawn
+  const copies = Math.min(nodes, options.copies ?? copiesDrawn)
+  const seconds = options.seconds ?? secondsDrawn
+  const memoryBytes = (512 * 1024) << randomBelow(random, 2)
+  const plan = {
+    seed,
+    nodes,
+    copies,
+    partitions: 4 << randomBelow(random, 3),
+    memoryBytes,
+    antiEntropyEveryMs: random() < 0.6 ? 200 + randomBelow(random, 800) : 1_000 + randomBelow(random, 5_000),
+    reapAfterMs: random() < 0.3 ? 0 : 2_000 + randomBelow(random, 20_000),
+    gossipEveryMs: random() < 0.5 ? 0 : 500 + randomBelow(random, 1_000),
+    budget,
+    seconds,
+    // Large values, so that memory evicts objects and reads reach the rotten disk. Twenty siblings still fit.
+    paddingBytes:
+      random() < 0.3 || budget === 'rot'
+        ? Math.floor((memoryBytes / 180) * random())
+        : randomBelow(random, 100),
+    delayMsMax: random() < 0.5 ? threadNetwork.delayMsMax : 0.1 + 20 * random() ** 2,
+    commitMsMax: random() < 0.3 ? 0 : 50 * random() ** 2,
+    rare: random() < 0.4 ? 0 : random() * 0.2,
+    gathers: laterRandom() < 0.3,
+    hash: laterRandom() < 0.1 ? ('md5' as const) : ('halfsip' as const),
+  }
+  const bursts = Array.from({ length: 8 + randomBelow(random, 24) }, () => random() * seconds * 1_000)
+  const strict = randomBelow(random, 3) / 2
+  const served = random() < 0.5 ? 0 : random() * 0.4
+  const bold = random() < 0.2 ? 0.9 : 0
+  const kindsDrawn = kindsOf(plan.budget, random, laterRandom)
+  const kinds = options.kinds ?? kindsDrawn
+  // Some runs begin without faults: until the first one the checks demand far more.
+  const peaceMs = random() < 0.25 ? seconds * 500 : 0
+  const faults = drawFaults(plan, kinds, bursts, 4 + randomBelow(random, 20))
+  if (options.kinds === undefined && options.style !== 'application') faults.push(...drawClears(plan, bursts))
+  const count = 150 + randomBelow(random, 200)
+  const operations =
+    options.style === 'exact' ? [] : drawOperations(plan, { bursts, strict, served, bold }, count, options)
+  const exact = drawExact(plan, options)
+  if (options.style === undefined) operations.push(...drawCounting(plan, bursts, exact !== undefined))
+  if (exact !== undefined) operations.push(...drawExactOperations(plan, exact, bursts))
+  if (options.style === undefined) operations.push(...drawRanging(plan, bursts))
+  return {
+    ...plan,
+    ...(options.pageMs !== undefined && { pageMs: options.pageMs }),
+    exact,
+    faults: faults.filter(({ index, at }) => at >= peaceMs && (options.faults?.has(index) ?? true)),
+    operations: operations
+      .filter(({ index }) => options.operations?.has(index) ?? true)
+      .sort((a, b) => a.at - b.at),
+  }
+}
+
+/** The worst of the given kinds decides; without kinds it is drawn. */
+function budgetOf(at: number, kinds: readonly FaultKind[] | undefined): Budget {
+  if (kinds !== undefined) {
+    const worst = (['wipe', 'rot', 'power', 'process'] as const).find((kind) => kinds.includes(kind))
+    return worst ?? (kinds.includes('restore') ? 'wipe' : 'threads')
+  }
+  if (at < 0.4) return 'threads'
+  if (at < 0.6) return 'process'
+  if (at < 0.82) return 'power'
+  return at < 0.92 ? 'wipe' : 'rot'
+}
+
+/** The kinds to draw from; a kind that is listed twice is twice as likely. Each is left out of every third run. */
+function kindsOf(budget: Budget, random: Random, laterRandom: Random): FaultKind[] {
+  const kinds: FaultKind[] = []
+  for (const kind of faultKinds) {
+    if (kind === 'damage' || kind === 'restore' || kind === 'clear') continue
+    const weight = random() < 0.35 ? 0 : 1 + randomBelow(random, 4)
+    const isWithin =
+      budgetOfKind[kind] === undefined ||
+      budgetOfKind[kind] === budget ||
+      (kind === 'process' && budget === 'power')
+    if (isWithin) for (let i = 0; i < weight; i++) kinds.push(kind)
+  }
+  const own = (Object.keys(budgetOfKind) as FaultKind[]).find((kind) => budgetOfKind[kind] === budget)
+  if (laterRandom() < 0.25) kinds.push('damage', 'damage')
+  if (budget === 'wipe' && laterRandom() < 0.5)
+    kinds.push('restore', 'restore', 'restore', 'restore', 'restore')
+  if (random() < 0.15) kinds.push('ring', 'ring', 'ring', 'split', 'cut', 'isolate', 'away')
+  if (own !== undefined) kinds.push(own, own, own, own)
+  return kinds
+}
+
+type Drawn = Pick<SimPlan, 'seed' | 'nodes' | 'copies' | 'seconds' | 'budget'>
+
+function drawFaults(
+  plan: Drawn,
+  kinds: readonly FaultKind[],
+  bursts: readonly Millis[],
+  count: number,
+): SimFault[] {
+  if (kinds.length === 0) return []
+  const faults: SimFault[] = []
+  const sick = 1 + randomBelow(seededRandom(plan.seed, 2), plan.nodes)
+  for (let index = 0; index < count; index++) {
+    const random = seededRandom(plan.seed, 10_000 + index)
+    const burst = bursts[randomBelow(random, bursts.length)] as Millis
+    // Mostly within a burst of operations.
+    const at =
+      random() < 0.8 ? Math.max(0, burst + random() * random() * 500 - 30) : random() * plan.seconds * 1_000
+    const kind = kinds[randomBelow(random, kinds.length)] as FaultKind
+    const node = 1 + randomBelow(random, plan.nodes)
+    const other = randomBelow(random, plan.nodes + 1)
+    const ms = random() < 0.5 ? random() * 500 : random() * random() * 30_000
+    // Faults that destroy data or make it unreadable all hit one node.
+    const isOne = kind === 'wipe' || kind === 'rot' || kind === 'restore'
+    faults.push({ index, at, kind, node: isOne ? sick : node, other, ms, amount: random() })
+  }
+  return faults
+}
+
+/** Clears come beside the other faults of a seed: every fourth run has some. */
+function drawClears({ seed }: Drawn, bursts: readonly Millis[]): SimFault[] {
+  const random = seededRandom(seed, 5)
+  const count = random() < 0.25 ? 1 + randomBelow(random, 6) : 0
+  return Array.from({ length: count }, (_, at) => ({
+    index: firstClear + at,
+    at: (bursts[randomBelow(random, bursts.length)] as Millis) + random() * 400,
+    kind: 'clear',
+    node: 1,
+    other: 0,
+    ms: 0,
+    amount: 0,
+  }))
+}
+
+/** Operations on counters and sets come beside the others of a seed: every third run has some, and each with an exact bucket. */
+function drawCounting(plan: Drawn, bursts: readonly Millis[], isExact: boolean): SimOperation[] {
+  const random = seededRandom(plan.seed, 6)
+  if (random() >= 1 / 3 && !isExact) return []
+  const pace = { bursts, strict: 0, served: 0.2, bold: 0 }
+  const operations = drawOperations(plan, pace, 60, { style: 'counting' })
+  return operations.map((operation) => ({ ...operation, index: firstCounting + operation.index }))
+}
+
+/** Every fourth seed has ranges. */
+function drawRanging(plan: Drawn, bursts: readonly Millis[]): SimOperation[] {
+  const random = seededRandom(plan.seed, 9)
+  if (plan.seed % 4 !== 2) return []
+  const operations = drawOperations(plan, { bursts, strict: 0.8, served: 0.2 * random(), bold: 0 }, 120, {
+    style: 'ranging',
+  })
+  return operations.map((operation) => ({ ...operation, index: firstRanging + operation.index }))
+}
+
+/** Behind the indexes of all other operations. */
+const firstRanging = 3_000
+const firstCounting = 1_000
+
+/** Behind the indexes of all other faults. */
+const firstClear = 1_000
+
+const keysOf: Readonly<Record<Style, number>> = {
+  register: 5,
+  cart: 2,
+  counter: 1,
+  bait: 6,
+  hot: 1,
+  latest: 4,
+  conditional: 2,
+  expiry: 3,
+  batch: 5,
+  listing: 1,
+  exact: 0,
+  merging: 4,
+  application: 4,
+  counting: 2,
+  ranging: 12,
+}
+
+/** Every fourth seed has an exact bucket. It promises nothing when w copies are lost at once. */
+function drawExact({ seed, copies, budget }: Drawn, options: PlanOptions): ExactPlan | undefined {
+  const { style, kinds, readsMemory } = options
+  const random = seededRandom(seed, 8)
+  const isDrawn = seed % 4 === 1 && style === undefined && kinds === undefined
+  if (!isDrawn && style !== 'exact') return undefined
+  const wMin = budget === 'wipe' || budget === 'rot' ? Math.min(2, copies) : 1
+  const isMajority = random() < 0.6
+  const drawn = wMin + randomBelow(random, copies - wMin + 1)
+  return {
+    w: isMajority ? Math.floor(copies / 2) + 1 : drawn,
+    level: random() < 0.5 && budget !== 'power' ? 'os' : 'disk',
+    interruptions: random() < 0.3 ? 0 : (style === 'exact' ? 0.15 : 0.05) * random(),
+    readsMemory: readsMemory ?? random() < 0.75,
+  }
+}
+
+/** Behind the indexes of all other operations. */
+const firstExact = 2_000
+const exactCount = 160
+/** Few, so that their order can be searched for. */
+const exactPerKey = 10
+/** Requests for a key come within so long: for one that is mostly read, over most of the faults that meet its few writes. */
+const exactSpreadMs: Millis = 600
+const exactSpreadMsRead: Millis = 10_000
+
+/** Every second exact key is mostly read. Otherwise a later write soon hides what becomes of an indeterminate one. */
+export function isMostlyRead(key: string): boolean {
+  return Number(key.slice(exactPrefix.length)) % 2 === 1
+}
+
+function drawExactOperations(
+  plan: Drawn,
+  { w, level }: ExactPlan,
+  bursts: readonly Millis[],
+): SimOperation[] {
+  return Array.from({ length: exactCount }, (_, at) => {
+    const random = seededRandom(plan.seed, 60_000 + at)
+    const group = Math.floor(at / exactPerKey)
+    const burst = bursts[group % bursts.length] as Millis
+    const key = `${exactPrefix}${group}`
+    return {
+      index: firstExact + at,
+      at: burst + random() * random() * (isMostlyRead(key) ? exactSpreadMsRead : exactSpreadMs),
+      client: randomBelow(random, 4),
+      style: 'exact',
+      key,
+      w,
+      r: plan.copies - w + 1,
+      dw: w,
+      level,
+      isStrict: true,
+      timeoutMs: random() < 0.7 ? 5_000 : 20 + random() * 1_000,
+      via: random() < 0.3 ? 1 + randomBelow(random, plan.nodes) : 0,
+      seed: firstExact + at,
+    }
+  })
+}
+
+interface Pace {
+  readonly bursts: readonly Millis[]
+  readonly strict: number
+  readonly served: number
+  /** Share of writes with w = 1. */
+  readonly bold: number
+}
+
+function drawOperations(plan: Drawn, pace: Pace, count: number, options: PlanOptions): SimOperation[] {
+  const operations: SimOperation[] = []
+  const { bucket = {} } = options
+  const isGivenLatest = bucket.conflicts === 'last-write-wins'
+  for (let index = 0; index < count; index++) {
+    const random = seededRandom(plan.seed, 20_000 + index)
+    const burst = pace.bursts[randomBelow(random, pace.bursts.length)] as Millis
+    const drawnStyle = styles[randomBelow(random, styles.length)] as Style
+    const style = options.style ?? drawnStyle
+    const isLatest =
+      style === 'latest' || style === 'ranging' || (style === 'expiry' && random() < 0.5) || isGivenLatest
+    const name = style === 'batch' ? 'register' : style === 'ranging' ? 'range' : style
+    const mayBeBold = plan.budget !== 'wipe' && plan.budget !== 'rot'
+    const drawn = random() < pace.bold ? 1 : 1 + randomBelow(random, plan.copies)
+    const w = bucket.w ?? Math.max(mayBeBold ? 1 : Math.min(2, plan.copies), drawn)
+    const isDurable = plan.budget === 'process' || plan.budget === 'power' ? random() < 0.7 : random() < 0.3
+    operations.push({
+      index,
+      at: random() < 0.8 ? burst + random() * random() * 400 : random() * plan.seconds * 1_000,
+      client: randomBelow(random, 4),
+      style,
+      key: `${isLatest ? 'l' : 's'}.${name}${randomBelow(random, keysOf[style])}`,
+      w,
+      r: bucket.r ?? 1 + randomBelow(random, plan.copies),
+      dw: bucket.dw ?? (isDurable ? 1 + randomBelow(random, w) : 0),
+      level: random() < 0.7 ? 'disk' : 'os',
+      isStrict: random() < pace.strict,
+      timeoutMs: random() < 0.7 ? 5_000 : 20 + random() * 1_000,
+      via: random() < pace.served ? 1 + randomBelow(random, plan.nodes) : 0,
+      seed: index,
+    })
+  }
+  return operations.sort((a, b) => a.at - b.at)
+}

@@ -1,0 +1,140 @@
+// Ranges (core/protocol/range.ts) as a workload: values with a place in an order, written, deleted and left to expire, while clients ask for all
+// keys by key or by place. A range must propose each key at the place of a write that a get could return.
+
+import { type Random, randomBelow } from '../../base/random.js'
+import type { Key, Millis } from '../../base/units.js'
+import { keyAt, termsOf } from '../../core/indexing/terms.js'
+import { textsIn } from '../../core/protocol/key-list.js'
+import type { Range } from '../../core/protocol/range.js'
+import type { Checks } from './checks.js'
+import { internalKey, keyIn, keyOf, simBucket } from './client.js'
+import { placeField, type SimWritten } from './oracle.js'
+import type { SimOperation } from './plan.js'
+import { nothingSeen, type Sessions } from './sessions.js'
+
+/** What the names of the keys begin with. */
+const name = 'l.range'
+const placesMax = 100
+const end = '\u0100'
+
+export class Ranging {
+  private readonly sessions: Sessions
+  private readonly checks: Checks
+  /** The place of each write. */
+  private readonly places = new Map<string, number>()
+
+  constructor(sessions: Sessions, checks: Checks) {
+    this.sessions = sessions
+    this.checks = checks
+  }
+
+  act(operation: SimOperation, random: Random): void {
+    const { sessions } = this
+    const what = random()
+    if (what < 0.45) return this.ask(operation, random)
+    const isDelete = what > 0.9
+    const place = randomBelow(random, placesMax)
+    const expires = random() < 0.2 ? sessions.world.wall() + random() * 5_000 : 0
+    const seen = random() < 0.5 ? sessions.memoryOf(operation) : nothingSeen
+    const { id } = sessions.write(operation, operation.key, { isDelete, seen, place, expires })
+    this.places.set(id, place)
+  }
+
+  private ask(operation: SimOperation, random: Random): void {
+    const { sessions, checks } = this
+    const { world, oracle } = sessions
+    const present = keyIn(world.generations.of(simBucket), name)
+    const due = new Map<string, readonly SimWritten[]>()
+    for (const key of oracle.keys)
+      if (key.startsWith(name) && !oracle.isCleared(key)) due.set(key, checks.mustSee(operation, key))
+    const fields = random() < 0.3 ? [] : [placeField]
+    const isReverse = random() < 0.5
+    const question: Range = {
+      type: 'range',
+      prefix: internalKey(present).slice(0, internalKey(present).indexOf('\0') + 1),
+      fields,
+      // By key, other keys of the bucket are in between.
+      from: fields.length === 0 ? name : '',
+      to: fields.length === 0 ? name + end : end,
+      limit: random() < 0.5 ? 100 : 1 + randomBelow(random, 4),
+      isReverse,
+      n: world.copies,
+      r: operation.r,
+    }
+    this.page(operation, question, { due, begunAt: world.now(), proposed: new Map(), pages: 1 })
+  }
+
+  private page(operation: SimOperation, question: Range, asked: Asked): void {
+    const { sessions, checks } = this
+    const { world } = sessions
+    const { timeoutMs, via } = operation
+    const request = world.client.send(question, timeoutMs, via)
+    sessions.open.set(request, operation)
+    request.onAnswer = (answer) => {
+      sessions.open.delete(request)
+      checks.checkAnswer(request, answer, via)
+      if (answer.type !== 'range-answered') {
+        sessions.outcomes.failedReads++
+        return
+      }
+      sessions.outcomes.reads++
+      const { fields, isReverse } = question
+      const entries = textsIn(answer.entries)
+      this.checkOrder(question, entries)
+      for (const entry of entries) {
+        const key = keyOf((question.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
+        asked.proposed.set(key, [...(asked.proposed.get(key) ?? []), entry])
+      }
+      const last = entries.at(-1)
+      if (answer.isCut && last !== undefined) {
+        const bounds = isReverse ? { to: last } : { from: `${last}\0` }
+        this.page(operation, { ...question, ...bounds }, { ...asked, pages: asked.pages + 1 })
+      } else this.compare(question, asked)
+    }
+  }
+
+  private checkOrder({ from, to, isReverse }: Range, entries: readonly string[]): void {
+    const sorted = [...new Set(entries)].sort()
+    if (isReverse) sorted.reverse()
+    const isWithin = entries.every((entry) => entry >= from && entry < to)
+    if (!isWithin || sorted.join(end) !== entries.join(end))
+      this.checks.fail(
+        'a range is wrong',
+        `out of order: ${entries.map((entry) => JSON.stringify(entry)).join(' ')}`,
+      )
+  }
+
+  /** What the range has proposed of a key must be its latest acknowledged write, or one that may have replaced it. */
+  private compare({ fields }: Range, { due, begunAt, proposed, pages }: Asked): void {
+    const { sessions, checks, places } = this
+    const { oracle } = sessions
+    checks.noteWall()
+    for (const [key, mustSee] of due) {
+      const writes = oracle.writesOf(key)
+      if (oracle.isCleared(key) || writes.some(({ at }) => at >= begunAt)) continue
+      // A write that has not reached all replicas may have moved the key over the end of a page.
+      const latest = mustSee.at(-1)?.at ?? 0
+      const isSpreading = (write: SimWritten) => write.at > latest && write.fate !== 'refused'
+      if (pages > 1 && writes.some(isSpreading)) continue
+      const entries = proposed.get(key) ?? []
+      const isProposed = ({ id }: SimWritten) =>
+        entries.some((entry) => fields.length === 0 || entry.startsWith(termsOf([places.get(id)]) as string))
+      const ids = writes.filter((write) => !write.isDelete && isProposed(write)).map(({ id }) => id)
+      // A replica that has not heard of a delete may propose the key all the same, and a get decides.
+      const found = { key, ids, isDead: true }
+      const missing = mustSee.filter(
+        (write) => !write.isDelete && oracle.survives(write) && checks.isMissing(write, found),
+      )
+      if (missing.length === 0) continue
+      const shown = `${ids.join(' ') || 'nothing'} is proposed, and not ${missing.map(({ id }) => id).join(' ')}`
+      checks.fail('a range is wrong', `${key} by ${fields.join(' ') || 'key'}: ${shown}`)
+    }
+  }
+}
+
+interface Asked {
+  readonly due: ReadonlyMap<string, readonly SimWritten[]>
+  readonly begunAt: Millis
+  readonly proposed: Map<string, readonly string[]>
+  readonly pages: number
+}

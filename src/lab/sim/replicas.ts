@@ -1,0 +1,34 @@
+// What the replicas of a key hold, read without their help.
+
+import { preferenceList } from '../../core/ring/preference.js'
+import { hashOf, partitionOf } from '../../core/ring/ring.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { decodeObject } from '../../core/versions/object-codec.js'
+import { objectRow } from '../../storage/row-keys.js'
+import { internalKey } from './client.js'
+import type { World } from './world.js'
+
+/** Stands for a copy that fails its checksum. */
+export const damaged = 'damaged'
+
+/** The object at each replica, read from memory, or from disk where memory has evicted it. */
+export function copiesOf(world: World, key: string): (StoredObject | undefined | typeof damaged)[] {
+  const internal = internalKey(key)
+  const hash = hashOf(world.ring, internal)
+  const partition = partitionOf(world.ring, hash)
+  const replicas = preferenceList(world.ring, partition).slice(0, world.copies)
+  return replicas.map((number) => {
+    const node = world.nodes.get(number)
+    // The row of a key that was forgotten goes with the next batch.
+    const stored = node?.host?.journal?.isDeleted(internal)
+      ? undefined
+      : node?.disk.peek(objectRow(partition, internal))
+    const view = node?.storage?.memory.peek(internal, hash) ?? stored
+    if (view === undefined) return undefined
+    try {
+      return decodeObject(new Uint8Array(view), hash)
+    } catch {
+      return damaged
+    }
+  })
+}

@@ -1,0 +1,395 @@
+// The clients of a run. Each remembers the context of its last read of a key and writes with it, or without. The oracle records
+// every write before it is sent, and the checks see every answer first. Workloads (workload.ts) use `read`, `write` and `list`.
+
+import { errorTable } from '../../base/errors.js'
+import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
+import type { ClientMessage } from '../../core/protocol/envelope.js'
+import { keysIn } from '../../core/protocol/key-list.js'
+import type { Scan } from '../../core/protocol/pages.js'
+import { KeyWords } from '../../core/ring/hash.js'
+import { hashOf, partitionOf } from '../../core/ring/ring.js'
+import { merge } from '../../core/versions/merge.js'
+import type { Context, StoredObject } from '../../core/versions/object.js'
+import { decodeObject } from '../../core/versions/object-codec.js'
+import { contextOf } from '../../core/versions/read.js'
+import { absent } from '../../storage/buffer/reader.js'
+import type { Checks } from './checks.js'
+import { internalKey, keyIn, keyOf, type SimRequest, type SimWrite, simBucket } from './client.js'
+import { ExactHistories, type ExactSeen } from './exact.js'
+import { foundOf, Oracle, placedValue, type SimWritten } from './oracle.js'
+import { OtherHost } from './other-host.js'
+import type { SimOperation } from './plan.js'
+import { throughToken } from './tokens.js'
+import type { World } from './world.js'
+
+/** What a client knows of a key. */
+export interface Memory {
+  readonly context: Context | undefined
+  /** The ids that the context certainly covers, and those that it may cover. */
+  readonly history: ReadonlySet<string>
+  readonly covered: ReadonlySet<string>
+}
+
+export const nothingSeen: Memory = { context: undefined, history: new Set(), covered: new Set() }
+
+/** After a node has lost its data: how many keys are read again, how often, and at which interval. */
+const looksMax = 10
+const lookMs: Millis = 3
+const rereadMsMax: Millis = 60_000
+const looking: SimOperation = {
+  index: 1,
+  at: 0,
+  client: 9,
+  style: 'register',
+  key: '',
+  w: 0,
+  r: 1,
+  dw: 0,
+  level: 'disk',
+  isStrict: true,
+  timeoutMs: 500,
+  via: 0,
+  seed: 0,
+}
+
+/** A client remembers a key over the clears of its bucket: its contexts stay valid. */
+function placeOf({ client }: SimOperation, key: string): string {
+  return `${client} ${keyIn(0, key)}`
+}
+
+type PageAt = Pick<Scan, 'form' | 'partition' | 'prefix' | 'after' | 'limit' | 'begunAt'>
+
+export interface Writing {
+  readonly body?: string
+  readonly isDelete?: boolean
+  readonly condition?: SimWrite['condition']
+  readonly expires?: Millis
+  /** In the order of ranges. */
+  readonly place?: number
+  readonly seen: Memory
+  readonly isExact?: boolean
+  /** Another host makes the version. */
+  readonly isElsewhere?: boolean
+  readonly done?: (write: SimWritten, answer: ClientMessage) => void
+}
+
+export class Sessions {
+  readonly world: World
+  readonly oracle: Oracle
+  /** Requests without an answer. */
+  readonly open = new Map<SimRequest, SimOperation>()
+  readonly outcomes = { ok: 0, refused: 0, unknown: 0, reads: 0, failedReads: 0, glances: 0 }
+  readonly exact = new ExactHistories()
+  private readonly otherHost: OtherHost
+  /** The last operation on each exact key. */
+  private readonly exactOperations = new Map<string, SimOperation>()
+  private readonly checks: Checks
+  private readonly memories = new Map<string, Memory>()
+  private readonly padding: string
+
+  constructor(world: World, oracle: Oracle, checks: Checks, paddingBytes: number) {
+    this.world = world
+    this.oracle = oracle
+    this.checks = checks
+    this.padding = '.'.repeat(paddingBytes)
+    this.otherHost = new OtherHost(world.ring)
+  }
+
+  memoryOf(operation: SimOperation, key = operation.key): Memory {
+    return this.memories.get(placeOf(operation, key)) ?? nothingSeen
+  }
+
+  /** The key in the present generation of the bucket, which every request that begins uses. */
+  private present(key: string): string {
+    return keyIn(this.world.generations.of(simBucket), key)
+  }
+
+  write(operation: SimOperation, named: string, writing: Writing): SimWritten {
+    const { world, oracle } = this
+    const key = this.present(named)
+    const { w, dw, level, isStrict, timeoutMs, via } = operation
+    const { seen, isDelete = false, expires = 0, isExact = false, isElsewhere = false } = writing
+    const id = oracle.nextId()
+    const history = new Set(seen.history).add(id)
+    const covered = new Set(seen.covered).add(id)
+    const write: SimWritten = {
+      id,
+      key,
+      isDelete,
+      isFirst: writing.condition === 'absent' && !isExact,
+      history,
+      covered,
+      w,
+      dw,
+      level,
+      isStrict,
+      expires,
+      at: world.now(),
+      answeredAt: 0,
+      fate: 'open',
+    }
+    oracle.begin(write)
+    const text = isDelete ? '' : `${id} ${writing.body ?? ''} ${this.padding}`
+    const { place } = writing
+    const own = place === undefined || isDelete ? text : placedValue(place, text)
+    const value = isElsewhere ? this.otherHost.write(write, text, seen.context, world.wall()) : own
+    const request = world.client.put(key, value, {
+      conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
+      change: isElsewhere ? 'merge' : isDelete ? 'delete' : 'value',
+      w,
+      dw,
+      level,
+      pw: isStrict ? w : 0,
+      timeoutMs,
+      via,
+      expires,
+      encoding: own === text ? 1 : 2,
+      condition: writing.condition ?? 'none',
+      exact: isExact,
+      ...(seen.context && !isElsewhere && { context: this.viaToken(operation, key, seen.context) }),
+    })
+    this.open.set(request, operation)
+    request.onAnswer = (answer) => {
+      this.noteOutcome(request, write, answer, via)
+      this.readSharedMemory(operation, key)
+      if (answer.type === 'put-answered') {
+        // Without a new event the context does not cover the write itself.
+        const isNew = JSON.stringify(answer.context.clock) !== JSON.stringify(seen.context?.clock ?? [])
+        const known = isNew ? { history, covered } : { history: seen.history, covered }
+        this.memories.set(placeOf(operation, key), { context: answer.context, ...known })
+      }
+      writing.done?.(write, answer)
+      // Some clients read back at once: an acknowledged write must be visible.
+      if (write.fate === 'ok' && operation.index % 3 === 0) this.read(operation, key, () => {})
+    }
+    return write
+  }
+
+  private viaToken(operation: SimOperation, key: string, context: Context): Context {
+    const complain = (text: string) => this.checks.fail('a forged context was taken', text)
+    return throughToken(this.world.ring, key, context, operation.index, complain)
+  }
+
+  private noteOutcome(request: SimRequest, write: SimWritten, answer: ClientMessage, via: NodeId): void {
+    this.open.delete(request)
+    write.answeredAt = this.world.now()
+    if (answer.type === 'put-answered') write.fate = 'ok'
+    else if (answer.type === 'put-failed')
+      write.fate = errorTable[answer.code]?.outcome === 'refused' ? 'refused' : 'unknown'
+    this.outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
+    this.checks.checkConditional(write)
+    this.checks.checkAnswer(request, answer, via)
+  }
+
+  read(
+    operation: SimOperation,
+    named: string,
+    then: (object: StoredObject | undefined, seen: Memory) => void,
+  ): void {
+    const { world, checks } = this
+    const { r, isStrict, timeoutMs, via } = operation
+    const key = this.present(named)
+    this.readSharedMemory(operation, key)
+    const due = checks.mustSee(operation, key)
+    const request = world.client.get(key, {
+      r,
+      pr: isStrict ? r : 0,
+      timeoutMs,
+      via,
+      conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
+    })
+    this.open.set(request, operation)
+    request.onAnswer = (answer) => {
+      this.open.delete(request)
+      checks.checkAnswer(request, answer, via)
+      if (answer.type !== 'get-answered') {
+        this.outcomes.failedReads++
+        return
+      }
+      this.outcomes.reads++
+      const { object } = answer
+      const found = foundOf(key, object)
+      checks.checkRead(found, object, due, isStrict)
+      const context = object && contextOf(object)
+      const seen = { context, history: this.oracle.historyOf(found), covered: this.oracle.coveredBy(found) }
+      this.memories.set(placeOf(operation, key), seen)
+      then(object, seen)
+    }
+  }
+
+  /** Has the decider of its partition read an exact key. */
+  readExact(
+    operation: SimOperation,
+    named: string,
+    then: (seen: ExactSeen | undefined) => void = () => {},
+  ): void {
+    const { world, checks, exact } = this
+    const { w, timeoutMs, via, client } = operation
+    const key = this.present(named)
+    this.exactOperations.set(key, operation)
+    const request = world.client.get(key, { w, timeoutMs, via, conflicts: 'last-write-wins' })
+    const read = exact.begin(key, { isRead: true })
+    this.open.set(request, operation)
+    request.onAnswer = (answer) => {
+      this.open.delete(request)
+      checks.checkAnswer(request, answer, via)
+      if (answer.type !== 'get-answered') {
+        this.outcomes.failedReads++
+        return then(undefined)
+      }
+      this.outcomes.reads++
+      const found = foundOf(key, answer.object)
+      checks.checkFound(found, answer.object)
+      const [id = ''] = found.ids
+      read.id = id
+      exact.end(read, answer, 'ok')
+      const seen = { id, context: answer.object && contextOf(answer.object) }
+      exact.noteSeen(client, key, seen)
+      then(seen)
+    }
+  }
+
+  /** `unchanged` means: since this client has read or written the key. */
+  writeExact(
+    operation: SimOperation,
+    named: string,
+    condition: 'none' | 'absent' | 'unchanged',
+    isDelete = false,
+  ): void {
+    const { exact } = this
+    const { client } = operation
+    const key = this.present(named)
+    this.exactOperations.set(key, operation)
+    const seen = condition === 'unchanged' ? exact.seenBy(client, key) : undefined
+    const expected = seen?.id ?? ''
+    const ids = new Set(expected === '' ? [] : [expected])
+    const request = exact.begin(key, { isDelete, condition, expected })
+    const write = this.write(operation, named, {
+      isDelete,
+      condition,
+      isExact: true,
+      seen: { context: seen?.context, history: ids, covered: ids },
+      done: ({ fate, id }, answer) => {
+        exact.end(request, answer, fate === 'open' ? 'unknown' : fate)
+        if (answer.type === 'put-answered')
+          exact.noteSeen(client, key, { id: isDelete ? '' : id, context: answer.context })
+        // What this read finds holds for all later ones.
+        if (fate === 'unknown' && !exact.isFull(key)) this.readExact(operation, named)
+      },
+    })
+    request.id = write.id
+  }
+
+  /** In the end: what was lost shows, and each key must have a decider. A node may still pause. */
+  rereadExact(): void {
+    for (const [key, operation] of this.exactOperations) {
+      if (this.oracle.isCleared(key)) continue
+      this.readExact({ ...operation, via: 0, timeoutMs: rereadMsMax }, key, (seen) => {
+        if (seen === undefined) this.checks.fail('the cluster is not whole', `${key} cannot be read exactly`)
+      })
+    }
+  }
+
+  /** Reads all pages of a partition, with objects or keys alone. Every object that was stored at the beginning must appear. */
+  list(operation: SimOperation, partition: Partition, limit: number): void {
+    const { world, checks, oracle } = this
+    const prefix = internalKey(this.present(operation.key.slice(0, 2)))
+    const due = new Map<string, readonly SimWritten[]>()
+    for (const key of oracle.keys) {
+      const internal = internalKey(key)
+      const isHere = partitionOf(world.ring, hashOf(world.ring, internal)) === partition
+      if (isHere && internal.startsWith(prefix)) due.set(key, checks.mustSee(operation, key))
+    }
+    const begunAt = world.now()
+    const form = limit % 2 === 0 ? 'keys' : 'objects'
+    this.page(operation, { form, partition, prefix, after: '', limit, begunAt }, due, new Set())
+  }
+
+  /** Each row is checked as a read of its key, and so is each key that is missing. */
+  private page(
+    operation: SimOperation,
+    at: PageAt,
+    due: Map<string, readonly SimWritten[]>,
+    listed: Set<string>,
+  ): void {
+    const { world, checks } = this
+    const { r, timeoutMs, via, isStrict, key: named } = operation
+    const conflicts = Oracle.isLatest(named) ? 'last-write-wins' : 'siblings'
+    const request = world.client.scan({ ...at, conflicts, r }, timeoutMs, via)
+    this.open.set(request, operation)
+    request.onAnswer = (answer) => {
+      this.open.delete(request)
+      checks.checkAnswer(request, answer, via)
+      if (answer.type !== 'scan-answered') {
+        this.outcomes.failedReads++
+        return
+      }
+      this.outcomes.reads++
+      const { rows, keys, next } = answer
+      const bucket = at.prefix.slice(0, at.prefix.indexOf('\0') + 1)
+      for (const key of keysIn(keys)) {
+        const name = keyOf((bucket + key.toString('latin1')) as Key)
+        if (listed.has(name)) checks.fail('a value stands twice', `${name} is listed twice`)
+        listed.add(name)
+        due.delete(name)
+      }
+      for (const { key, object } of rows) {
+        const name = keyOf(key)
+        checks.checkRead(foundOf(name, object), object, due.get(name) ?? [], isStrict)
+        due.delete(name)
+      }
+      for (const [name, writes] of due) {
+        if (next !== undefined && internalKey(name) > next) continue
+        checks.checkRead(foundOf(name, undefined), undefined, writes, isStrict)
+        due.delete(name)
+      }
+      if (next !== undefined) this.page(operation, { ...at, after: next }, due, listed)
+    }
+  }
+
+  /** Reads the object buffers of r replicas in shared memory, as clients do before they send a message. */
+  readSharedMemory(operation: SimOperation, key: string): void {
+    const { world, checks } = this
+    const { ring } = world
+    const internal = internalKey(key)
+    const sought = new KeyWords()
+    const hash = hashOf(ring, internal)
+    sought.pack(internal)
+    sought.hash = hash
+    const looked = world.shared.read(sought, world.copies, operation.r)
+    if (looked === undefined) return
+    this.outcomes.glances++
+    const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
+    let object: StoredObject | undefined
+    try {
+      if (looked !== absent) {
+        object = merge(undefined, decodeObject(Buffer.from(world.shared.copy.value), hash), conflicts)
+      }
+    } catch {
+      // A wrong checksum: a client then sends a message.
+      return
+    }
+    const due = checks.mustSee({ r: operation.r, isStrict: true }, key)
+    checks.checkRead(foundOf(key, object), object, due, true)
+  }
+
+  /** Reads the latest keys again and again, also through nodes that have just begun. */
+  rereadLatestKeys(): void {
+    const { world, oracle } = this
+    const keys = [...oracle.keys].slice(-looksMax)
+    const r = Math.max(1, world.copies - 1)
+    const operation = { ...looking, r }
+    for (let look = 1; look <= looksMax; look++) {
+      world.schedule(lookMs * look, () => {
+        for (const key of keys) this.read({ ...operation, key }, key, () => {})
+      })
+    }
+  }
+
+  /** The process has died: the outcome of open requests stays unknown. */
+  processDied(): void {
+    for (const request of this.open.keys()) if (request.forgotten) this.open.delete(request)
+    for (const write of this.oracle.writes.values()) if (write.fate === 'open') write.fate = 'unknown'
+    this.memories.clear()
+  }
+}

@@ -1,0 +1,52 @@
+// Passes contexts through their signed text, as applications do (Dynamo 4.1: "opaque"). Now and then a damaged text, or one of
+// another key, is tried first, and must be refused.
+
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import { hashOf, type Ring } from '../../core/ring/ring.js'
+import { decodeContext, encodeContext } from '../../core/versions/context-codec.js'
+import type { Context } from '../../core/versions/object.js'
+import { internalKey } from './client.js'
+
+/** One forgery in so many contexts. */
+const forgedEvery = 5
+
+/** Returns the decoded context. `complain` gets a forged text that was accepted. */
+export function throughToken(
+  ring: Ring,
+  key: string,
+  context: Context,
+  index: number,
+  complain: (text: string) => void,
+): Context {
+  const hash = hashOf(ring, internalKey(key))
+  const token = encodeContext(context, hash, ring.seed)
+  if (index % forgedEvery === 0) {
+    const forged = forgedOf(token, index)
+    const isElsewhere = forged === token
+    try {
+      decodeContext(forged as string, isElsewhere ? hash ^ 1 : hash, ring.seed)
+      complain(`${key}: ${String(forged)} for ${token}`)
+    } catch (error) {
+      if (!(error instanceof RingspunError)) throw error
+    }
+  }
+  return decodeContext(token, hash, ring.seed)
+}
+
+/** A damaged token, or the token itself, to be tried with another key. */
+function forgedOf(token: string, index: number): unknown {
+  const at = index % token.length
+  switch (Math.floor(index / forgedEvery) % 5) {
+    case 0:
+      return token
+    case 1:
+      return token.slice(0, at)
+    case 2:
+      return token.slice(0, at) + (token[at] === 'A' ? 'B' : 'A') + token.slice(at + 1)
+    case 3:
+      return token.padEnd(limits.contextBytesMax * 2, 'A')
+    default:
+      return index
+  }
+}

@@ -1,0 +1,177 @@
+// Latency, staleness and availability of every setting of n, r, w and dw, on this machine: the matrix of Dynamo 6. A cluster of its
+// own is measured for some seconds with a few settings; the others are predicted from them.
+
+import { availableParallelism } from 'node:os'
+import type { Millis } from '../../base/units.js'
+import type { Conflicts } from '../../core/versions/object.js'
+import { MeasuredCluster, readAfterMs } from './measured-cluster.js'
+import {
+  inOrder,
+  type MeasuredPuts,
+  missedTimes,
+  type PutSeen,
+  putsWith,
+  settingsToMeasure,
+  shareAbove,
+} from './predict.js'
+import {
+  copiesOf,
+  type Latencies,
+  latenciesOf,
+  type Setting,
+  type Survived,
+  settingsOf,
+  survivedBy,
+} from './settings.js'
+
+export interface MatrixRow extends Setting {
+  readonly reads: Latencies
+  readonly writes: Latencies
+  /** Whether puts with this n, w and dw were measured. Otherwise `writes` is predicted. Reads always are measured. */
+  readonly isMeasured: boolean
+  /** Share of reads that miss a write, from 0 to 1, so long after its acknowledgement as `staleAfterMs` says. Predicted. */
+  readonly stale: readonly number[]
+  /** How many nodes may be down. */
+  readonly survived: Survived
+}
+
+/** Delays of one way, of puts that their gateway sends to all replicas. A read from shared memory has none. */
+interface OneWay {
+  /** From the beginning of the put until a replica has stored it. */
+  readonly write: Latencies
+  /** From then until the client has the answer. */
+  readonly acknowledge: Latencies
+}
+
+export interface QuorumMatrix {
+  readonly nodes: number
+  readonly cores: number
+  readonly conflicts: Conflicts
+  readonly staleAfterMs: readonly Millis[]
+  /** Puts and gets that were measured, and how many failed. */
+  readonly puts: number
+  readonly gets: number
+  readonly failures: number
+  /** Warnings of the cluster, for instance that a node was blocked because the machine is busy. */
+  readonly warnings: readonly string[]
+  readonly oneWay: OneWay
+  /** Every setting with up to five copies. */
+  readonly rows: readonly MatrixRow[]
+}
+
+export interface MatrixOptions {
+  /** A directory on the disk to measure. It must be empty or not exist. The caller deletes it afterwards. */
+  readonly dir: string
+  /** Default: as many as `Cluster.open` makes. */
+  readonly nodes?: number | undefined
+  /** Default 'last-write-wins'. */
+  readonly conflicts?: Conflicts | undefined
+  /** How long to measure, in all. Default 12,000. */
+  readonly durationMs?: Millis | undefined
+  /** Default 0, 0.1, 0.5, 1, 5 and 10. */
+  readonly staleAfterMs?: readonly Millis[] | undefined
+  /** Told how much is done, from 0 to 1. */
+  readonly progress?: ((done: number) => void) | undefined
+}
+
+export const staleAfterMsDefault: readonly Millis[] = readAfterMs
+const durationMsDefault: Millis = 12_000
+/** Every setting is measured so often, by turns: other programs may use the machine for a while. */
+export const rounds = 3
+
+/**
+ * Measures a cluster and closes it.
+ * @example const { rows } = await quorumMatrix({ dir, nodes: 5 })
+ */
+export async function quorumMatrix(options: MatrixOptions): Promise<QuorumMatrix> {
+  const warnings: string[] = []
+  const { dir, nodes, conflicts = 'last-write-wins' } = options
+  const log = (text: string) => warnings.push(text)
+  const cluster = await MeasuredCluster.open(dir, nodes, conflicts, log)
+  try {
+    return await measureMatrix(cluster, options, warnings)
+  } finally {
+    await cluster.close()
+  }
+}
+
+export async function measureMatrix(
+  cluster: MeasuredCluster,
+  options: Pick<MatrixOptions, 'durationMs' | 'staleAfterMs' | 'progress'>,
+  warnings: readonly string[],
+): Promise<QuorumMatrix> {
+  const { durationMs = durationMsDefault, staleAfterMs = staleAfterMsDefault, progress } = options
+  const { nodes, conflicts } = cluster
+  const copies = copiesOf(nodes)
+  for (const n of copies) await cluster.prepare(n)
+  const chosen = settingsToMeasure(copies, conflicts)
+  const puts: PutSeen[][] = chosen.map(() => [])
+  const gets = copies.map((n) => Array.from({ length: n }, (): Millis[] => []))
+  let failures = 0
+  for (let run = 0; run < rounds * chosen.length; run++) {
+    const at = run % chosen.length
+    const setting = chosen[at] as MeasuredPuts
+    const r = setting.n - setting.w + 1
+    const measured = await cluster.measure({ ...setting, r }, durationMs / rounds / chosen.length)
+    for (const put of measured.puts) puts[at]?.push(put)
+    for (const [r, some] of measured.gets.entries()) for (const ms of some) gets[setting.n - 1]?.[r]?.push(ms)
+    failures += measured.failures
+    progress?.((run + 1) / rounds / chosen.length)
+  }
+  const measured = chosen.map((setting, at) => ({ ...setting, puts: puts[at] as PutSeen[] }))
+  return {
+    nodes,
+    cores: availableParallelism(),
+    conflicts,
+    staleAfterMs,
+    puts: puts.reduce((sum, some) => sum + some.length, 0),
+    gets: gets.flat().reduce((sum, some) => sum + some.length, 0),
+    failures,
+    warnings,
+    oneWay: oneWayOf(measured),
+    rows: rowsOf(nodes, measured, gets, staleAfterMs, conflicts),
+  }
+}
+
+/** With w copies acknowledged, the last of them decides when the answer comes. */
+function oneWayOf(measured: readonly MeasuredPuts[]): OneWay {
+  const plain = measured.filter(({ n, w, dw }) => dw === 0 && (n === 1 || w > 1))
+  const back = plain.flatMap(({ w, puts }) =>
+    puts.map(({ stored, acknowledged }) => acknowledged - (inOrder(stored)[w - 1] as Millis)),
+  )
+  return {
+    write: latenciesOf(plain.flatMap(({ puts }) => puts.flatMap(({ stored }) => stored))),
+    acknowledge: latenciesOf(back),
+  }
+}
+
+function rowsOf(
+  nodes: number,
+  measured: readonly MeasuredPuts[],
+  gets: readonly (readonly (readonly Millis[])[])[],
+  staleAfterMs: readonly Millis[],
+  conflicts: Conflicts,
+): readonly MatrixRow[] {
+  const reads = gets.map((byR) => byR.map(latenciesOf))
+  const known = new Map<string, { puts: readonly PutSeen[]; isMeasured: boolean; writes: Latencies }>()
+  return settingsOf(nodes).map((setting) => {
+    const { n, r, w, dw } = setting
+    const name = `${n} ${w} ${dw}`
+    let written = known.get(name)
+    if (written === undefined) {
+      const predicted = putsWith(setting, measured, conflicts)
+      written = { ...predicted, writes: latenciesOf(predicted.puts.map(({ acknowledged }) => acknowledged)) }
+      known.set(name, written)
+    }
+    const { puts, isMeasured, writes } = written
+    const missed = missedTimes(puts, r)
+    return {
+      ...setting,
+      reads: reads[n - 1]?.[r - 1] as Latencies,
+      writes,
+      isMeasured,
+      stale: staleAfterMs.map((ms) => shareAbove(missed, ms)),
+      survived: survivedBy(setting, nodes),
+    }
+  })
+}

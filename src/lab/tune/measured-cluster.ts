@@ -1,0 +1,153 @@
+// A cluster of its own whose puts and gets are measured: how long each takes, and when each replica has stored a put.
+//
+// Invariant: it holds no keys but those of the measurement, which are numbers.
+
+import { Piscina } from 'piscina'
+import { bucketPrefix } from '../../base/internal-key.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import type { ContextToken } from '../../client/api.js'
+import type { LocalCluster } from '../../client/cluster.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
+import type { Conflicts } from '../../core/versions/object.js'
+import { Cluster } from '../../processes/open.js'
+import { setTimeout } from '../../runtime/threads/clock.js'
+import { createPutTimes, type PutTimes } from '../../runtime/threads/node-thread.js'
+import { AcknowledgedWrites, keys, PutRun, type RunSeen } from './put-run.js'
+import type { Setting } from './settings.js'
+import type { ReadsSeen, StaleReadsTask } from './stale-reads.js'
+
+export interface Measured extends RunSeen {
+  /** What the other thread has read. */
+  readonly reads: readonly ReadsSeen[]
+}
+
+/** When the other thread reads a write, since its acknowledgement. Much later the key is written again. */
+export const readAfterMs: readonly Millis[] = [0, 0.1, 0.5, 1, 5, 10]
+
+const MiB = 1024 * 1024
+const memoryBytes = 32 * MiB
+const pollMs: Millis = 1
+const controlMsMax: Millis = 10_000
+/** A busy machine may take long. */
+const prepareMsMax: Millis = 60_000
+/** After it the last puts of a run are at all replicas. */
+const settleMs: Millis = 30
+
+export class MeasuredCluster {
+  readonly cluster: LocalCluster
+  readonly nodes: number
+  readonly conflicts: Conflicts
+  private readonly ring: Ring
+  private readonly times = new Map<NodeId, PutTimes>()
+  /** By n and key: the context of the last put. */
+  private readonly contexts = new Map<number, ContextToken[]>()
+  private readonly readers: Piscina
+  private version = 0
+
+  private constructor(cluster: LocalCluster, conflicts: Conflicts) {
+    this.cluster = cluster
+    this.conflicts = conflicts
+    const filename = new URL('./stale-reads.js', import.meta.url).href
+    const threads = { minThreads: 1, maxThreads: 1, atomics: 'disabled' } as const
+    this.readers = new Piscina({ filename, name: 'countStaleReads', ...threads })
+    this.ring = cluster.host.gateway.ring as Ring
+    this.nodes = this.ring.nodes.length
+  }
+
+  /** `dir`: an empty directory, or one that does not exist. */
+  static async open(
+    dir: string,
+    nodes: number | undefined,
+    conflicts: Conflicts,
+    log: (text: string) => void,
+  ): Promise<MeasuredCluster> {
+    const options = { dir, memory: memoryBytes, ...(nodes !== undefined && { nodes }) }
+    const cluster = (await Cluster.open({
+      ...options,
+      log: (level, text) => {
+        if (level !== 'info') log(text)
+      },
+    })) as LocalCluster
+    const measured = new MeasuredCluster(cluster, conflicts)
+    for (const node of measured.ring.nodes) {
+      const times = createPutTimes(keys)
+      measured.times.set(node, times)
+      const told = cluster.machine
+        .control(node)
+        ?.call((control) => control.timePuts(times.buffer as SharedArrayBuffer), controlMsMax)
+      await told
+    }
+    return measured
+  }
+
+  /** The name of the bucket with n copies. */
+  bucketOf(n: number): string {
+    return `copies-${n}`
+  }
+
+  /** Makes the bucket and all of its keys. */
+  async prepare(n: number): Promise<void> {
+    const { conflicts } = this
+    const w = Math.floor(n / 2) + 1
+    const bucket = this.cluster.bucket<number>(this.bucketOf(n), { conflicts, n, r: n - w + 1, w, dw: 0 })
+    const entries = Array.from({ length: keys }, (_, key) => [String(key), 0] as const)
+    const written = await bucket.putMany(entries, { timeout: prepareMsMax })
+    this.contexts.set(
+      n,
+      written.map(({ context }) => context),
+    )
+  }
+
+  /** A read by messages and the reads of own writes depend on the properties of the bucket, not only on the options of a request. */
+  private async set({ n, r, w, dw }: Setting): Promise<void> {
+    const name = this.bucketOf(n)
+    const { properties } = this.cluster.bucket(name)
+    if (properties.r !== r || properties.w !== w || properties.dw !== dw)
+      await this.cluster.setBucket(name, { r, w, dw })
+  }
+
+  /** This thread writes, and another reads what it has written. */
+  async measure(setting: Setting, ms: Millis): Promise<Measured> {
+    const { n, r } = setting
+    await this.set(setting)
+    const acknowledged = new AcknowledgedWrites()
+    const task: StaleReadsTask = {
+      handle: this.cluster.handle(),
+      writes: acknowledged.memory,
+      bucket: this.bucketOf(n),
+      r,
+      afterMs: readAfterMs,
+    }
+    const reading: Promise<readonly ReadsSeen[]> = this.readers.run(task)
+    // The task may fail before it is ready.
+    await Promise.race([reading, readerIsReady(acknowledged)])
+    const run = new PutRun(n, {
+      bucket: this.cluster.bucket<number>(this.bucketOf(n)),
+      contexts: this.contexts.get(n) as ContextToken[],
+      acknowledged,
+      storedAt: (key) => this.storedAt(n, key),
+    })
+    await run.write(ms, () => ++this.version)
+    acknowledged.end()
+    const reads = await reading
+    await new Promise((resolve) => setTimeout(resolve, settleMs))
+    return { ...run.end(), reads }
+  }
+
+  /** When each replica has stored the latest put of the key. */
+  private storedAt(n: number, key: number): readonly Millis[] {
+    const hash = hashOf(this.ring, bucketPrefix(this.bucketOf(n)) + key)
+    const replicas = preferenceList(this.ring, partitionOf(this.ring, hash)).slice(0, n)
+    return replicas.map((node) => (this.times.get(node) as PutTimes)[key] as Millis)
+  }
+
+  async close(): Promise<void> {
+    await this.readers.destroy()
+    await this.cluster.close()
+  }
+}
+
+async function readerIsReady(writes: AcknowledgedWrites): Promise<void> {
+  while (!writes.isReady) await new Promise((resolve) => setTimeout(resolve, pollMs))
+}

@@ -1,0 +1,117 @@
+// Runs on a thread of its own: reads keys that another thread has written, at fixed times after each acknowledgement, and counts the
+// reads that miss the write.
+
+import type { Millis } from '../../base/units.js'
+import type { Bucket, ClusterHandle } from '../../client/api.js'
+import { Cluster } from '../../processes/open.js'
+import { now, setImmediate, setTimeout } from '../../runtime/threads/clock.js'
+import { AcknowledgedWrites } from './put-run.js'
+
+export interface StaleReadsTask {
+  readonly handle: ClusterHandle
+  readonly writes: SharedArrayBuffer
+  readonly bucket: string
+  readonly r: number
+  readonly afterMs: readonly Millis[]
+}
+
+/** Reads that were due so long after the acknowledgement. */
+export interface ReadsSeen {
+  readonly dueMs: Millis
+  /** When each read began, since the acknowledgement. */
+  readonly beganMs: Millis[]
+  /** How many missed the write. */
+  stale: number
+}
+
+/**
+ * The reader looks for acknowledgements without a pause, to read at once, and then sleeps: it must not take a core from the nodes. It
+ * leaves out reads that were due while it slept.
+ */
+const looksForMs: Millis = 1
+const sleepsForMs: Millis = 3
+/** A read that is late by more than this, or by a tenth of its time, is left out. */
+const latenessMsMax: Millis = 0.05
+/** Between two turns of the event loop, which receives answers and news. */
+const looksMax = 64
+
+export async function countStaleReads(task: StaleReadsTask): Promise<readonly ReadsSeen[]> {
+  const cluster = await Cluster.attach(task.handle)
+  const writes = new AcknowledgedWrites(task.writes)
+  const reader = new StaleReader(cluster.bucket<number>(task.bucket), writes, task)
+  writes.setReady()
+  for (let until = now() + looksForMs; !reader.look(); ) {
+    if (now() < until) await new Promise((resolve) => setImmediate(resolve))
+    else {
+      await new Promise((resolve) => setTimeout(resolve, sleepsForMs))
+      until = now() + looksForMs
+    }
+  }
+  await reader.settled()
+  await cluster.close()
+  return reader.seen
+}
+
+class StaleReader {
+  readonly seen: readonly ReadsSeen[]
+  private readonly bucket: Bucket<number>
+  private readonly writes: AcknowledgedWrites
+  private readonly options: { readonly r: number }
+  /** By time after the acknowledgement: the first write that was not read then. */
+  private readonly next: number[]
+  private readonly open = new Set<Promise<void>>()
+
+  constructor(bucket: Bucket<number>, writes: AcknowledgedWrites, { r, afterMs }: StaleReadsTask) {
+    this.bucket = bucket
+    this.writes = writes
+    this.options = { r }
+    this.seen = afterMs.map((dueMs) => ({ dueMs, beganMs: [], stale: 0 }))
+    this.next = afterMs.map(() => 0)
+  }
+
+  /** Reads what is due, for some microseconds. True when all is read. */
+  look(): boolean {
+    const { writes, next } = this
+    for (let looks = 0; looks < looksMax; looks++) {
+      const isLast = writes.hasEnded
+      const { count } = writes
+      for (const [at, seen] of this.seen.entries()) this.readDue(seen, at, count)
+      if (isLast && next.every((write) => write === count)) return true
+    }
+    return false
+  }
+
+  private readDue(seen: ReadsSeen, at: number, count: number): void {
+    const { writes, next } = this
+    const { dueMs } = seen
+    while ((next[at] as number) < count) {
+      const write = next[at] as number
+      const afterMs = now() - writes.timeOf(write)
+      if (afterMs < dueMs) return
+      next[at] = write + 1
+      if (afterMs - dueMs <= Math.max(latenessMsMax, dueMs / 10)) this.read(seen, write, afterMs)
+    }
+  }
+
+  private read(seen: ReadsSeen, write: number, afterMs: Millis): void {
+    const { bucket, options, writes, open } = this
+    const key = String(writes.keyOf(write))
+    const note = (value: number | undefined) => {
+      seen.beganMs.push(afterMs)
+      if (value === undefined || value < writes.versionOf(write)) seen.stale++
+    }
+    const found = bucket.getSync(key, options)
+    if (found !== undefined) return note(found.value)
+    // A read that fails is not stale.
+    const answered = bucket.get(key, options).then(
+      ({ value }) => note(value),
+      () => {},
+    )
+    open.add(answered)
+    void answered.then(() => open.delete(answered))
+  }
+
+  async settled(): Promise<void> {
+    await Promise.all(this.open)
+  }
+}

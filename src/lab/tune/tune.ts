@@ -1,0 +1,88 @@
+// Finds the n, r, w and dw that suit an application: it measures a cluster of its own, predicts every setting, chooses one, and then
+// measures the staleness that it predicted.
+
+import type { Millis } from '../../base/units.js'
+import { type Choice, checkOf, choose, type StalenessCheck, type Wishes } from './check.js'
+import {
+  type MatrixOptions,
+  measureMatrix,
+  type QuorumMatrix,
+  rounds,
+  staleAfterMsDefault,
+} from './matrix.js'
+import { type Measured, MeasuredCluster } from './measured-cluster.js'
+import { isStrict, type Setting } from './settings.js'
+
+interface TuneOptions extends MatrixOptions {
+  readonly wishes: Wishes
+}
+
+export interface TuneReport {
+  readonly matrix: QuorumMatrix
+  readonly choice: Choice
+  /** Of the chosen setting, and of three copies with quorums that do not overlap. */
+  readonly checks: readonly StalenessCheck[]
+}
+
+/** Part of the time that goes into the matrix. The checks have the rest. */
+const matrixShare = 0.6
+const durationMsDefault: Millis = 20_000
+
+const partialQuorums: readonly Setting[] = [
+  { n: 3, r: 1, w: 1, dw: 0 },
+  { n: 3, r: 1, w: 2, dw: 0 },
+  { n: 3, r: 2, w: 1, dw: 0 },
+]
+
+export async function tune(options: TuneOptions): Promise<TuneReport> {
+  const { dir, nodes, conflicts = 'last-write-wins', wishes, progress } = options
+  const { durationMs = durationMsDefault } = options
+  const staleAfterMs = withTime(options.staleAfterMs ?? staleAfterMsDefault, wishes.stale?.afterMs)
+  const warnings: string[] = []
+  const log = (text: string) => warnings.push(text)
+  const cluster = await MeasuredCluster.open(dir, nodes, conflicts, log)
+  try {
+    const matrix = await measureMatrix(
+      cluster,
+      {
+        durationMs: durationMs * matrixShare,
+        staleAfterMs,
+        progress: (done) => progress?.(done * matrixShare),
+      },
+      warnings,
+    )
+    const choice = choose(matrix, wishes)
+    const settings = settingsToCheck(matrix.nodes, choice)
+    const runs = settings.map((): Measured[] => [])
+    const ms = (durationMs * (1 - matrixShare)) / settings.length / rounds
+    for (let run = 0; run < rounds * settings.length; run++) {
+      const at = run % settings.length
+      runs[at]?.push(await cluster.measure(settings[at] as Setting, ms))
+      progress?.(matrixShare + ((1 - matrixShare) * (run + 1)) / rounds / settings.length)
+    }
+    const checks = settings.map((setting, at) => checkOf(setting, runs[at] as Measured[]))
+    return { matrix, choice, checks }
+  } finally {
+    await cluster.close()
+  }
+}
+
+function settingsToCheck(nodes: number, { row }: Choice): readonly Setting[] {
+  const settings = partialQuorums.filter(({ n }) => n <= nodes)
+  if (row === undefined || settings.some((setting) => isSame(setting, row))) return settings
+  const { n, r, w, dw } = row
+  return [{ n, r, w, dw }, ...settings]
+}
+
+/** Checks with stale reads although r + w > n. That breaks a guarantee. */
+export function brokenIn(checks: readonly StalenessCheck[]): readonly StalenessCheck[] {
+  return checks.filter((check) => isStrict(check) && check.shares.some(({ stale }) => stale > 0))
+}
+
+function isSame(a: Setting, b: Setting): boolean {
+  return a.n === b.n && a.r === b.r && a.w === b.w && a.dw === b.dw
+}
+
+function withTime(times: readonly Millis[], time: Millis | undefined): readonly Millis[] {
+  return time === undefined || times.includes(time) ? times : [...times, time].sort((a, b) => a - b)
+}

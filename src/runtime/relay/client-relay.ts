@@ -1,0 +1,232 @@
+// The client's side where it has no part of the cluster's memory: a copy of what threads share, kept up to date by the holder. Transport,
+// gateway and caches of this thread work on the copy as on the memory itself. Objects are not copied: reads go to the nodes.
+//
+// Invariant: changes of the tables are applied before the frames that came with them.
+
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { NodeId } from '../../base/units.js'
+import type { PoolUse } from '../../storage/buffer/pools.js'
+import { DeciderTable } from '../shared/decider-table.js'
+import { Generations } from '../shared/generations.js'
+import { createMailbox } from '../shared/mailbox.js'
+import { ServingTable } from '../shared/serving-table.js'
+import { StatusTable } from '../shared/status-table.js'
+import { clearInterval, setInterval } from '../threads/clock.js'
+import type { Lease } from '../threads/leases.js'
+import { createTables, type SharedState, type Wire } from '../threads/shared-state.js'
+import { Transport } from '../threads/transport.js'
+import { beginAt } from './mailbox-ends.js'
+import { MailboxRelay } from './mailbox-relay.js'
+import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableNews } from './messages.js'
+import {
+  changedParts,
+  RelayedCacheOptions,
+  RelayedInvalidations,
+  RelayedLeases,
+  takeParts,
+} from './relayed-tables.js'
+
+const countersEveryMs = 1_000
+
+interface ClientRelayOptions {
+  readonly start: RelayStart
+  readonly thread: NodeId
+  readonly partitions: number
+  readonly post: (message: RelayToHolder) => void
+}
+
+type Answer = Lease | boolean | undefined
+
+export class ClientRelay {
+  readonly shared: SharedState
+  readonly leases: RelayedLeases
+  readonly invalidations: RelayedInvalidations
+  readonly cacheOptions: RelayedCacheOptions
+  /** Called when frames have arrived. */
+  arrived: () => void = () => {}
+  /** Called for a node that has joined. */
+  joined: (wire: Wire) => void = () => {}
+  private readonly options: ClientRelayOptions
+  private readonly status: StatusTable
+  private readonly generations: Generations
+  private readonly deciders: DeciderTable
+  private readonly clock: Float64Array
+  private clockMovedMs: number
+  private readonly mailboxes = new MailboxRelay()
+  private readonly asks = new Map<number, (answer: Answer) => void>()
+  private lastAsk = 0
+  private memoryUses = new Map<string, PoolUse>()
+  private readonly knownCounters: Float64Array
+  private readonly counting: NodeJS.Timeout
+  private isClosed = false
+
+  constructor(options: ClientRelayOptions) {
+    const { start, thread, partitions, post } = options
+    this.options = options
+    this.shared = createCopy(partitions)
+    this.status = new StatusTable(this.shared.status, this.shared.counters)
+    this.generations = new Generations(this.shared.generations)
+    this.deciders = new DeciderTable(this.shared.deciders)
+    this.clock = new Float64Array(this.shared.clock, 0, 1)
+    this.clockMovedMs = this.clock[0] as number
+    this.leases = new RelayedLeases(
+      (ask) => this.ask(ask),
+      (lease) => post({ type: 'relay-release', lease }),
+    )
+    this.invalidations = new RelayedInvalidations(this.shared.invalidations, start.process, post)
+    this.cacheOptions = new RelayedCacheOptions(this.shared.cacheOptions, post)
+    this.take(start.news)
+    takeParts(this.status.counters, start.counters)
+    this.knownCounters = this.status.counters.rowOf(thread).slice()
+    for (const node of start.nodes) this.connect(node)
+    this.counting = setInterval(() => this.tellCounters(), countersEveryMs)
+    this.counting.unref()
+  }
+
+  private connect({ node, sent, received }: RelayedNode): Wire {
+    const wire = {
+      other: node,
+      out: createMailbox(limits.mailboxBytes),
+      into: createMailbox(limits.mailboxBytes),
+    }
+    beginAt(wire.out, sent)
+    beginAt(wire.into, received)
+    const { mailboxes } = this.shared
+    const { thread } = this.options
+    mailboxes[thread] ??= []
+    mailboxes[thread][node] = wire.out
+    mailboxes[node] = []
+    mailboxes[node][thread] = wire.into
+    this.mailboxes.connect(node, wire.out, wire.into)
+    return wire
+  }
+
+  /** Sends what this thread has published. */
+  private passFrames(): void {
+    const frames = this.mailboxes.take()
+    if (frames === undefined || this.isClosed) return
+    const movedMs = this.clock[0] as number
+    if (movedMs !== this.clockMovedMs) this.options.post({ type: 'relay-clock', movedMs })
+    this.clockMovedMs = movedMs
+    this.options.post({ type: 'relay-frames', frames })
+  }
+
+  transport(generation: number, messageBytesMax: number): Transport {
+    const { shared, options } = this
+    return new RelayedTransport(shared, options.thread, generation, messageBytesMax, () => this.passFrames())
+  }
+
+  receive(message: RelayToClient): void {
+    switch (message.type) {
+      case 'relay-news':
+        if (message.news !== undefined) this.take(message.news)
+        if (message.frames !== undefined) this.mailboxes.receive(message.frames, () => {})
+        this.arrived()
+        return
+      case 'relay-told': {
+        const told = this.asks.get(message.call)
+        this.asks.delete(message.call)
+        told?.(message.answer)
+        return
+      }
+      case 'relay-confirm':
+        this.options.post({ type: 'relay-confirmed', call: message.call })
+        return
+      case 'relay-node':
+        this.joined(this.connect(message.node))
+        return
+      case 'relay-counters':
+        takeParts(this.status.counters, message.counters)
+        this.memoryUses = new Map(message.memoryUses)
+    }
+  }
+
+  private take(news: TableNews): void {
+    const { status, generations = [], lastInvalidation, invalidations = [], cacheOptions = [] } = news
+    if (status !== undefined) this.status.adopt(status)
+    for (const [bucket, generation] of generations) this.generations.set(bucket, generation)
+    for (const [slot, row] of invalidations) this.invalidations.restore(slot, row)
+    if (lastInvalidation !== undefined) this.invalidations.heardLast(lastInvalidation)
+    for (const row of cacheOptions) this.cacheOptions.adopt(row)
+    if (news.deciders !== undefined) this.deciders.adopt(news.deciders)
+    for (const id of news.endedLeases ?? []) this.leases.ended(id)
+    if (news.clockMovedMs === undefined) return
+    this.clockMovedMs = news.clockMovedMs
+    this.clock[0] = news.clockMovedMs
+  }
+
+  /** What a bucket with a `memory` of its own used a moment ago. */
+  memoryOf(bucket: string): PoolUse | undefined {
+    return this.memoryUses.get(bucket)
+  }
+
+  private ask(ask: Ask): Promise<Answer> {
+    if (this.isClosed) return Promise.resolve(undefined)
+    const call = ++this.lastAsk
+    this.options.post({ type: 'relay-ask', call, ask })
+    return new Promise((resolve) => {
+      this.asks.set(call, (answer) => {
+        // At once, since the next message may tell that the lease has ended.
+        if (ask.type === 'take' && answer !== undefined) this.leases.taken(answer as Lease)
+        resolve(answer)
+      })
+    })
+  }
+
+  /** Resolves when the holder has done what this thread has told it, and this thread knows all changes from before the call. */
+  async sync(): Promise<void> {
+    await this.ask({ type: 'sync' })
+    if (this.isClosed) throw new RingspunError('closed', 'the cluster was closed before it responded')
+  }
+
+  private tellCounters(): void {
+    const { thread, post } = this.options
+    const counters = changedParts(thread, this.status.counters.rowOf(thread), this.knownCounters)
+    if (counters.length > 0) post({ type: 'relay-counters', counters })
+  }
+
+  /** Before this thread closes the channel. */
+  leave(): void {
+    if (!this.isClosed) this.tellCounters()
+  }
+
+  /** The channel is closed. */
+  close(): void {
+    this.isClosed = true
+    clearInterval(this.counting)
+    for (const told of this.asks.values()) told(undefined)
+    this.asks.clear()
+  }
+}
+
+/** Sends at once what a turn has published. */
+class RelayedTransport extends Transport {
+  private readonly published: () => void
+
+  constructor(
+    shared: SharedState,
+    thread: NodeId,
+    generation: number,
+    messageBytesMax: number,
+    published: () => void,
+  ) {
+    super(shared, thread, generation, messageBytesMax)
+    this.published = published
+  }
+
+  override publish(): boolean {
+    const hasBacklog = super.publish()
+    this.published()
+    return hasBacklog
+  }
+}
+
+/** Memory of this process in place of the cluster's. */
+function createCopy(partitions: number): SharedState {
+  const shared = createTables(partitions)
+  // Unknown here. A gateway then asks the nodes for their hints.
+  const nodes = Array.from({ length: limits.nodesMax }, (_, index) => index + 1)
+  new ServingTable(shared.serving, partitions).assumeHints(nodes)
+  return shared
+}

@@ -1,0 +1,232 @@
+// The holder's side of one client without the cluster's memory. It takes the client's place among the threads: it sleeps at the client's
+// bell, passes frames on in both directions, holds the client's leases, and tells it of every change of the tables.
+//
+// Invariant: an answer reaches the client after all changes that were made before the answer was.
+
+import type { Millis, NodeId } from '../../base/units.js'
+import { supervisorThread } from '../../core/protocol/address.js'
+import { CacheOptionsTable } from '../shared/cache-options.js'
+import { Invalidations } from '../shared/invalidations.js'
+import type { StatusTable } from '../shared/status-table.js'
+import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from '../threads/clock.js'
+import { Bell, type Ringer } from '../threads/doorbell.js'
+import type { Switchboard } from '../threads/exchange.js'
+import { type Lease, Leases } from '../threads/leases.js'
+import { type SharedState, wireBetween } from '../threads/shared-state.js'
+import { positionsOf, skipAll } from './mailbox-ends.js'
+import { MailboxRelay } from './mailbox-relay.js'
+import type { Ask, MemoryUses, RelayedNode, RelayStart, RelayToClient, RelayToHolder } from './messages.js'
+import { takeParts } from './relayed-tables.js'
+import { TableWatch } from './table-watch.js'
+
+interface HolderRelayOptions {
+  readonly shared: SharedState
+  readonly status: StatusTable
+  /** The client's number and life. */
+  readonly thread: NodeId
+  readonly generation: number
+  readonly ringer: Ringer
+  readonly switchboard: Switchboard
+  readonly post: (message: RelayToClient) => void
+  /** Buckets with a `memory` of their own, and what they use of it. */
+  readonly memoryUses: () => MemoryUses
+  /** Called when the client does not answer in time. */
+  readonly cutOff: () => void
+}
+
+/** How soon it is noticed that a node has read a mailbox that was nearly full. */
+const headsEveryMs: Millis = 2
+const countersEveryMs: Millis = 1_000
+/** A client whose event loop is blocked for longer is cut off when a bucket is cleared. */
+const confirmMsMax: Millis = 5_000
+
+export class HolderRelay {
+  private readonly options: HolderRelayOptions
+  private readonly mailboxes = new MailboxRelay()
+  private readonly bell: Bell
+  private readonly leases: Leases
+  private readonly invalidations: Invalidations
+  private readonly cacheOptions: CacheOptionsTable
+  private readonly watch: TableWatch
+  /** Ends that nodes wake this relay by ports. */
+  private readonly unlisten: () => void
+  private readonly counting: NodeJS.Timeout
+  private headsTimer: NodeJS.Timeout | undefined
+  /** Calls of `confirm` that wait for the client, by number. */
+  private readonly confirms = new Map<number, () => void>()
+  private lastConfirm = 0
+  private isClosed = false
+
+  constructor(options: HolderRelayOptions) {
+    const { shared, status, thread, generation } = options
+    this.options = options
+    this.leases = new Leases(shared.leases, thread, generation, (other, life) => status.isAlive(other, life))
+    this.invalidations = new Invalidations(shared.invalidations)
+    this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
+    this.watch = new TableWatch(shared, status, thread, this.leases)
+    this.bell = new Bell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))
+    this.unlisten = options.switchboard.listenFor(thread, (port) => this.bell.listen(port))
+    this.counting = setInterval(() => this.tellCounters(), countersEveryMs)
+    this.counting.unref()
+  }
+
+  /** For the `Welcome`. `drawn`: 8 random bytes, in case no cache has a tier yet. */
+  start(nodes: readonly NodeId[], drawn: Buffer): RelayStart {
+    const start = {
+      nodes: nodes.flatMap((node) => this.connect(node) ?? []),
+      news: this.watch.take() ?? {},
+      counters: this.watch.takeCounters(),
+      process: this.invalidations.processOf(drawn),
+    }
+    this.sleep()
+    return start
+  }
+
+  /** Connects the client to a node that joins. */
+  nodeJoined(node: NodeId): void {
+    const connected = this.connect(node)
+    if (connected !== undefined) this.options.post({ type: 'relay-node', node: connected })
+  }
+
+  private connect(node: NodeId): RelayedNode | undefined {
+    const { shared, thread } = this.options
+    const wire = wireBetween(shared, thread, node)
+    if (wire === undefined || node === supervisorThread) return undefined
+    // They are for an earlier client with this number.
+    const received = skipAll(wire.into)
+    this.mailboxes.connect(node, wire.into, wire.out)
+    return { node, sent: positionsOf(wire.out), received }
+  }
+
+  private readonly rung = (): void => {
+    if (this.isClosed) return
+    this.bell.awaken()
+    this.passFrames()
+    this.sleep()
+  }
+
+  private sleep(): void {
+    this.bell.sleep(() => this.mailboxes.hasFrames)
+  }
+
+  private passFrames(): void {
+    const frames = this.mailboxes.take()
+    // After the frames, so that no change is missing that was made before one of them.
+    if (frames !== undefined) this.options.post({ type: 'relay-news', news: this.watch.take(), frames })
+    this.watchHeads()
+  }
+
+  /** Nodes do not tell when they have read a mailbox. Mostly their next answer comes soon after. */
+  private watchHeads(): void {
+    if (this.headsTimer !== undefined || !this.mailboxes.isOverdue) return
+    this.headsTimer = setTimeout(() => {
+      this.headsTimer = undefined
+      this.passFrames()
+    }, headsEveryMs)
+  }
+
+  /** Tells the client of all changes until now. */
+  tellNews(): void {
+    const news = this.watch.take()
+    if (news !== undefined) this.options.post({ type: 'relay-news', news, frames: undefined })
+  }
+
+  private tellCounters(): void {
+    const counters = this.watch.takeCounters()
+    this.options.post({ type: 'relay-counters', counters, memoryUses: this.options.memoryUses() })
+  }
+
+  receive(message: RelayToHolder): void {
+    if (this.isClosed) return
+    const { shared, ringer } = this.options
+    switch (message.type) {
+      case 'relay-frames':
+        this.mailboxes.receive(message.frames, (node) => ringer.ring(node))
+        this.watchHeads()
+        return
+      case 'relay-ask':
+        this.answer(message.ask, message.call)
+        return
+      case 'relay-confirmed':
+        this.confirms.get(message.call)?.()
+        return
+      case 'relay-release':
+        this.watch.forgetLease(message.lease)
+        this.leases.release(message.lease)
+        return
+      case 'relay-invalidate': {
+        const { slots, how, wall, isKey } = message
+        if (isKey) for (const slot of slots) this.invalidations.raiseKey(slot, wall)
+        else this.invalidations.raise(slots, how, wall)
+        return
+      }
+      case 'relay-cache-option':
+        this.cacheOptions.set(this.cacheOptions.rowOfHash(message.cache), message.field, message.value)
+        return
+      case 'relay-clock':
+        new Float64Array(shared.clock, 0, 1)[0] = message.movedMs
+        return
+      case 'relay-counters':
+        takeParts(this.options.status.counters, message.counters)
+    }
+  }
+
+  private answer(ask: Ask, call: number): void {
+    const tell = (answer?: Lease | boolean) => {
+      if (this.isClosed) return
+      this.tellNews()
+      this.options.post({ type: 'relay-told', call, answer })
+    }
+    const { leases } = this
+    switch (ask.type) {
+      case 'take': {
+        const lease = leases.take(ask.key, ask.msMax)
+        tell(lease)
+        if (lease !== undefined) this.watch.watchLease(lease)
+        return
+      }
+      case 'wait':
+        void leases.wait(ask.lease).then(() => tell())
+        return
+      case 'begin-storing':
+        return tell(leases.beginStoring(ask.lease, ask.msMax))
+      case 'is-awaited':
+        return tell(leases.isAwaited(ask.lease))
+      case 'forbid-storing': {
+        const storing = leases.forbidStoring(ask.key)
+        if (storing === undefined) tell()
+        else void storing.then(() => tell())
+        return
+      }
+      case 'sync':
+        tell()
+    }
+  }
+
+  /** Resolves when the client knows all changes until now, or is cut off. */
+  confirm(): Promise<void> {
+    if (this.isClosed) return Promise.resolve()
+    const call = ++this.lastConfirm
+    this.tellNews()
+    this.options.post({ type: 'relay-confirm', call })
+    return new Promise((resolve) => {
+      const timer = setTimeout(this.options.cutOff, confirmMsMax)
+      this.confirms.set(call, () => {
+        clearTimeout(timer)
+        this.confirms.delete(call)
+        resolve()
+      })
+    })
+  }
+
+  /** The client has left, or was cut off. Its life is fenced. */
+  close(): void {
+    this.isClosed = true
+    this.unlisten()
+    clearInterval(this.counting)
+    clearTimeout(this.headsTimer)
+    this.bell.close()
+    this.leases.close()
+    for (const confirmed of [...this.confirms.values()]) confirmed()
+  }
+}

@@ -1,0 +1,119 @@
+// The two ends of a mailbox (runtime/shared/mailbox.ts) that is copied from one process to another. Each process has the whole ring in
+// memory of its own; the bytes of new frames travel one way, and how far they were read travels back.
+//
+// Invariant: at both ends a frame is at the same position, and the writer's end never reuses bytes before the reader has read them.
+// So writer and reader work as on one memory, whatever the delay.
+
+import { headWord, jumpMark, type Ring, ringOf, tailWord } from '../shared/mailbox.js'
+
+/** Frames between two positions. */
+export interface Section {
+  readonly start: number
+  readonly length: number
+}
+
+/** The end in the writer's process. */
+export class SentMailbox {
+  private readonly ring: Ring
+  /** Up to here all frames were taken. */
+  private position: number
+
+  constructor(memory: SharedArrayBuffer) {
+    this.ring = ringOf(memory)
+    this.position = Atomics.load(this.ring.words, tailWord)
+  }
+
+  get hasFrames(): boolean {
+    return Atomics.load(this.ring.words, tailWord) !== this.position
+  }
+
+  /** The frames that were published since the last call. */
+  take(): Section | undefined {
+    const { words, view, mask, size } = this.ring
+    const tail = Atomics.load(words, tailWord)
+    if (tail === this.position) return undefined
+    const at = this.position & mask
+    // The writer jumps only in an empty ring, so never in the middle of a section.
+    if (view.getInt32(at, true) === jumpMark) this.position = (this.position + size - at) | 0
+    const start = this.position
+    this.position = tail
+    return { start, length: (tail - start) >>> 0 }
+  }
+
+  copyOut({ start, length }: Section, target: Buffer, offset: number): void {
+    const { bytes, mask, size } = this.ring
+    const at = start & mask
+    const first = Math.min(length, size - at)
+    bytes.copy(target, offset, at, at + first)
+    if (first < length) bytes.copy(target, offset + first, 0, length - first)
+  }
+
+  /** The reader has read up to `head`, so the writer may use this room again. */
+  release(head: number): void {
+    Atomics.store(this.ring.words, headWord, head)
+  }
+}
+
+/** The end in the reader's process. */
+export class ReceivedMailbox {
+  private readonly ring: Ring
+  private position: number
+  /** The head that the writer's end was told last. */
+  private told: number
+
+  constructor(memory: SharedArrayBuffer) {
+    this.ring = ringOf(memory)
+    this.position = Atomics.load(this.ring.words, tailWord)
+    this.told = Atomics.load(this.ring.words, headWord)
+  }
+
+  /** Makes the frames of a section visible to the reader. `bytes` has them from `offset` on. */
+  write({ start, length }: Section, bytes: Buffer, offset: number): void {
+    const { words, view, bytes: ring, mask, size } = this.ring
+    if (start !== this.position) view.setInt32(this.position & mask, jumpMark, true)
+    const at = start & mask
+    const first = Math.min(length, size - at)
+    bytes.copy(ring, at, offset, offset + first)
+    if (first < length) bytes.copy(ring, 0, offset + first, offset + length)
+    this.position = (start + length) | 0
+    Atomics.store(words, tailWord, this.position)
+  }
+
+  /** True when so much was not yet reported as read that the writer may soon lack room for a frame. */
+  get isOverdue(): boolean {
+    return (this.position - this.told) >>> 0 >= this.ring.size >>> 2
+  }
+
+  /** How far the reader has read; undefined when the writer's end knows. */
+  takeHead(): number | undefined {
+    const head = Atomics.load(this.ring.words, headWord)
+    if (head === this.told) return undefined
+    this.told = head
+    return head
+  }
+}
+
+/** Where a mailbox stands: a copy of it must begin there. */
+export interface Positions {
+  readonly tail: number
+  readonly head: number
+}
+
+export function positionsOf(memory: SharedArrayBuffer): Positions {
+  const { words } = ringOf(memory)
+  return { tail: Atomics.load(words, tailWord), head: Atomics.load(words, headWord) }
+}
+
+export function beginAt(memory: SharedArrayBuffer, { tail, head }: Positions): void {
+  const { words } = ringOf(memory)
+  Atomics.store(words, tailWord, tail)
+  Atomics.store(words, headWord, head)
+}
+
+/** For the reader: skips all frames. */
+export function skipAll(memory: SharedArrayBuffer): Positions {
+  const { words } = ringOf(memory)
+  const tail = Atomics.load(words, tailWord)
+  Atomics.store(words, headWord, tail)
+  return { tail, head: tail }
+}

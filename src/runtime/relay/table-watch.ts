@@ -1,0 +1,150 @@
+// Finds what has changed in the small tables that threads share, for one client without this memory.
+//
+// Invariant: a change is found by the first `take` after it. Taken after the frames of an answer, and applied before them, the news lets
+// the client judge the answer as a thread would.
+
+import type { NodeId } from '../../base/units.js'
+import { threadsMax } from '../../core/protocol/address.js'
+import { CacheOptionsTable } from '../shared/cache-options.js'
+import { DeciderTable } from '../shared/decider-table.js'
+import { Generations } from '../shared/generations.js'
+import { Invalidations, KnownInvalidations } from '../shared/invalidations.js'
+import type { StatusTable } from '../shared/status-table.js'
+import type { Lease, Leases } from '../threads/leases.js'
+import type { SharedState } from '../threads/shared-state.js'
+import { type CountersPart, idOf, type TableNews } from './messages.js'
+import { changedParts } from './relayed-tables.js'
+
+export class TableWatch {
+  private readonly status: StatusTable
+  private readonly generations: Generations
+  private readonly invalidations: Invalidations
+  private readonly cacheOptions: CacheOptionsTable
+  private readonly deciders: DeciderTable
+  private readonly knownDeciders: number[] = []
+  private readonly clock: Float64Array
+  private readonly leases: Leases
+  private readonly thread: NodeId
+  private statusChanges = -1
+  private generationChanges = 0
+  private readonly knownGenerations = new Map<string, number>()
+  private lastInvalidation = 0
+  private readonly knownInvalidations = new KnownInvalidations()
+  private cacheOptionChanges = 0
+  private clockMovedMs = 0
+  private readonly knownCounters: Float64Array[] = []
+  /** Leases that the client knows and takes for valid. */
+  private readonly validLeases = new Map<number, Lease>()
+
+  constructor(shared: SharedState, status: StatusTable, thread: NodeId, leases: Leases) {
+    this.status = status
+    this.generations = new Generations(shared.generations)
+    this.invalidations = new Invalidations(shared.invalidations)
+    this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
+    this.deciders = new DeciderTable(shared.deciders)
+    this.clock = new Float64Array(shared.clock, 0, 1)
+    this.leases = leases
+    this.thread = thread
+  }
+
+  /** The client is told of this lease. */
+  watchLease(lease: Lease): void {
+    this.validLeases.set(idOf(lease), lease)
+  }
+
+  /** The client has released it. */
+  forgetLease(lease: Lease): void {
+    this.validLeases.delete(idOf(lease))
+  }
+
+  /** All changes since the last call; undefined when there are none. */
+  take(): TableNews | undefined {
+    const news = {
+      ...this.changedStatus(),
+      ...this.changedGenerations(),
+      ...this.changedInvalidations(),
+      ...this.changedCacheOptions(),
+      ...this.changedDeciders(),
+      ...this.changedClock(),
+      ...this.changedLeases(),
+    }
+    return Object.keys(news).length === 0 ? undefined : news
+  }
+
+  private changedStatus(): TableNews | undefined {
+    const changes = this.status.changes()
+    if (changes === this.statusChanges) return undefined
+    this.statusChanges = changes
+    return { status: this.status.copy() }
+  }
+
+  private changedGenerations(): TableNews | undefined {
+    const { generations, knownGenerations } = this
+    const { changes } = generations
+    if (changes === this.generationChanges) return undefined
+    this.generationChanges = changes
+    const changed: (readonly [string, number])[] = []
+    for (const bucket of generations.names()) {
+      const generation = generations.of(bucket)
+      if (knownGenerations.get(bucket) === generation) continue
+      knownGenerations.set(bucket, generation)
+      changed.push([bucket, generation])
+    }
+    return { generations: changed }
+  }
+
+  private changedInvalidations(): TableNews | undefined {
+    const { invalidations, lastInvalidation } = this
+    const { last } = invalidations
+    const rows: (readonly [number, Uint8Array])[] = []
+    invalidations.changedSince(this.knownInvalidations, (slot) => rows.push([slot, invalidations.row(slot)]))
+    if (last === lastInvalidation && rows.length === 0) return undefined
+    this.lastInvalidation = last
+    return { lastInvalidation: last, invalidations: rows }
+  }
+
+  private changedCacheOptions(): TableNews | undefined {
+    const { changes } = this.cacheOptions
+    if (changes === this.cacheOptionChanges) return undefined
+    this.cacheOptionChanges = changes
+    return { cacheOptions: this.cacheOptions.rows() }
+  }
+
+  private changedDeciders(): TableNews | undefined {
+    const deciders = this.deciders.changedSince(this.knownDeciders)
+    return deciders.length === 0 ? undefined : { deciders }
+  }
+
+  private changedClock(): TableNews | undefined {
+    const clockMovedMs = this.clock[0] as number
+    if (clockMovedMs === this.clockMovedMs) return undefined
+    this.clockMovedMs = clockMovedMs
+    return { clockMovedMs }
+  }
+
+  private changedLeases(): TableNews | undefined {
+    let endedLeases: number[] | undefined
+    for (const [id, lease] of this.validLeases) {
+      if (this.leases.isValid(lease)) continue
+      this.validLeases.delete(id)
+      endedLeases ??= []
+      endedLeases.push(id)
+    }
+    return endedLeases && { endedLeases }
+  }
+
+  /** What all threads have counted since the last call. The first has the row of the client too, which counts on from there. */
+  takeCounters(): CountersPart[] {
+    const { status, knownCounters, thread: client } = this
+    const parts: CountersPart[] = []
+    for (let thread = 0; thread < threadsMax; thread++) {
+      const last = knownCounters[thread]
+      if (status.generation(thread) === 0 || (thread === client && last !== undefined)) continue
+      const row = status.counters.rowOf(thread)
+      const known = last ?? new Float64Array(row.length)
+      knownCounters[thread] = known
+      parts.push(...changedParts(thread, row, known))
+    }
+    return parts
+  }
+}

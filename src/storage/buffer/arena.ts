@@ -1,0 +1,450 @@
+// The segments of an object buffer, as in a log-structured file system. New entries are appended to an open segment. An entry larger
+// than a segment has a run: neighbouring segments of its own. Here is what each segment holds; reclaim.ts empties them.
+//
+//     free --openNext--> open --seal--> sealed --reserve--> reserved --unreserve--> free, or sealed if an entry is still alive
+//
+// Invariants, in units: 0 <= unflushed <= live <= used for each segment. When a put returns, at least one segment is free, so that the
+// live entries of another can be moved. A segment gets a new generation after its last entry died and before it is written again.
+// The lowest free segment is taken first, so that memory that is never needed is never resident.
+// Each pool (pools.ts) has two queues, and a segment belongs to one queue.
+
+import { assert } from '../../base/assert.js'
+import { headerWord } from './layout.js'
+import type { Geometry } from './levels.js'
+import type { Pools } from './pools.js'
+
+/**
+ * The queues of S3-FIFO: new entries are in the small one; those that were used again, or came back, in the
+ * main one. Pool p has the queues 2p and 2p + 1.
+ */
+export type Queue = number
+/** Queues of pool 0. */
+export const smallQueue: Queue = 0
+export const mainQueue: Queue = 1
+
+export function isSmall(queue: Queue): boolean {
+  return (queue & 1) === 0
+}
+
+/** The main queue of the same pool. */
+export function mainOf(queue: Queue): Queue {
+  return queue | 1
+}
+
+export function poolOf(queue: Queue): number {
+  return queue >>> 1
+}
+
+// States of a segment.
+export const free = 0
+/** The one segment of each queue that takes new entries. */
+export const open = 1
+export const sealed = 2
+/** First segment of a run. */
+export const runStart = 3
+/** Later segment of a run. */
+const runRest = 4
+/** About to be emptied, or to become part of a run. */
+const reserved = 5
+
+export class Arena {
+  readonly segments: number
+  readonly segmentUnits: number
+  private readonly words: Int32Array
+  private readonly tableWord: number
+  private readonly arenaUnit: number
+  private readonly shift: number
+  private readonly pools: Pools
+  readonly state: Uint8Array
+  readonly queues: Uint8Array
+  /** Units up to the end of the segment's last entry. */
+  private readonly used: Int32Array
+  readonly live: Int32Array
+  readonly unflushed: Int32Array
+  /** Number of the opening at which the segment began: its place in the queue. */
+  readonly openedAt: Float64Array
+  /** When enough of the segment has expired for another scan (expiry.ts). */
+  readonly scanAt: Float64Array
+  /** Units from the start of a segment that hold no live entry (trim.ts). */
+  readonly trimmed: Int32Array
+  /** Length of a run, at its first segment. */
+  private readonly runSegments: Int32Array
+  private openings = 0
+  /** Segments of each queue that are not free. */
+  readonly queueSegments: Int32Array
+  /** Open segment of each queue, or -1. */
+  private readonly openSegment: number[]
+  /** Unit of the next entry of each queue, and end of its open segment. */
+  private readonly appendAt: number[]
+  private readonly appendEnd: number[]
+  /** Nothing is evicted from this segment now; -1 for none. */
+  spared = -1
+  /** The segment of each queue that is being trimmed, or -1. */
+  readonly trimming: number[]
+  /** All segments below are in use. */
+  freeFrom = 0
+  /** All segments from here on were never used. */
+  touched = 0
+  freeSegments: number
+  liveUnits = 0
+  unflushedUnits = 0
+
+  constructor(words: Int32Array, geometry: Geometry, pools: Pools) {
+    const { segments } = geometry
+    this.words = words
+    this.pools = pools
+    this.segments = segments
+    this.segmentUnits = geometry.segmentUnits
+    this.tableWord = geometry.tableWord
+    this.arenaUnit = geometry.arenaUnit
+    this.shift = geometry.segmentUnitsShift
+    this.state = new Uint8Array(segments)
+    this.queues = new Uint8Array(segments)
+    this.used = new Int32Array(segments)
+    this.live = new Int32Array(segments)
+    this.unflushed = new Int32Array(segments)
+    this.openedAt = new Float64Array(segments)
+    this.scanAt = new Float64Array(segments)
+    this.trimmed = new Int32Array(segments)
+    this.runSegments = new Int32Array(segments)
+    this.freeSegments = segments
+    const queues = { length: (geometry.pools + 1) * 2 }
+    this.queueSegments = new Int32Array(queues.length)
+    this.openSegment = Array.from(queues, () => -1)
+    this.appendAt = Array.from(queues, () => 0)
+    this.appendEnd = Array.from(queues, () => 0)
+    this.trimming = Array.from(queues, () => -1)
+  }
+
+  get unitsMax(): number {
+    return (this.segments * this.segmentUnits) >>> 2
+  }
+
+  segmentOf(unit: number): number {
+    return (unit - this.arenaUnit) >> this.shift
+  }
+
+  firstUnit(segment: number): number {
+    return this.arenaUnit + segment * this.segmentUnits
+  }
+
+  endUnit(segment: number): number {
+    return this.firstUnit(segment) + (this.used[segment] as number)
+  }
+
+  queueOf(unit: number): Queue {
+    return this.queues[this.segmentOf(unit)] as Queue
+  }
+
+  queueOfSegment(segment: number): Queue {
+    return this.queues[segment] as Queue
+  }
+
+  /** Segments that a pool uses. */
+  segmentsOfPool(pool: number): number {
+    return (this.queueSegments[pool * 2] as number) + (this.queueSegments[pool * 2 + 1] as number)
+  }
+
+  /** Live units of segments `first` to `end` - 1. */
+  liveIn(first: number, end = first + 1): number {
+    let live = 0
+    for (let segment = first; segment < end; segment++) live += this.live[segment] as number
+    return live
+  }
+
+  unflushedIn(segment: number): number {
+    return this.unflushed[segment] as number
+  }
+
+  /** No more entries are appended to it. */
+  isFull(segment: number): boolean {
+    return this.state[segment] === sealed || this.state[segment] === runStart
+  }
+
+  isRun(segment: number): boolean {
+    return this.state[segment] === runStart
+  }
+
+  /** Units that an entry occupies: whole segments if it has a run. */
+  footprint(units: number): number {
+    const { segmentUnits } = this
+    return units <= segmentUnits ? units : Math.ceil(units / segmentUnits) * segmentUnits
+  }
+
+  hasRoom(units: number, queue: Queue): boolean {
+    return (this.appendEnd[queue] as number) - (this.appendAt[queue] as number) >= units
+  }
+
+  /** Where the next entry of this queue goes. Check `hasRoom` first. */
+  nextUnit(queue: Queue): number {
+    return this.appendAt[queue] as number
+  }
+
+  /** Counts the entry that was written at `nextUnit`, right before the index points to it. */
+  append(units: number, queue: Queue): void {
+    const segment = this.openSegment[queue] as number
+    this.appendAt[queue] = (this.appendAt[queue] as number) + units
+    this.used[segment] = (this.used[segment] as number) + units
+    this.live[segment] = (this.live[segment] as number) + units
+    this.liveUnits += units
+    if (queue > mainQueue) this.pools.count(queue, units, 1)
+  }
+
+  /** The index no longer points to this entry. A segment without live entries becomes free. */
+  release(unit: number, units: number): void {
+    const segment = this.segmentOf(unit)
+    const footprint = this.footprint(units)
+    const queue = this.queues[segment] as Queue
+    this.live[segment] = (this.live[segment] as number) - footprint
+    this.liveUnits -= footprint
+    if (queue > mainQueue) this.pools.count(queue, -footprint, -1)
+    if (this.live[segment] !== 0) return
+    if (this.state[segment] === sealed) this.free(segment)
+    else if (this.state[segment] === runStart) this.freeRun(segment)
+    // A bucket that was emptied gives all its room back.
+    else if (queue > mainQueue && this.state[segment] === open) this.seal(queue)
+  }
+
+  /** `by`: the entry's units, negative when it is no longer unflushed. */
+  countUnflushed(unit: number, by: number): void {
+    const segment = this.segmentOf(unit)
+    const footprint = by < 0 ? -this.footprint(-by) : this.footprint(by)
+    this.unflushed[segment] = (this.unflushed[segment] as number) + footprint
+    this.unflushedUnits += footprint
+  }
+
+  /** Opens the lowest free segment for this queue. Returns the segment that was sealed for it, or -1. */
+  openNext(queue: Queue): number {
+    const full = this.openSegment[queue] as number
+    this.seal(queue)
+    const segment = this.lowestFree()
+    assert(segment >= 0, 'one segment is always free for survivors')
+    this.state[segment] = open
+    this.freeSegments--
+    this.freeFrom = segment + 1
+    this.startSegment(segment, queue, 1)
+    this.openSegment[queue] = segment
+    this.appendAt[queue] = this.firstUnit(segment)
+    this.appendEnd[queue] = this.firstUnit(segment) + this.segmentUnits
+    return full
+  }
+
+  /** Opens a sealed segment again, behind its last live entry, for the main queue of its pool. Returns the queue. */
+  reopen(segment: number): Queue {
+    const queue = mainOf(this.queueOfSegment(segment))
+    assert(
+      this.state[segment] === sealed && (this.openSegment[queue] as number) < 0,
+      'only a sealed segment is opened again',
+    )
+    // A reader may be copying a dead entry there. The new generation makes it try again.
+    this.newGeneration(segment)
+    this.enqueue(segment, queue, 1)
+    this.state[segment] = open
+    this.openSegment[queue] = segment
+    this.appendAt[queue] = this.endUnit(segment)
+    this.appendEnd[queue] = this.firstUnit(segment) + this.segmentUnits
+    return queue
+  }
+
+  /** Before anything is written over the segment's old entries. */
+  private newGeneration(segment: number): void {
+    // The atomic load keeps the writes that follow behind the new generation. On ARM a plain store may pass
+    // an earlier atomic store, but not an earlier atomic load.
+    const generation = this.tableWord + segment * 2
+    Atomics.add(this.words, generation, 1)
+    Atomics.load(this.words, generation)
+  }
+
+  private startSegment(segment: number, queue: Queue, length: number): void {
+    this.used[segment] = 0
+    this.live[segment] = 0
+    this.unflushed[segment] = 0
+    this.trimmed[segment] = 0
+    this.runSegments[segment] = length
+    this.queues[segment] = queue
+    this.queueSegments[queue] = (this.queueSegments[queue] as number) + length
+    this.openedAt[segment] = this.openings++
+    if (this.trimming[queue] === segment) this.trimming[queue] = -1
+    // At once: a run is never sealed, so it has not been scanned.
+    this.scanAt[segment] = 0
+    this.words[this.tableWord + segment * 2 + 1] = queue
+    this.touched = Math.max(this.touched, segment + length)
+    if (this.touched * 3 > this.segments) this.words[headerWord.countsReads] = 1
+  }
+
+  private seal(queue: Queue): void {
+    const segment = this.openSegment[queue] as number
+    if (segment < 0) return
+    this.state[segment] = sealed
+    this.openSegment[queue] = -1
+    this.appendAt[queue] = 0
+    this.appendEnd[queue] = 0
+    if (this.live[segment] === 0) this.free(segment)
+  }
+
+  private lowestFree(): number {
+    for (let segment = this.freeFrom; segment < this.segments; segment++) {
+      if (this.state[segment] === free) return segment
+    }
+    return -1
+  }
+
+  private free(segment: number): void {
+    this.leaveQueue(segment)
+    this.makeFree(segment)
+  }
+
+  private leaveQueue(segment: number): void {
+    const queue = this.queues[segment] as Queue
+    this.queueSegments[queue] = (this.queueSegments[queue] as number) - 1
+  }
+
+  private makeFree(segment: number): void {
+    this.newGeneration(segment)
+    this.queues[segment] = mainQueue
+    this.state[segment] = free
+    this.used[segment] = 0
+    this.freeSegments++
+    if (segment < this.freeFrom) this.freeFrom = segment
+  }
+
+  private freeRun(first: number): void {
+    const queue = this.queues[first] as Queue
+    for (let segment = first + (this.runSegments[first] as number) - 1; segment >= first; segment--) {
+      this.queues[segment] = queue
+      this.free(segment)
+    }
+  }
+
+  /** Moves a run to the end of a queue. Its bytes stay. */
+  moveRun(first: number, queue: Queue): void {
+    this.enqueue(first, queue, this.runSegments[first] as number)
+    this.openedAt[first] = this.openings++
+    if (this.trimming[queue] === first) this.trimming[queue] = -1
+  }
+
+  /** Puts a segment, or a run of `length`, into another queue. Only a run may change its pool. */
+  private enqueue(first: number, queue: Queue, length: number): void {
+    const { queueSegments, pools } = this
+    const old = this.queues[first] as Queue
+    if (old === queue) return
+    const live = this.live[first] as number
+    queueSegments[old] = (queueSegments[old] as number) - length
+    queueSegments[queue] = (queueSegments[queue] as number) + length
+    if (old > mainQueue) pools.count(old, -live, -1)
+    if (queue > mainQueue) pools.count(queue, live, 1)
+    this.queues[first] = queue
+    this.words[this.tableWord + first * 2 + 1] = queue
+  }
+
+  /** Gives all segments of a pool to pool 0. */
+  dissolve(pool: number): void {
+    this.seal(pool * 2)
+    this.seal(pool * 2 + 1)
+    for (let segment = 0; segment < this.touched; segment++) {
+      const queue = this.queues[segment] as Queue
+      if (poolOf(queue) !== pool) continue
+      this.queues[segment] = queue & 1
+      this.words[this.tableWord + segment * 2 + 1] = queue & 1
+    }
+    for (const queue of [smallQueue, mainQueue]) {
+      const own = this.queueSegments[pool * 2 + queue] as number
+      this.queueSegments[pool * 2 + queue] = 0
+      this.queueSegments[queue] = (this.queueSegments[queue] as number) + own
+    }
+  }
+
+  /** Takes a segment out of use, to empty it or to make it part of a run. False if it belongs to a run. */
+  reserve(segment: number): boolean {
+    const queue = this.queues[segment] as Queue
+    if (this.openSegment[queue] === segment) this.seal(queue)
+    if (this.state[segment] === free) {
+      this.freeSegments--
+      this.queueSegments[mainQueue] = (this.queueSegments[mainQueue] as number) + 1
+    } else if (this.state[segment] !== sealed) return false
+    this.state[segment] = reserved
+    return true
+  }
+
+  /** Ends `reserve`: the segment is free, or sealed again if it still has live entries. */
+  unreserve(segment: number): void {
+    if (this.state[segment] !== reserved) return
+    this.state[segment] = sealed
+    if (this.live[segment] === 0) this.free(segment)
+  }
+
+  /** First segment of the run that `segment` belongs to, or -1. */
+  firstOfRun(segment: number): number {
+    let first = segment
+    while (this.state[first] === runRest) first--
+    return this.state[first] === runStart ? first : -1
+  }
+
+  /** Makes a run of reserved neighbours, for one entry. Returns its unit. */
+  openRun(first: number, count: number, queue: Queue): number {
+    for (let segment = first; segment < first + count; segment++) this.leaveQueue(segment)
+    this.startSegment(first, queue, count)
+    for (let segment = first; segment < first + count; segment++) {
+      assert(this.state[segment] === reserved, 'a run is made of segments that were set aside')
+      this.newGeneration(segment)
+      this.state[segment] = segment === first ? runStart : runRest
+    }
+    const units = count * this.segmentUnits
+    this.used[first] = units
+    this.live[first] = units
+    this.liveUnits += units
+    if (queue > mainQueue) this.pools.count(queue, units, 1)
+    return this.firstUnit(first)
+  }
+
+  /** Whether an entry of this size can begin here. Guards `adopt` against garbage. */
+  canHold(unit: number, bytes: number): boolean {
+    const segment = this.segmentOf(unit)
+    if (unit < this.arenaUnit || segment >= this.segments) return false
+    const inSegment = unit - this.firstUnit(segment)
+    const units = (bytes + 7) >>> 3
+    if (units <= this.segmentUnits) return inSegment + units <= this.segmentUnits
+    return inSegment === 0 && unit + units <= this.firstUnit(this.segments)
+  }
+
+  /** Counts a live entry of adopted memory. `age` orders segments as their openings did. */
+  recount(unit: number, units: number, age: number): void {
+    const segment = this.segmentOf(unit)
+    const count = Math.ceil(units / this.segmentUnits)
+    const footprint = this.footprint(units)
+    if (this.live[segment] === 0) {
+      this.openedAt[segment] = age
+      this.runSegments[segment] = count
+      this.state[segment] = count === 1 ? sealed : runStart
+      const queue = this.adoptQueue(segment)
+      this.queues[segment] = queue
+      this.queueSegments[queue] = (this.queueSegments[queue] as number) + count
+      for (let rest = segment + 1; rest < segment + count; rest++) this.state[rest] = runRest
+    }
+    this.openedAt[segment] = Math.min(this.openedAt[segment] as number, age)
+    const used = unit + footprint - this.firstUnit(segment)
+    this.used[segment] = Math.max(this.used[segment] as number, used)
+    this.live[segment] = (this.live[segment] as number) + footprint
+    this.liveUnits += footprint
+    const queue = this.queues[segment] as Queue
+    if (queue > mainQueue) this.pools.count(queue, footprint, 1)
+    this.touched = Math.max(this.touched, segment + count)
+  }
+
+  /** The queue that the last life has noted for a segment. Pool 0 takes the segments of a pool that is no longer used. */
+  private adoptQueue(segment: number): Queue {
+    const at = this.tableWord + segment * 2 + 1
+    const noted = this.words[at] as number
+    if (!this.pools.isUsed(poolOf(noted))) this.words[at] = noted & 1
+    return this.words[at] as Queue
+  }
+
+  /** After the last `recount`: segments without live entries are free. */
+  finishRecount(): void {
+    this.freeSegments = 0
+    this.freeFrom = 0
+    for (let segment = 0; segment < this.segments; segment++) {
+      if (this.state[segment] === free) this.makeFree(segment)
+    }
+  }
+}

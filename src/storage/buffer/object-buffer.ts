@@ -1,0 +1,394 @@
+// A node's objects in shared memory: cache of its store, and home of objects that are not yet flushed to rows (Dynamo, section 5).
+// The node's thread writes; every thread reads (reader.ts); the node's next life adopts the memory (adopt.ts).
+//
+//     put:     1. write the entry behind the last one of an open segment, where no slot of the index points (arena.ts)
+//              2. one atomic store points the slot of the key to it (object-index.ts). The put has happened.
+//     evict:   1. note that memory lacks a row, if the entry has one   2. remove the slot
+//     no room: copy the live entries of a segment into another, evict the rest (reclaim.ts, segment-choice.ts, expiry.ts)
+//
+// So the thread may die at any instruction: an entry without a slot does not exist, and an overwritten entry stays whole until a
+// later put needs its segment. Invariant: an unflushed entry is never evicted.
+//
+// The class is built in three layers: live-entries.ts keeps index, arena and counts in agreement; unflushed-entries.ts hands entries to
+// the journal for their rows; this file puts, gets and adopts. Other folders use what takes a key or a hash, not slots and units.
+
+import { assert } from '../../base/assert.js'
+import { latin1Write, setBytes } from '../../base/bytes.js'
+import type { Key } from '../../base/units.js'
+import type { Stored } from '../../core/merkle/tree.js'
+import type { Located } from '../../core/versions/encoded-object.js'
+import { type Adoption, adoptMemory, dropFlushed, type IsWhole } from './adopt.js'
+import { mainQueue, poolOf, type Queue, smallQueue } from './arena.js'
+import {
+  entryHeaderBytes,
+  entryState,
+  entrySum,
+  entryUnits,
+  entryWord,
+  headerWord,
+  keyLengthShift,
+  objectBytesMaxOf,
+} from './layout.js'
+import type { Lifetimes, LiveEntries } from './live-entries.js'
+import { makeRoom, makeRun, makeSlot } from './reclaim.js'
+import { limitPools, settlePools, trim } from './trim.js'
+import { UnflushedEntries, writeStaleRow } from './unflushed-entries.js'
+
+/**
+ * `flushed`: its row is equal. `unflushed`: it needs a row before it may be evicted. `volatile`: it never
+ * gets one.
+ */
+export type ObjectState = 'flushed' | 'unflushed' | 'volatile'
+
+const noRow: Stored = { high: 0, low: 0, copies: 1 }
+
+/** Shorter keys are written faster by a loop than by a native call. */
+const shortKey = 12
+
+/** Where an entry is to be written. */
+interface Room {
+  /** Of the index: that of the key, or `~slot` of an empty one. */
+  readonly slot: number
+  /** Of the arena: the first, and how many. */
+  readonly unit: number
+  readonly units: number
+  /** Undefined: a large entry, in a run of segments. */
+  readonly queue: Queue | undefined
+}
+
+export class ObjectBuffer extends UnflushedEntries {
+  /** Limits of single buckets. */
+  readonly limits = new BucketLimits(this)
+  /** Number of the last put, modulo 2^32. */
+  puts = 0
+  private readonly found: Located = { bytes: new Uint8Array(0), start: 0, end: 0 }
+  private canWrite: boolean
+
+  /**
+   * Fresh memory is writable at once. Memory that was written before is readable at once, and writable after
+   * `adopt`.
+   */
+  constructor(memory: SharedArrayBuffer, lifetimes?: Lifetimes) {
+    super(memory, lifetimes)
+    this.canWrite = this.words[headerWord.wasWritten] === 0
+  }
+
+  /** Of live objects, with the headers of their entries. */
+  get liveBytes(): number {
+    return this.arena.liveUnits * 8
+  }
+
+  /** Of unflushed objects, with the headers of their entries. Objects whose rows are being written count. */
+  get unflushedBytes(): number {
+    return this.arena.unflushedUnits * 8
+  }
+
+  /** Room for entries. A client's object may take an eighth of it, and a merge of siblings a quarter. */
+  get capacityBytes(): number {
+    return this.arena.segments * this.arena.segmentUnits * 8
+  }
+
+  /** Room in segments that hold no live entry. */
+  get freeBytes(): number {
+    const { arena } = this
+    return arena.freeSegments * arena.segmentUnits * 8
+  }
+
+  get objectBytesMax(): number {
+    return objectBytesMaxOf(this.capacityBytes)
+  }
+
+  /** See `poolHasRows`, for the bucket of this key. */
+  hasRowsOf(key: Key): boolean {
+    return this.poolHasRows(this.poolFor(key))
+  }
+
+  /** A view of the value, valid until the next put. Counts as a use. */
+  get(key: Key, hash: number): Uint8Array | undefined {
+    return this.peek(key, hash, true)
+  }
+
+  /** Sets `into` to the position of the value, valid until the next put. */
+  locate(key: Key, hash: number, into: Located, isUse: boolean): boolean {
+    const { index, bytes } = this
+    const slot = index.find(key, hash)
+    if (slot < 0) return false
+    if (isUse) index.countUse(slot)
+    const unit = index.unit(slot)
+    into.bytes = bytes
+    into.start = unit * 8 + entryHeaderBytes + key.length
+    into.end = into.start + this.valueLength(unit)
+    return true
+  }
+
+  /** Like `get`. Walks over many objects do not count as uses, so they keep nothing from eviction. */
+  peek(key: Key, hash: number, isUse = false): Uint8Array | undefined {
+    const { found } = this
+    return this.locate(key, hash, found, isUse) ? found.bytes.subarray(found.start, found.end) : undefined
+  }
+
+  has(key: Key, hash: number): boolean {
+    return this.index.find(key, hash) >= 0
+  }
+
+  /**
+   * Stores a value. An unflushed object stays unflushed, whatever `state` says. `stored` is the signature of
+   * the key's row, if that row is equal to the current entry or will be once it is flushed; otherwise the
+   * current entry knows the row better. False: too much is unflushed, or the object is larger than a quarter
+   * of the capacity. Then this key is as before, but others may have been evicted.
+   */
+  put(key: Key, hash: number, value: Uint8Array, state: ObjectState, stored: Stored = noRow): boolean {
+    const { index, arena } = this
+    const units = entryUnits(key.length, value.length)
+    if (units > arena.segmentUnits) return this.putLarge(key, hash, value, state, stored, units)
+    let slot = this.findSlot(key, hash)
+    const queue = this.queueFor(slot, key, hash)
+    if (!arena.hasRoom(units, queue) || (slot < 0 && this.objects >= index.objectsMax)) {
+      const own = value.buffer === this.memory ? Buffer.from(value) : value
+      // Making room may evict the current entry, and with it the signature of the row.
+      const row = this.staleRow(key, hash) ?? stored
+      if (!this.replace(key, () => this.makeRoomFor(slot, units, queue))) return false
+      slot = index.find(key, hash)
+      return this.writeEntry({ slot, unit: arena.nextUnit(queue), units, queue }, key, hash, own, state, row)
+    }
+    return this.writeEntry(
+      { slot, unit: arena.nextUnit(queue), units, queue },
+      key,
+      hash,
+      value,
+      state,
+      stored,
+    )
+  }
+
+  /** The key's slot, or `~slot` of an empty one. The index grows first if it is too full. */
+  private findSlot(key: Key, hash: number): number {
+    const { index, objects } = this
+    let slot = index.find(key, hash)
+    while (slot < 0 && index.growFor(~slot, objects)) slot = index.find(key, hash)
+    return slot
+  }
+
+  private queueFor(slot: number, key: Key, hash: number): Queue {
+    if (slot >= 0) return this.arena.queueOf(this.index.unit(slot))
+    const pool = this.poolFor(key)
+    return pool * 2 + (this.wasEvicted(hash, pool) ? mainQueue : smallQueue)
+  }
+
+  /** For entries that fit into one segment. */
+  private makeRoomFor(slot: number, units: number, queue: Queue): boolean {
+    this.markWritten()
+    return (slot >= 0 || makeSlot(this)) && makeRoom(this, units, queue)
+  }
+
+  private markWritten(): void {
+    assert(this.canWrite, 'memory with a past is adopted before it is written')
+    Atomics.store(this.words, headerWord.wasWritten, 1)
+  }
+
+  private putLarge(
+    key: Key,
+    hash: number,
+    value: Uint8Array,
+    state: ObjectState,
+    stored: Stored,
+    units: number,
+  ): boolean {
+    if (units > this.arena.unitsMax) return false
+    this.markWritten()
+    const own = value.buffer === this.memory ? Buffer.from(value) : value
+    const row = this.staleRow(key, hash) ?? stored
+    const unit = this.replace(key, () => this.makeRunFor(key, hash, units))
+    if (unit === 0) return false
+    const room = { slot: this.index.find(key, hash), unit, units, queue: undefined }
+    return this.writeEntry(room, key, hash, own, state, row)
+  }
+
+  /** The unit of a run for a large entry; 0 if there is no room. */
+  private makeRunFor(key: Key, hash: number, units: number): number {
+    const pool = this.poolFor(key)
+    if (pool > 0) trim(this, pool, this.arena.footprint(units))
+    return this.findSlot(key, hash) >= 0 || makeSlot(this) ? makeRun(this, units, pool * 2) : 0
+  }
+
+  /** Writes the entry, then points the slot to it. */
+  private writeEntry(
+    { slot, unit, units, queue }: Room,
+    key: Key,
+    hash: number,
+    value: Uint8Array,
+    state: ObjectState,
+    stored: Stored,
+  ): boolean {
+    const { words, index, arena } = this
+    if (slot < 0 && !index.canFill(~slot)) {
+      if (queue === undefined) arena.release(unit, units)
+      return false
+    }
+    const old = slot < 0 ? 0 : index.unit(slot)
+    const oldState = old === 0 ? entryState.flushed : this.state(old)
+    const wasUnflushed = (oldState & entryState.unflushed) !== 0
+    assert(!wasUnflushed || state !== 'flushed', 'what comes from the store is older than what is unflushed')
+    const isUnflushed = wasUnflushed || state === 'unflushed'
+    const at = unit * 2
+    const newState = entryState[state] | (isUnflushed ? entryState.unflushed : 0)
+    words[at + entryWord.hash] = hash
+    words[at + entryWord.valueLength] = value.length
+    words[at + entryWord.sequence] = ++this.puts
+    const copies = writeStaleRow(words, unit, old, oldState, stored)
+    words[at + entryWord.state] = (key.length << keyLengthShift) | copies | newState
+    this.writeKeyAndValue(key, value, unit * 8 + entryHeaderBytes)
+    words[at + entryWord.sum] = entrySum(words, at, entryHeaderBytes + key.length + value.length)
+    if (queue !== undefined) arena.append(units, queue)
+    if (isUnflushed) {
+      this.countUnflushed(unit, units, old, oldState)
+      index.unflushed.add(slot < 0 ? ~slot : slot)
+    }
+    if (old === 0) {
+      index.fill(~slot, hash, unit)
+      this.objects++
+      this.newHashes?.push(hash)
+    } else {
+      index.setUnit(slot, unit)
+      index.countUse(slot)
+      arena.release(old, this.units(old))
+    }
+    if (queue === undefined || queue > mainQueue) this.keepLimit(unit)
+    return true
+  }
+
+  /** Evicts other entries of the pool that the entry at `unit` was written to. */
+  private keepLimit(unit: number): void {
+    const pool = poolOf(this.arena.queueOf(unit))
+    if (pool > 0) trim(this, pool, 0, unit)
+  }
+
+  private writeKeyAndValue(key: Key, value: Uint8Array, start: number): void {
+    const { bytes } = this
+    const length = key.length
+    if (length < shortKey) for (let i = 0; i < length; i++) bytes[start + i] = key.charCodeAt(i)
+    else latin1Write(bytes, key, start)
+    setBytes(bytes, value, start + length)
+  }
+
+  /** Counts the new entry as unflushed, and no longer the old one. */
+  private countUnflushed(unit: number, units: number, old: number, oldState: number): void {
+    this.arena.countUnflushed(unit, units)
+    if ((oldState & entryState.unflushed) === 0) this.unflushedObjects++
+    else this.arena.countUnflushed(old, -this.units(old))
+  }
+
+  remove(key: Key, hash: number): void {
+    assert(this.canWrite, 'memory with a past is adopted before it is written')
+    const slot = this.index.find(key, hash)
+    if (slot >= 0) this.removeSlot(slot, this.index.unit(slot))
+  }
+
+  /** Hashes of keys whose volatile object was evicted while they had a row, since the last call. */
+  takeOrphanedRows(): readonly number[] {
+    const { orphanedRows } = this
+    if (orphanedRows.length > 0) this.orphanedRows = []
+    return orphanedRows
+  }
+
+  /** The hash of each new key goes into `hashes`. */
+  noteNewHashes(hashes: number[]): void {
+    this.newHashes = hashes
+  }
+
+  forgetNewHashes(): void {
+    this.newHashes = undefined
+  }
+
+  /** Takes over the memory of a life that may have died at any instruction. Call it before anything else. */
+  adopt(isWhole: IsWhole): Adoption {
+    assert(this.objects === 0, 'memory is adopted before it is used')
+    const { sequence, ...adoption } = adoptMemory(this, isWhole)
+    this.puts = sequence
+    this.canWrite = true
+    return adoption
+  }
+
+  /** Drops all flushed objects, after the store has lost rows. Unflushed and volatile ones stay. */
+  dropFlushed(): void {
+    dropFlushed(this)
+  }
+
+  /** Where `walk` goes on when it leaves out the next `places` slots; 0 at the end. */
+  skip(cursor: number, places: number): number {
+    return this.index.skip(cursor, places)
+  }
+
+  /**
+   * Visits objects, `placesMax` slots at a time: begin with cursor 0, go on with the cursor that is returned
+   * until that is 0. An object that stays throughout is visited at least once.
+   */
+  walk(
+    cursor: number,
+    placesMax: number,
+    visit: (key: Key, hash: number, value: Uint8Array) => void,
+  ): number {
+    return this.index.walk(cursor, placesMax, (slot, unit) => {
+      const key = this.key(unit)
+      visit(key, this.index.hash(slot) >>> 0, this.value(unit, key.length))
+    })
+  }
+}
+
+// The limits of single buckets in an object buffer, as its node sets and asks them. Each such bucket has a pool (pools.ts).
+
+export class BucketLimits {
+  private readonly entries: LiveEntries
+
+  constructor(entries: LiveEntries) {
+    this.entries = entries
+  }
+
+  /** Gives these buckets limits of their own, in bytes, and all others none. Call `settle` then until it returns 0. */
+  set(limits: readonly (readonly [bucket: string, bytes: number])[]): void {
+    limitPools(this.entries, limits)
+  }
+
+  /**
+   * Evicts what exceeds the limits, and puts entries where their bucket has its room, `placesMax` slots at a time:
+   * begin with cursor 0, go on with the cursor that is returned until that is 0.
+   */
+  settle(cursor: number, placesMax: number): number {
+    const { entries } = this
+    if (entries.pools.size === 0) return 0
+    return entries.index.walk(cursor, placesMax, (slot) => settlePools(entries, slot))
+  }
+
+  /**
+   * Unflushed objects that must get their rows, so that their buckets can keep to their limits, by key, with their
+   * hashes. Those since the last call.
+   */
+  takeOverdue(): ReadonlyMap<Key, number> {
+    const { entries } = this
+    const { overdue } = entries
+    if (overdue.size > 0) entries.overdue = new Map()
+    return overdue
+  }
+
+  isLimited(key: Key): boolean {
+    return this.entries.poolFor(key) > 0
+  }
+
+  /** Whether the limit of the key's bucket has room for another value. */
+  hasRoomFor(key: Key, valueLength: number): boolean {
+    const { entries } = this
+    const { arena, pools } = entries
+    const pool = entries.poolFor(key)
+    return pool === 0 || !pools.isOver(pool, arena.footprint(entryUnits(key.length, valueLength)))
+  }
+
+  /** Dropped objects that have a row, of buckets with a limit. */
+  get rowDrops(): number {
+    return this.entries.limitedRowDrops
+  }
+
+  /** Memory holds every object that has a row, except some of buckets with a limit. */
+  noteOtherRows(): void {
+    this.entries.noteOtherRows()
+  }
+}

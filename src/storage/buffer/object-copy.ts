@@ -1,0 +1,109 @@
+// Memory for entries that a reader copies from another thread's object buffer. A copy keeps the entry's words as they are, so that the
+// same entry of another replica is compared word by word, without a call or an allocation.
+// Small copies share slabs, like the small buffers of Node: a value that the application keeps holds a slab of 16 KiB. Smaller
+// slabs cost time: allocating one takes 5 microseconds, whatever its size.
+
+import { viewIn } from '../../base/bytes.js'
+import { entrySum, entryWord } from './layout.js'
+
+const slabBytes = 16 * 1024
+/** Larger entries have memory of their own. */
+const sharedBytesMax = 2 * 1024
+/** Each entry has spare bytes behind it, so that `aligned` can move its value to a multiple of this. */
+const alignment = 8
+
+const { copyWithin } = Uint8Array.prototype
+
+export class ObjectCopy {
+  /** Memory of the last copy, as bytes, words and DataView. */
+  bytes = Buffer.allocUnsafeSlow(slabBytes)
+  words = new Int32Array(this.bytes.buffer)
+  private memory = this.bytes.buffer
+  data = new DataView(this.memory)
+  /** Offset and length of the entry in `bytes`. */
+  start = 0
+  length = 0
+  /** Offsets of the value in `bytes`. */
+  valueStart = 0
+  valueEnd = 0
+  private slab = this.bytes
+  private slabWords = this.words
+  private slabMemory = this.memory
+  private slabData = this.data
+  private used = 0
+  private readonly bind: (memory: ArrayBufferLike) => void
+
+  /**
+   * `bind` receives each slab. Several values share it, so it must not be transferred to another thread with
+   * one of them.
+   */
+  constructor(bind: (memory: ArrayBufferLike) => void = () => {}) {
+    this.bind = bind
+    bind(this.memory)
+  }
+
+  /** Makes room for an entry. `length` is a multiple of four. */
+  reserve(length: number): void {
+    this.length = length
+    if (length > sharedBytesMax) {
+      this.bytes = Buffer.allocUnsafeSlow(length + alignment)
+      this.memory = this.bytes.buffer
+      this.words = new Int32Array(this.memory)
+      this.data = new DataView(this.memory)
+      this.start = 0
+      return
+    }
+    // Reads the length and not the constant: a slab that was transferred after all has no bytes left.
+    if (this.used + length + alignment > this.slabWords.length * 4) {
+      this.slab = Buffer.allocUnsafeSlow(slabBytes)
+      this.slabMemory = this.slab.buffer
+      this.slabWords = new Int32Array(this.slabMemory)
+      this.slabData = new DataView(this.slabMemory)
+      this.bind(this.slabMemory)
+      this.used = 0
+    }
+    this.start = this.used
+    // The usual case. Four writes cost more than this comparison.
+    if (this.bytes === this.slab) return
+    this.bytes = this.slab
+    this.words = this.slabWords
+    this.memory = this.slabMemory
+    this.data = this.slabData
+  }
+
+  /** Keeps the copy: the next one goes behind it. */
+  keep(): void {
+    if (this.bytes === this.slab) this.used = this.start + this.length
+  }
+
+  /**
+   * Whether the entry has the checksum that its node wrote. Always false for a large entry, which has none.
+   */
+  get isWhole(): boolean {
+    const { words, start, valueEnd } = this
+    const from = start >>> 2
+    const sum = entrySum(words, from, valueEnd - start)
+    return sum !== 0 && sum === words[from + entryWord.sum]
+  }
+
+  /** A view of the value. */
+  get value(): Buffer {
+    return this.view(this.valueStart, this.valueEnd)
+  }
+
+  /** A view of a part of `bytes`. */
+  view(start: number, end: number): Buffer {
+    return viewIn(this.memory, start, end)
+  }
+  /**
+   * Like `view`, but the result begins at a multiple of eight, for typed arrays of any element size. May move
+   * the bytes over those that follow them in the entry.
+   */
+  aligned(start: number, end: number): Buffer {
+    const shift = -start & (alignment - 1)
+    if (shift === 0) return viewIn(this.memory, start, end)
+    copyWithin.call(this.bytes, start + shift, start, end)
+    if (this.bytes === this.slab) this.used = Math.max(this.used, (end + shift + 3) & ~3)
+    return viewIn(this.memory, start + shift, end + shift)
+  }
+}

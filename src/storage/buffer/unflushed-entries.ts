@@ -1,0 +1,221 @@
+// Unflushed entries of an object buffer on their way to their rows: the journal takes them in rounds, writes their rows and marks them
+// flushed. unflushed-slots.ts knows which they are and orders a round.
+//
+//     put --> unflushed --handOut--> unflushed + flushing --markFlushed--> flushed
+//                 ^-------- another put before the row is written ------'
+//
+// An unflushed entry carries the signature of its key's older row, for the hash trees (runtime/commit/trees.ts). An overwrite takes it
+// over, until one entry gets its row.
+// Invariant: of a key, one row at most is being written at a time.
+
+import type { HashList } from '../../base/hash-list.js'
+import type { Key } from '../../base/units.js'
+import type { Stored } from '../../core/merkle/tree.js'
+import { copiesMask, copiesShift, entryState, entryWord } from './layout.js'
+import { LiveEntries } from './live-entries.js'
+
+/**
+ * `stored`: signature of the row that this one replaces. `value` and `stored` are valid until the callback
+ * returns.
+ */
+export type HandOut = (key: Key, hash: number, value: Uint8Array, token: number, stored: Stored) => void
+
+export interface HandedOut {
+  readonly value: Uint8Array
+  readonly token: number
+  readonly stored: Stored
+}
+
+/**
+ * Entries loaded into the processor's caches together: few enough to be there still when they are handed out.
+ */
+const prefetchedAtOnce = 32
+
+/** Whether the key's row is older than an entry in this state, and no newer row is being written. */
+function hasStaleRow(state: number): boolean {
+  return (state & (entryState.unflushed | entryState.volatile)) !== 0 && (state & entryState.flushing) === 0
+}
+
+/**
+ * Writes the signature of the key's row into a new entry: taken over from the old entry if its row is older
+ * than that, otherwise `stored`. Returns the row's copies as bits of the state word.
+ */
+export function writeStaleRow(
+  words: Int32Array,
+  unit: number,
+  old: number,
+  oldState: number,
+  stored: Stored,
+): number {
+  const at = unit * 2
+  if (hasStaleRow(oldState)) {
+    words[at + entryWord.storedHigh] = words[old * 2 + entryWord.storedHigh] as number
+    words[at + entryWord.storedLow] = words[old * 2 + entryWord.storedLow] as number
+    return (words[old * 2 + entryWord.state] as number) & copiesMask
+  }
+  words[at + entryWord.storedHigh] = stored.high
+  words[at + entryWord.storedLow] = stored.low
+  return (stored.copies - 1) << copiesShift
+}
+
+export class UnflushedEntries extends LiveEntries {
+  private readonly instead: Stored = { high: 0, low: 0, copies: 1 }
+  private readonly nextHashes = new Uint32Array(prefetchedAtOnce)
+  /** Slots of the entries to be handed out next. */
+  private readonly due: number[] = []
+
+  /**
+   * Signature of the key's row, if the row is older than the object. Undefined: they are equal, or the row is
+   * being written.
+   */
+  staleRow(key: Key, hash: number): Stored | undefined {
+    const slot = this.index.find(key, hash)
+    if (slot < 0) return undefined
+    const unit = this.index.unit(slot)
+    return hasStaleRow(this.state(unit)) ? this.rowOf(unit) : undefined
+  }
+
+  private rowOf(unit: number): Stored {
+    const { instead } = this
+    const { words } = this
+    instead.high = (words[unit * 2 + entryWord.storedHigh] as number) >>> 0
+    instead.low = (words[unit * 2 + entryWord.storedLow] as number) >>> 0
+    instead.copies = (((words[unit * 2 + entryWord.state] as number) & copiesMask) >>> copiesShift) + 1
+    return instead
+  }
+
+  /** Replaces the signature of the key's row by one that was read from the store. */
+  correctStaleRow(key: Key, hash: number, stored: Stored): void {
+    const { index, words } = this
+    const slot = index.find(key, hash)
+    if (slot < 0) return
+    const unit = index.unit(slot)
+    const state = (words[unit * 2 + entryWord.state] as number) & ~copiesMask
+    words[unit * 2 + entryWord.state] = writeStaleRow(words, unit, 0, entryState.flushed, stored) | state
+  }
+
+  /**
+   * Starts a round: `handOutNext` gives out all that is unflushed now before anything newer. Returns the
+   * number of entries.
+   */
+  beginFlush(): number {
+    return this.index.unflushed.beginRound()
+  }
+
+  /** Entries that `handOutNext` has still to look at in this round. */
+  get flushLeft(): number {
+    return this.index.unflushed.left
+  }
+
+  /**
+   * Gives out an unflushed object, so that the journal writes its row. The value is valid until the next put.
+   */
+  handOut(key: Key, hash: number): HandedOut | undefined {
+    const slot = this.findUnflushed(key, hash)
+    if (slot < 0) return undefined
+    const unit = this.index.unit(slot)
+    this.noteHandedOut(slot, unit)
+    return { value: this.value(unit, key.length), token: this.token(unit), stored: this.rowOf(unit) }
+  }
+
+  /**
+   * Hands out unflushed entries in the order of the round, until it has looked at `countMax` or they have
+   * `bytesMax` bytes of keys and values; but one at least. Passes over entries that were put after `since`, a
+   * value of `puts`. `take` must not put or remove. Returns how many it has looked at, including entries of
+   * the round that were flushed or removed meanwhile.
+   */
+  handOutNext(countMax: number, bytesMax: number, take: HandOut, since?: number): number {
+    const { index, due } = this
+    const { unflushed } = index
+    if (unflushed.left === 0) this.beginFlush()
+    let room = bytesMax
+    for (let count = 0; ; count++) {
+      if (count >= countMax || unflushed.left === 0) return count
+      if (count % prefetchedAtOnce === 0)
+        this.prefetch(this.nextHashes, unflushed.peekHashes(this.nextHashes))
+      room -= this.collectDue(unflushed.firstHash, since)
+      if (room < 0 && count > 0) return count
+      for (const slot of due) {
+        const unit = this.index.unit(slot)
+        this.noteHandedOut(slot, unit)
+        this.visit(unit, take)
+      }
+      unflushed.advance()
+    }
+  }
+
+  /** Collects the entries with this hash in `due`, mostly one. Returns their bytes of keys and values. */
+  private collectDue(hash: number, since: number | undefined): number {
+    const { index, due } = this
+    let bytes = 0
+    due.length = 0
+    for (let slot = index.home(hash); index.unit(slot) !== 0; slot++) {
+      if (index.hash(slot) !== hash || !index.unflushed.has(slot)) continue
+      const unit = index.unit(slot)
+      if (since !== undefined && this.canSkipFlush(unit, since)) continue
+      bytes += this.keyLength(unit) + this.valueLength(unit)
+      due.push(slot)
+    }
+    return bytes
+  }
+
+  private noteHandedOut(slot: number, unit: number): void {
+    this.index.unflushed.remove(slot)
+    this.setState(unit, entryState.unflushed | entryState.flushing)
+  }
+
+  private token(unit: number): number {
+    return (this.words[unit * 2 + entryWord.sequence] as number) >>> 0
+  }
+
+  /** Slot of an unflushed object, or -1. */
+  private findUnflushed(key: Key, hash: number): number {
+    const slot = this.index.find(key, hash)
+    return slot < 0 || (this.state(this.index.unit(slot)) & entryState.unflushed) === 0 ? -1 : slot
+  }
+
+  /** Visits the unflushed objects that are not given out. `visit` must not put or remove. */
+  eachUnflushed(visit: (key: Key, hash: number, value: Uint8Array) => void): void {
+    const { index } = this
+    index.unflushed.each((slot) => this.visit(index.unit(slot), visit))
+  }
+
+  /** Adds the hashes of the unflushed objects that are not given out. */
+  unflushedHashes(found: HashList): void {
+    const { index } = this
+    index.unflushed.each((slot) => found.add(index.hash(slot)))
+  }
+
+  private visit(unit: number, visit: HandOut): void {
+    const key = this.key(unit)
+    const hash = (this.words[unit * 2 + entryWord.hash] as number) >>> 0
+    visit(key, hash, this.value(unit, key.length), this.token(unit), this.rowOf(unit))
+  }
+
+  /** The row that was given out with this token is written. No effect if the object was overwritten since. */
+  markFlushed(key: Key, hash: number, token: number): void {
+    const slot = this.findUnflushed(key, hash)
+    if (slot < 0) return
+    const unit = this.index.unit(slot)
+    if (this.token(unit) === token) this.endUnflushed(slot, unit, entryState.flushed)
+  }
+
+  /** The key will have no row: its object stays in memory alone. */
+  markVolatile(key: Key, hash: number): void {
+    const { words, index } = this
+    const slot = index.find(key, hash)
+    if (slot < 0) return
+    const unit = index.unit(slot)
+    words[unit * 2 + entryWord.storedHigh] = 0
+    words[unit * 2 + entryWord.storedLow] = 0
+    if ((this.state(unit) & entryState.unflushed) !== 0) this.endUnflushed(slot, unit, entryState.volatile)
+  }
+
+  /** The entry needs no row any more. */
+  private endUnflushed(slot: number, unit: number, state: number): void {
+    this.index.unflushed.remove(slot)
+    this.setState(unit, state)
+    this.unflushedObjects--
+    this.arena.countUnflushed(unit, -this.units(unit))
+  }
+}

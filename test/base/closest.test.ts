@@ -1,0 +1,19 @@
+// The right name for a misspelt one.
+
+import { expect, test } from 'vitest'
+import { closest } from '../../src/base/closest.js'
+
+const options = ['dir', 'nodes', 'hash', 'memory', 'conflicts', 'ttl', 'expiresAt']
+
+test.each([
+  ['node', 'nodes'],
+  ['noeds', 'nodes'],
+  ['dri', 'dir'],
+  ['di', 'dir'],
+  ['Conflict', 'conflicts'],
+  ['exp', 'expiresAt'],
+  ['path', undefined],
+  ['max', undefined],
+])('%s: %s', (word, expected) => {
+  expect(closest(word, options)).toBe(expected)
+})

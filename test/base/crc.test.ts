@@ -1,0 +1,54 @@
+// crc32 and crc32In give the same checksum as zlib.
+
+import { crc32 as zlibCrc32 } from 'node:zlib'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { crc32, crc32Begun, crc32In } from '../../src/base/crc.js'
+import { runs } from '../support/runs.js'
+
+test('it equals the sum of zlib for any bytes, any part of them and any initial value', () => {
+  const bytes = fc.uint8Array({ maxLength: 900 })
+  fc.assert(
+    fc.property(
+      bytes,
+      fc.nat(900),
+      fc.nat(900),
+      fc.integer({ min: 0, max: 0xffff_ffff }),
+      (all, a, b, begin) => {
+        // For no bytes, Node answers 0 whatever the initial value.
+        fc.pre(all.length > 0)
+        const [start, end] = [Math.min(a, b, all.length), Math.min(Math.max(a, b), all.length)]
+        const part = start === end ? begin : zlibCrc32(all.subarray(start, end), begin)
+        expect(crc32(all, begin, start, end)).toBe(part)
+        const view = new DataView(all.buffer, all.byteOffset, all.byteLength)
+        expect(crc32In(view, begin, start, end)).toBe(part)
+        expect(crc32(all, begin)).toBe(zlibCrc32(all, begin))
+      },
+    ),
+    { numRuns: runs(2_000) },
+  )
+})
+
+test('the published check value, and of nothing the beginning', () => {
+  expect(crc32(Buffer.from('123456789'))).toBe(0xcbf43926)
+  expect(crc32(new Uint8Array(0), 77)).toBe(77)
+})
+
+test('summed in two parts it is the sum of the whole', () => {
+  const whole = Buffer.from(Array.from({ length: 300 }, (_, at) => (at * 7) & 0xff))
+  for (const cut of [0, 1, 3, 158, 159, 160, 299, 300]) {
+    expect(crc32(whole, crc32(whole, 5, 0, cut), cut)).toBe(zlibCrc32(whole, 5))
+  }
+})
+
+test('another initial value needs no second pass over the bytes', () => {
+  const number = fc.integer({ min: 0, max: 0xffff_ffff })
+  fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 5_000 }), number, number, (bytes, begin, other) => {
+      const sum = crc32(bytes, begin)
+      expect(crc32Begun(sum, begin, other, bytes.length)).toBe(crc32(bytes, other))
+    }),
+  )
+  const large = Buffer.alloc(3_000_001, 'abc')
+  expect(crc32Begun(crc32(large, 1), 1, 2, large.length)).toBe(zlibCrc32(large, 2))
+})

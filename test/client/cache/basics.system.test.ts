@@ -1,0 +1,158 @@
+// A cache in one thread: what each function answers, and what it refuses.
+
+import { describe, expect, test } from 'vitest'
+import type { Cache } from '../../../dist/index.js'
+import { expectRefused, openShared } from '../helpers.js'
+
+const cluster = await openShared()
+
+const never = () => {
+  throw new Error('no load is needed')
+}
+
+describe('a cache', () => {
+  test('loads a key once, and then answers from memory', async () => {
+    const cache = cluster.cache<{ city: string }>('users')
+    let loads = 0
+    const load = () => ({ city: `Oslo ${++loads}` })
+    const all = await Promise.all([cache.getOrSet('ann', load), cache.getOrSet('ann', load)])
+    expect(all).toEqual([{ city: 'Oslo 1' }, { city: 'Oslo 1' }])
+    expect(all[0]).not.toBe(all[1])
+    expect(await cache.getOrSet('ann', never)).toEqual({ city: 'Oslo 1' })
+    // Just after the start, memory may not be able to tell yet.
+    await expect.poll(() => cache.peek('ann')).toMatchObject({ value: { city: 'Oslo 1' }, state: 'fresh' })
+    expect(await cache.get('ann')).toEqual({ city: 'Oslo 1' })
+    const { hits, joined, ...others } = cache.stats()
+    expect(others).toMatchObject({ misses: 1, loads: 1, loadFailures: 0 })
+    // The second call joins the load. If the nodes answer it later than the first, it finds the value.
+    expect(hits + joined).toBe(3)
+  })
+
+  test('keeps null, text and bytes as they are', async () => {
+    const cache = cluster.cache('values')
+    for (const value of [null, 'text', Buffer.from('bytes'), 0, false, [1, { two: 2 }]]) {
+      expect(await cache.getOrSet(`key of ${typeof value} ${value}`, () => value)).toEqual(value)
+      expect(await cache.getOrSet(`key of ${typeof value} ${value}`, never)).toEqual(value)
+    }
+  })
+
+  test("gives each call a copy of an object, and with values 'shared' one that is frozen", async () => {
+    const own = cluster.cache<{ roles: string[] }>('roles')
+    const shared = cluster.cache<{ roles: string[]; since?: Date }>('roles', { values: 'shared' })
+    const first = await shared.getOrSet('ann', () => ({ roles: ['admin'] }))
+    expect(() => first.roles.push('other')).toThrow(TypeError)
+    const isSame = () => {
+      const [one, other] = [shared.peek('ann'), shared.peek('ann')]
+      return one !== undefined && one.value === other?.value
+    }
+    await expect.poll(isSame).toBe(true)
+    expect(() => shared.peek('ann')?.value.roles.push('other')).toThrow(TypeError)
+    own.peek('ann')?.value.roles.push('other')
+    expect(own.peek('ann')?.value).toEqual({ roles: ['admin'] })
+    await own.set('ann', { roles: ['guest'] })
+    expect((await shared.get('ann'))?.roles).toEqual(['guest'])
+    // Nothing can freeze a Date, so each call gets a copy.
+    await shared.set('bob', { roles: [], since: new Date(0) })
+    for (let call = 0; call < 3; call++) {
+      const bob = await shared.get('bob')
+      expect(bob?.since).toEqual(new Date(0))
+      bob?.since?.setTime(1)
+    }
+    await expectRefused(() => cluster.cache('roles', { values: 'mine' as 'own' }), 'option-invalid')
+  })
+
+  test('forgets by key, by tag and as a whole', async () => {
+    const cache = cluster.cache<string>('pages')
+    const setAll = async () => {
+      await cache.set('a', 'A', { tags: ['news', 'ann'] })
+      await cache.getOrSet('b', (load) => {
+        load.keep({ tags: ['news'] })
+        return 'B'
+      })
+      await cache.set('c', 'C')
+    }
+    const found = async () => [await cache.get('a'), await cache.get('b'), await cache.get('c')]
+    await setAll()
+    expect(await found()).toEqual(['A', 'B', 'C'])
+    expect([await cache.delete('c'), await cache.delete('c')]).toEqual([true, false])
+    expect(await found()).toEqual(['A', 'B', undefined])
+    await cache.invalidate('ann')
+    expect(await found()).toEqual([undefined, 'B', undefined])
+    await cache.invalidate(['news', 'other'])
+    expect(await found()).toEqual([undefined, undefined, undefined])
+    await setAll()
+    await cache.clear()
+    expect(await found()).toEqual([undefined, undefined, undefined])
+    await setAll()
+    expect(await found()).toEqual(['A', 'B', 'C'])
+  })
+
+  test('has namespaces with keys and a clear of their own', async () => {
+    const cache = cluster.cache<string>('tenants')
+    const parts = [
+      cache,
+      cache.namespace('a'),
+      cache.namespace('a').namespace('b'),
+      cache.namespace('b'),
+    ] as Cache<string>[]
+    for (const [index, part] of parts.entries()) await part.set('key', `value ${index}`)
+    // Keys that look like those of a namespace are in none.
+    await cache.set('\0a\0key', 'other')
+    await cache.set(Buffer.from('\0\0a\0key'), 'bytes')
+    const found = () => Promise.all(parts.map((part) => part.get('key')))
+    expect(await found()).toEqual(['value 0', 'value 1', 'value 2', 'value 3'])
+    expect(await cache.get(Buffer.from('\0a\0key'))).toBe('other')
+    await (parts[1] as Cache<string>).clear()
+    expect(await found()).toEqual(['value 0', undefined, undefined, 'value 3'])
+    await cache.clear()
+    expect(await found()).toEqual([undefined, undefined, undefined, undefined])
+  })
+
+  test('loads many keys by one call', async () => {
+    const cache = cluster.cache<string>('many')
+    await cache.set('b', 'old b')
+    const asked: (readonly string[])[] = []
+    const load = async (keys: readonly string[]) => {
+      // In the order in which this thread got the right to load them.
+      asked.push([...keys].sort())
+      return keys.map((key) => `new ${key}`)
+    }
+    expect(await cache.getOrSetMany(['a', 'b', 'c', 'a'], load)).toEqual(['new a', 'old b', 'new c', 'new a'])
+    expect(await cache.getOrSetMany(['c', 'd'], load)).toEqual(['new c', 'new d'])
+    expect(await cache.getOrSetMany([], load)).toEqual([])
+    expect(asked).toEqual([['a', 'c'], ['d']])
+    await expectRefused(() => cache.getOrSetMany(['x', 'y'], () => ['only one']), 'loader-empty')
+  })
+
+  test('caches functions by their arguments', async () => {
+    const cache = cluster.cache('functions')
+    let calls = 0
+    const add = cache.cached((...numbers: (number | undefined | null)[]) => `${numbers} ${++calls}`, {
+      name: 'add',
+    })
+    expect([await add(1, 2), await add(1, 2), await add(2, 1)]).toEqual(['1,2 1', '1,2 1', '2,1 2'])
+    expect([await add(undefined), await add(null), await add()]).toEqual([' 3', ' 4', ' 5'])
+    expect(await add.delete(1, 2)).toBe(true)
+    expect(await add(1, 2)).toBe('1,2 6')
+  })
+
+  test('refuses wrong arguments before anything happens', async () => {
+    const cache = cluster.cache<unknown>('wrong')
+    expectThrown(() => cluster.cache('no/name'), 'bucket-invalid')
+    expectThrown(() => cluster.cache('a', { tll: 1 } as object), 'option-unknown')
+    expectThrown(() => cluster.cache('a', { ttl: -1 }), 'option-invalid')
+    expectThrown(() => cluster.bucket('@cache:wrong'), 'bucket-invalid')
+    expectThrown(() => cache.namespace(''), 'bucket-invalid')
+    await expectRefused(() => cache.getOrSet('', never), 'key-empty')
+    await expectRefused(() => cache.getOrSet('a', 'value' as never), 'option-invalid')
+    await expectRefused(() => cache.getOrSet('a', never, { tags: 'a' as never }), 'option-invalid')
+    await expectRefused(() => cache.getOrSet('a', () => new Map()), 'value-invalid')
+    await expectRefused(() => cache.getOrSet('b', () => undefined), 'loader-empty')
+    await expectRefused(() => cache.set('c', 'x'.repeat(3_000_000)), 'value-too-large')
+    expect(cluster.buckets()).toEqual([])
+  })
+})
+
+function expectThrown(act: () => unknown, code: string): void {
+  expect(act).toThrow(expect.objectContaining({ code }))
+}

@@ -1,0 +1,65 @@
+// Functions with cached results, and what is refused with a reason.
+
+import { expect, test } from 'vitest'
+import { errorOf, expectRefused, openShared } from '../helpers.js'
+
+const cluster = await openShared()
+
+test('equal arguments have one entry, whatever the order of their properties', async () => {
+  const cache = cluster.cache('arguments')
+  let calls = 0
+  const find = cache.cached(async (_: object) => ++calls, { name: 'find' })
+  const day = new Date(0)
+  expect(await find({ a: 1, b: [{ c: day, d: 3 }] })).toBe(1)
+  expect(await find({ b: [{ d: 3, c: day }], a: 1 })).toBe(1)
+  expect(await find({ b: [{ d: day, c: 3 }], a: 1 })).toBe(2)
+  const cyclic: { self?: object } = {}
+  cyclic.self = cyclic
+  await expectRefused(() => find(cyclic), 'value-invalid')
+})
+
+test('an entry can have a key, a ttl and tags', async () => {
+  const cache = cluster.cache('options', { jitter: 0 })
+  let calls = 0
+  const find = cache.cached(async (_: { id: string; trace: number }) => ++calls, {
+    name: 'find',
+    key: ({ id }) => id,
+    ttl: 5_000,
+    tags: ['users'],
+  })
+  expect([await find({ id: 'a', trace: 1 }), await find({ id: 'a', trace: 2 })]).toEqual([1, 1])
+  expect(cache.peek('find(a)')?.freshForMs).toBeLessThanOrEqual(5_000)
+  await cache.invalidate('users')
+  expect(await find({ id: 'a', trace: 3 })).toBe(2)
+})
+
+test('a key function must return what tells the arguments apart', async () => {
+  const cache = cluster.cache('keys')
+  const cachedBy = (key: unknown) =>
+    cache.cached(async (id: unknown) => id, { name: 'find', key: key as () => string })
+  for (const key of [() => undefined, async (id: string) => id, () => ({}), () => Number.NaN]) {
+    await expectRefused(() => cachedBy(key)('a'), 'option-invalid')
+    await expectRefused(() => cachedBy(key).delete('a'), 'option-invalid')
+  }
+  const find = cachedBy((id: number) => id)
+  expect([await find(1), await find(2n), await find(1)]).toEqual([1, 2n, 1])
+})
+
+test('wrong options and tags are refused with the reason', async () => {
+  const cache = cluster.cache('refused')
+  const run = async () => 1
+  const refusals = [
+    [() => cache.cached(run, undefined as never), "cached(run, { name: 'findUser' })"],
+    [() => cache.cached(run, {} as never), 'got undefined'],
+    [() => cache.cached('run' as never, { name: 'a' }), 'takes a function'],
+    [() => cache.invalidate(undefined as never), 'with undefined'],
+    [() => cache.invalidate([undefined] as never), 'with undefined'],
+  ] as const
+  for (const [act, reason] of refusals)
+    expect((await expectRefused(act, 'option-invalid')).message).toContain(reason)
+  expect(await errorOf(() => cache.cached(run, { name: 'a', tll: 1 } as never))).toMatchObject({
+    code: 'option-unknown',
+  })
+  const { remedy } = await expectRefused(() => cluster.cache('x'.repeat(49)), 'bucket-invalid')
+  expect(remedy).toContain('48 for a cache')
+})

@@ -1,0 +1,71 @@
+// One thread of the application. It attaches to the cluster and calls caches as it is told, by messages `{ id, action, args }`.
+//
+// Shared words: 0 counts loads, 1 is the version of the origin that loaders read, 2 is set when a loader has begun.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parentPort, workerData } from 'node:worker_threads'
+import { Cluster } from '../../../dist/ringspun.js'
+
+const { handle, memory, cache: cacheName } = workerData
+const words = new Int32Array(memory)
+const cluster = await Cluster.attach(handle)
+const caches = new Map()
+
+function cacheOf({ name = cacheName, options = {} }) {
+  const id = JSON.stringify([name, options])
+  if (!caches.has(id)) caches.set(id, cluster.cache(name, options))
+  return caches.get(id)
+}
+
+/** Reads the origin, takes `ms`, and then does what the plan says: `exitsBefore` the load of this number, `throwsBefore`, `hangs`. */
+function loaderOf({ ms = 20, exitsBefore = 0, throwsBefore = 0, hangs = false, keep = {} }) {
+  return async (load) => {
+    const number = Atomics.add(words, 0, 1)
+    const version = Atomics.load(words, 1)
+    Atomics.store(words, 2, 1)
+    Atomics.notify(words, 2)
+    load.keep(keep)
+    await sleep(ms)
+    if (number < exitsBefore) process.exit(1)
+    if (number < throwsBefore)
+      throw Object.assign(new TypeError(`load ${number} failed`), { code: 'E_ORIGIN' })
+    if (hangs)
+      await new Promise((_, reject) =>
+        load.signal.addEventListener('abort', () => reject(load.signal.reason)),
+      )
+    return { version, text: 'x'.repeat(50) }
+  }
+}
+
+const plainError = ({ name, message, code }) => ({ name, message, code })
+
+const actions = {
+  /** Calls `getOrSet` so many times at once, and returns the different results with their numbers. */
+  async ask({ key = 'key', calls = 1, plan = {}, call, ...cache }) {
+    const all = Array.from({ length: calls }, () => cacheOf(cache).getOrSet(key, loaderOf(plan), call))
+    const results = new Map()
+    for (const { value, reason } of await Promise.allSettled(all)) {
+      const text = JSON.stringify(
+        reason === undefined ? { version: value.version } : { error: plainError(reason) },
+      )
+      results.set(text, (results.get(text) ?? 0) + 1)
+    }
+    return [...results].map(([text, count]) => ({ ...JSON.parse(text), count }))
+  },
+  peek: ({ key = 'key', ...cache }) => cacheOf(cache).peek(key),
+  invalidate: ({ tags, how, ...cache }) => cacheOf(cache).invalidate(tags, how),
+  clear: ({ how, ...cache }) => cacheOf(cache).clear(how),
+  delete: ({ key = 'key', ...cache }) => cacheOf(cache).delete(key),
+  set: ({ key = 'key', value, ...cache }) => cacheOf(cache).set(key, value),
+  stats: (cache) => cacheOf(cache).stats(),
+  close: () => cluster.close(),
+}
+
+parentPort.on('message', async ({ id, action, args }) => {
+  try {
+    parentPort.postMessage({ id, result: await actions[action](args) })
+  } catch (error) {
+    parentPort.postMessage({ id, error: plainError(error) })
+  }
+})
+parentPort.postMessage({ id: 0 })

@@ -1,0 +1,23 @@
+// What a kept cache has after its process was killed: values may be lost, and none that was removed comes back.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { expect, onTestFinished, test } from 'vitest'
+import { openSmall } from '../helpers.js'
+
+test('what was deleted, replaced or invalidated stays so', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'ringspun-cache-'))
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
+  const program = fileURLToPath(new URL('./kept-deleter.mjs', import.meta.url))
+  const child = spawn(process.execPath, [program, dir], { stdio: 'inherit' })
+  expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])
+  const cluster = await openSmall({ dir })
+  const cache = cluster.cache('kept', { keep: 'restart' })
+  const found = await Promise.all(['stays', 'deleted', 'set'].map((key) => cache.get(key)))
+  expect(found).toEqual(['old', undefined, 'new'])
+  expect(await cache.namespace('part').get('tagged')).toBeUndefined()
+})

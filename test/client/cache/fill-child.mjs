@@ -1,0 +1,17 @@
+// Puts a million entries into a cache of 64 MiB, and tells what the process takes when the cache is full, and at the end.
+
+import { Cluster } from '../../../dist/ringspun.js'
+
+const entries = 1_000_000
+const cluster = await Cluster.open({ nodes: 3, log: () => {} })
+const cache = cluster.cache('articles', { memory: 64 * 1024 * 1024, ttl: 86_400_000 })
+const seen = []
+for (let i = 0; i < entries; ) {
+  const sets = []
+  for (let j = 0; j < 500; j++, i++) sets.push(cache.set(`article ${i}`, `text ${i} `.padEnd(100, 'x')))
+  await Promise.all(sets)
+  if (i === entries * 0.4 || i === entries)
+    seen.push({ resident: process.memoryUsage().rss, ...cache.stats() })
+}
+await cluster.close()
+process.stdout.write(JSON.stringify(seen))

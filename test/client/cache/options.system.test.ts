@@ -1,0 +1,79 @@
+// The options of a cache belong to the cache, in all threads.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { inspect } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import type { Hit, Tier } from '../../../dist/index.js'
+import { errorOf, expectRefused, openSmall } from '../helpers.js'
+import { type Caller, openCallers } from './callers.js'
+
+test('a thread without options has those that were given, and one that is given later replaces its like', async () => {
+  const cluster = await openSmall()
+  const cache = cluster.cache('shared', { ttl: 3_600_000, grace: 0, jitter: 0 })
+  const { callers } = await openCallers(cluster, 1, 'shared')
+  const [caller] = callers as [Caller]
+  const freshFor = async () => {
+    await caller.do('set', { value: 1 })
+    return Math.ceil(((await caller.do('peek')) as Hit<number>).freshForMs / 60_000)
+  }
+  expect(await freshFor()).toBe(60)
+  cluster.cache('shared', { ttl: 120_000 })
+  expect(await freshFor()).toBe(2)
+  await caller.do('set', { value: 1, options: { ttl: 180_000 } })
+  await cache.set('key', 2)
+  expect(Math.ceil((cache.peek('key')?.freshForMs as number) / 60_000)).toBe(3)
+  expect(inspect(cache)).toContain('jitter: 0,')
+})
+
+test('a kept cache stays so when another thread opens it without options, also after a restart', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'ringspun-cache-'))
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
+  const first = await openSmall({ dir })
+  first.cache('shared', { keep: 'restart' })
+  const { callers } = await openCallers(first, 1, 'shared')
+  await callers[0]?.do('set', { key: 'a', value: 'A' })
+  await callers[0]?.do('set', { key: 'b', value: 'B' })
+  await callers[0]?.do('clear', { how: 'gone' })
+  await callers[0]?.do('set', { key: 'a', value: 'A' })
+  await first.close()
+  const second = await openSmall({ dir })
+  const cache = second.cache('shared')
+  expect([await cache.get('a'), await cache.get('b')]).toEqual(['A', undefined])
+})
+
+test('a thread without the tier of a cache is refused, and reads', async () => {
+  const cluster = await openSmall()
+  const tier: Tier<unknown> = { get: async () => undefined }
+  const log: string[] = []
+  await cluster.cache('shared', { tier }).set('key', 'value')
+  // This thread has the tier, whatever was passed now.
+  await cluster.cache('shared').set('key', 'newer')
+  cluster.cache('shared', { tier: { ...tier, delete: async (key) => void log.push(key) } })
+  await cluster.cache('shared').delete('gone')
+  expect(log).toEqual(['gone'])
+  const { callers } = await openCallers(cluster, 1, 'shared')
+  const [caller] = callers as [Caller]
+  for (const action of ['set', 'delete', 'clear'])
+    expect(await errorOf(() => caller.do(action, { value: 1 })), action).toMatchObject({
+      code: 'option-invalid',
+    })
+  const [{ error }] = (await caller.ask()) as [{ error: { message: string } }]
+  expect(error.message).toContain('give this thread its own tier')
+  // Memory cannot tell in the first moment of a thread.
+  let hit: unknown
+  while (hit === undefined) hit = await caller.do('peek')
+  expect(hit).toMatchObject({ value: 'newer' })
+})
+
+test('a cache prints its name and options, and a closed cluster opens none', async () => {
+  const cluster = await openSmall()
+  const cache = cluster.cache('printed', { ttl: 5_000, memory: 2 ** 20 })
+  expect(inspect(cache.namespace('a').namespace('b'))).toMatch(
+    /^\{\n? +name: 'printed',\s+namespace: 'a\/b',\s+options: \{[^{]+\}\s+\}$/,
+  )
+  expect(inspect(cache)).toContain('memory: 1048576')
+  await cluster.close()
+  await expectRefused(() => cluster.cache('printed'), 'closed')
+})

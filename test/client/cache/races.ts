@@ -1,0 +1,37 @@
+// Races of loads and invalidations: threads that read, load and invalidate the same keys in a drawn order (racer.mjs).
+
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
+import type { Cluster } from '../../../dist/index.js'
+
+const threads = 4
+
+/** Each key is one schedule. `refreshes`: all values are stale, and loaded in the background. Returns what was wrong. */
+export async function race(
+  cluster: Cluster,
+  keys: number,
+  seed: number,
+  refreshes = false,
+): Promise<{ faults: string[]; loads: number }> {
+  const shared = { versions: new SharedArrayBuffer(keys * 4), floors: new SharedArrayBuffer(keys * 4) }
+  const workers = Array.from({ length: threads }, (_, thread) => {
+    const workerData = {
+      handle: cluster.handle(),
+      ...shared,
+      seed: seed * threads + thread,
+      keys,
+      steps: 8,
+      refreshes,
+    }
+    return new Worker(new URL('./racer.mjs', import.meta.url), { workerData })
+  })
+  await Promise.all(workers.map((worker) => once(worker, 'message')))
+  const ends = workers.map((worker) => once(worker, 'message'))
+  for (const worker of workers) worker.postMessage('go')
+  const results = (await Promise.all(ends)).map(([result]) => result as { faults: string[]; loads: number })
+  await Promise.all(workers.map((worker) => worker.terminate()))
+  return {
+    faults: results.flatMap(({ faults }) => faults),
+    loads: results.reduce((sum, { loads }) => sum + loads, 0),
+  }
+}

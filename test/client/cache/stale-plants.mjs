@@ -1,0 +1,45 @@
+// Each leaves out one line of the check by which a thread knows that a decoded value is still current (client/cache/decoded-values.ts).
+
+/** `placeWord.node` of storage/buffer/reader.ts. */
+const nodeWord = 4
+const yes = () => () => true
+const no = () => () => false
+const memory = (method, plant) => ({
+  'client/cache/decoded-values.js': { [`DecodedMemory.${method}`]: plant },
+})
+const reader = (method, plant) => ({ 'storage/buffer/reader.js': { [`ObjectReader.${method}`]: plant } })
+/** Of what can make an entry void: the slots of the cache and of its namespaces, then those of the tags, then that of the key. */
+const without = (chosen) => ({
+  'client/cache/decoded-values.js': {
+    'DecodedValues.keep': (keep) =>
+      function (key, entry, value, slots) {
+        const rest = slots.filter((_, i, all) => !chosen(i, all.length))
+        return keep.call(this, key, entry, value, rest)
+      },
+  },
+})
+
+export const lines = {
+  'the cluster is closed': { 'client/requests/requests.js': { 'Requests.refuses': no } },
+  'the time is over': { 'runtime/threads/clock.js': { hitWall: () => () => 0 } },
+  'reads may go elsewhere': memory('isSameEra', yes),
+  'its owner may be another': memory('isInEra', yes),
+  'a bucket was cleared': memory('areSameClears', yes),
+  'it was this bucket': memory('wasCleared', no),
+  'something was invalidated': memory('areSameInvalidations', yes),
+  'it was the cache or a namespace': without((i, length) => i < length - 2),
+  'it was its tag': without((i, length) => i === length - 2),
+  'its deletion could not be stored': without((i, length) => i === length - 1),
+  'the link is cut': {
+    'runtime/shared/shared-reads.js': {
+      'SharedReads.isCurrent': () =>
+        function (places, at) {
+          return this.readers[places[at + nodeWord]].isCurrent(places, at)
+        },
+    },
+  },
+  'the slot has another entry': reader('isInSlot', yes),
+  'the place has another entry': reader('isSameGeneration', yes),
+}
+
+export const plants = (line) => lines[line]

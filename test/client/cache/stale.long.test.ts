@@ -1,0 +1,48 @@
+// Hunts for values that are not current: in threads and in processes, while nodes and holders die. Then the same hunt in builds that leave
+// out one line of the check (stale-plants.mjs), where it must find some.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { expect, onTestFinished, test } from 'vitest'
+import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
+import { sharedDirectory } from '../../processes/members.js'
+import { seeds } from '../../support/runs.js'
+import { hunt } from './stale.js'
+import { lines } from './stale-plants.mjs'
+
+const timeout = 600_000
+/** These lines matter when a thread closes or is cut off. So their hunts need no drawn changes. */
+const needNoChanges = ['the cluster is closed', 'the link is cut', 'its deletion could not be stored']
+
+// RINGSPUN_RUNS=3 hunts with three seeds.
+test.each(seeds(1, 1))(
+  'no look in 3,000 changes finds an old value, in threads (seed %i)',
+  { timeout },
+  async (seed) => {
+    const { hits, faults, first } = await hunt({ seed, steps: 3_000 })
+    expect({ faults, first }).toEqual({ faults: 0, first: [] })
+    expect(hits).toBeGreaterThan(100_000)
+  },
+)
+
+test.each(seeds(1, 1))('nor in processes, when holders are killed (seed %i)', { timeout }, async (seed) => {
+  const { hits, faults, first } = await hunt({ seed, steps: 1_500, dir: sharedDirectory() })
+  expect({ faults, first }).toEqual({ faults: 0, first: [] })
+  expect(hits).toBeGreaterThan(100_000)
+})
+
+test.each(Object.keys(lines))(
+  'finds old values in a build that does not see: %s',
+  { timeout },
+  async (line) => {
+    const home = mkdtempSync(join(tmpdir(), 'ringspun-stale-'))
+    onTestFinished(() => rmSync(home, { recursive: true, force: true }))
+    const copy = copyBuild(home)
+    await plant(copy, new URL('./stale-plants.mjs', import.meta.url).href, line)
+    const steps = needNoChanges.includes(line) ? 0 : 1_000
+    const { faults } = await hunt({ dist: `${pathToFileURL(copy).href}/`, steps })
+    expect(faults).toBeGreaterThan(0)
+  },
+)

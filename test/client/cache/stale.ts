@@ -1,0 +1,29 @@
+// Runs the hunt for values that are not current (stale-hunt.mjs) in a process of its own: with this build, or a changed copy of it.
+
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+
+const script = fileURLToPath(new URL('./stale-hunt.mjs', import.meta.url))
+const built = new URL('../../../dist/', import.meta.url).href
+
+export interface Found {
+  readonly looks: number
+  readonly hits: number
+  readonly faults: number
+  readonly first: readonly string[]
+}
+
+interface Hunt {
+  readonly dist?: string
+  readonly seed?: number
+  readonly steps: number
+  /** Given: another process looks, and the holder of this directory is killed. */
+  readonly dir?: string
+}
+
+export async function hunt({ dist = built, seed = 1, steps, dir }: Hunt): Promise<Found> {
+  const given = [dist, `${seed}`, `${steps}`, ...(dir === undefined ? [] : [dir])]
+  const { stdout } = await promisify(execFile)(process.execPath, [script, ...given])
+  return JSON.parse(stdout) as Found
+}

@@ -1,0 +1,114 @@
+// A cache of four threads: one load a key, whatever happens to the thread that loads.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { describe, expect, test } from 'vitest'
+import { clock } from '../../../dist/client/testing/testing.js'
+import { some } from '../../support/runs.js'
+import { openShared } from '../helpers.js'
+import { type Arguments, type Caller, openCallers, totals } from './callers.js'
+
+const cluster = await openShared()
+/** The machine may be busy. */
+const waits = { timeout: 10_000 }
+
+const askAll = async (callers: readonly Caller[], args: Arguments) =>
+  totals(await Promise.all(callers.map((caller) => caller.ask(args))))
+
+describe('four threads that want the same key', () => {
+  test('get the value of one load', async () => {
+    const { callers, origin } = await openCallers(cluster, 4)
+    const answers = await askAll(callers, { calls: 1000, plan: { ms: 50 } })
+    expect(answers).toEqual({ 'version 0': 4000 })
+    expect(origin.loads).toBe(1)
+    expect(await callers[0]?.do('stats')).toMatchObject({ misses: 1, loads: 1, loadFailures: 0 })
+  })
+
+  test('get a value that is not kept', async () => {
+    const { callers, origin } = await openCallers(cluster, 4)
+    const plan = { ms: 1_000, keep: { store: false } }
+    expect(await askAll(callers, { calls: 10, plan })).toEqual({ 'version 0': 40 })
+    expect(origin.loads).toBe(1)
+    expect(await callers[0]?.do('peek')).toBeUndefined()
+  })
+
+  test('get the old value while one of them refreshes it', async () => {
+    const { callers, origin } = await openCallers(cluster, 4)
+    const options = { ttl: 60_000, stale: 60_000, jitter: 0 }
+    await callers[0]?.ask({ options })
+    origin.version = 1
+    await callers[0]?.do('invalidate', { tags: 'none', options })
+    await callers[0]?.do('clear', { how: 'stale', options })
+    expect(await askAll(callers, { options, calls: 100, plan: { ms: 1_000 } })).toEqual({ 'version 0': 400 })
+    await expect.poll(() => callers[0]?.do('peek', { options }), waits).toMatchObject({ state: 'fresh' })
+    expect(await askAll(callers, { options, calls: 100 })).toEqual({ 'version 1': 400 })
+    expect(origin.loads).toBe(2)
+  })
+
+  test.each(some(['terminate', 'exit'], 1))('get a value when the loading thread ends (%s)', async (how) => {
+    const { callers, origin } = await openCallers(cluster, 4)
+    const [first, ...others] = callers as [Caller, ...Caller[]]
+    const lost = first.ask({ calls: 1000, plan: { ms: 200, exitsBefore: how === 'exit' ? 1 : 0 } })
+    await origin.loading()
+    const answers = askAll(others, { calls: 1000 })
+    await sleep(50)
+    if (how === 'terminate') await first.worker.terminate()
+    expect(await answers).toEqual({ 'version 0': 3000 })
+    expect(await lost).toBe('ended')
+    expect(origin.loads).toBe(2)
+  })
+
+  test('get the error of a load, and try again later', async () => {
+    const { callers, origin } = await openCallers(cluster, 4)
+    const args = { calls: 100, plan: { throwsBefore: 1 }, options: { retryAfter: 60_000 } }
+    const failed = { 'E_ORIGIN: load 0 failed': 400 }
+    expect(await askAll(callers, args)).toEqual(failed)
+    expect(await askAll(callers, args)).toEqual(failed)
+    expect(origin.loads).toBe(1)
+    clock.advance(60_000)
+    expect(await askAll(callers, args)).toEqual({ 'version 0': 400 })
+    expect(origin.loads).toBe(2)
+  })
+
+  test('get a timeout when the loader hangs', async () => {
+    const { callers, origin } = await openCallers(cluster, 4)
+    const answers = await askAll(callers, { plan: { hangs: true }, options: { timeout: 1_000 } })
+    expect(answers).toEqual({ 'loader-timeout: the loader of "key" took longer than 1000 ms': 4 })
+    expect(origin.loads).toBe(1)
+  })
+})
+
+describe('a value whose origin changes while it is loaded', () => {
+  const changes = {
+    delete: (caller: Caller) => caller.do('delete'),
+    invalidate: (caller: Caller) => caller.do('invalidate', { tags: 'tag' }),
+    'invalidate as gone': (caller: Caller) => caller.do('invalidate', { tags: 'tag', how: 'gone' }),
+    clear: (caller: Caller) => caller.do('clear'),
+  }
+
+  test.each(some(Object.entries(changes), 2))('is not kept after %s', async (_, change) => {
+    const { callers, origin } = await openCallers(cluster, 3)
+    const [first, second, third] = callers as [Caller, Caller, Caller]
+    const plan = { ms: 300, keep: { tags: ['tag'] } }
+    const early = Promise.all([first.ask({ plan }), second.ask({ plan })])
+    await origin.loading()
+    await sleep(50)
+    origin.version = 1
+    await change(third)
+    // Calls that begin now must not get the old value, in no thread.
+    const late = Promise.all(callers.map((caller) => caller.ask({ plan })))
+    expect(Object.keys(totals(await late))).toEqual(['version 1'])
+    const before = Object.keys(totals(await early))
+    expect(['version 0', 'version 1']).toEqual(expect.arrayContaining(before))
+    expect(await second.do('peek')).toMatchObject({ value: { version: 1 } })
+  })
+
+  test('does not replace a value that was set', async () => {
+    const { callers, origin } = await openCallers(cluster, 2)
+    const [first, second] = callers as [Caller, Caller]
+    const early = first.ask({ plan: { ms: 200 } })
+    await origin.loading()
+    await second.do('set', { value: { version: 7 } })
+    expect(totals([await early])).toEqual({ 'version 0': 1 })
+    expect(await first.do('peek')).toMatchObject({ value: { version: 7 } })
+  })
+})

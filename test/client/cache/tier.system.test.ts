@@ -1,0 +1,152 @@
+// A cache with a tier behind it, here a Map that keeps what several hosts would share.
+
+import { describe, expect, test } from 'vitest'
+import { clock } from '../../../dist/client/testing/testing.js'
+import type { Tier, TierEntry } from '../../../dist/index.js'
+import { openShared, openSmall } from '../helpers.js'
+
+const cluster = await openShared()
+
+type Stored = TierEntry<string> & { readonly tags: readonly string[] }
+
+function mapTier(more: Partial<Tier<string>> = {}) {
+  const values = new Map<string, Stored>()
+  const log: string[] = []
+  const hears: Parameters<NonNullable<Tier<string>['watch']>>[] = []
+  const tier: Tier<string> = {
+    async get(key) {
+      log.push(`get ${key}`)
+      return values.get(key)
+    },
+    async set(key, value, { expiresAt, tags }) {
+      log.push(`set ${key} ${value}`)
+      values.set(key, { value, expiresAt, tags })
+    },
+    async delete(key) {
+      log.push(`delete ${key}`)
+      values.delete(key)
+    },
+    async invalidate(tags) {
+      for (const [key, stored] of values)
+        if (tags === undefined || stored.tags.some((tag) => tags.includes(tag))) values.delete(key)
+    },
+    watch(...both) {
+      hears.push(both)
+      return () => log.push('unwatched')
+    },
+    ...more,
+  }
+  return { tier, values, log, hears }
+}
+
+describe('a tier', () => {
+  test('is read before the loader, and gets what is loaded, set and deleted', async () => {
+    const { tier, values, log } = mapTier()
+    values.set('old', { value: 'of another host', expiresAt: Date.now() + 60_000, tags: [] })
+    const cache = cluster.cache<string>('read', { tier })
+    expect(await cache.getOrSet('old', () => 'loaded')).toBe('of another host')
+    await expect.poll(() => cache.peek('old')?.freshForMs).toBeLessThanOrEqual(60_000)
+    expect(cache.stats().loads).toBe(0)
+    expect(await cache.getOrSet('new', () => 'loaded')).toBe('loaded')
+    expect(await cache.getOrSet('new', () => 'again')).toBe('loaded')
+    await cache.set('set', 'by hand')
+    await cache.delete('new')
+    expect(log).toEqual(['get old', 'get new', 'set new loaded', 'set set by hand', 'delete new'])
+    expect([...values.keys()]).toEqual(['old', 'set'])
+  })
+
+  test('loses what is invalidated', async () => {
+    const { tier, values } = mapTier()
+    const cache = cluster.cache<string>('invalidated', { tier })
+    const part = cache.namespace('part')
+    await cache.set('a', 'A', { tags: ['tag'] })
+    await cache.set('b', 'B')
+    await part.set('c', 'C')
+    await cache.invalidate('tag')
+    expect([...values.values()].map(({ value }) => value)).toEqual(['B', 'C'])
+    await part.clear()
+    expect([...values.values()].map(({ value }) => value)).toEqual(['B'])
+    expect(await part.get('c')).toBeUndefined()
+    await cache.clear()
+    expect(values.size).toBe(0)
+    const { invalidate: _, ...without } = tier
+    const other = cluster.cache<string>('other', { tier: without })
+    await expect(other.clear()).rejects.toMatchObject({ code: 'option-invalid' })
+  })
+
+  test('may fail: loads go on, and the application hears of what it has removed', async () => {
+    const fails = async () => {
+      throw new Error('no connection')
+    }
+    const { tier } = mapTier({ get: fails, set: fails, delete: fails })
+    const cache = cluster.cache<string>('failing', { tier })
+    expect(await cache.getOrSet('a', () => 'loaded')).toBe('loaded')
+    // A busy store has the value a moment after the answer.
+    await expect.poll(() => cache.get('a')).toBe('loaded')
+    await expect(cache.delete('a')).rejects.toThrow('no connection')
+    await expect(cache.set('a', 'set')).rejects.toThrow('no connection')
+  })
+
+  test('has a value that expires on its way, or cannot be kept: it is loaded', async () => {
+    const { tier, values } = mapTier({
+      async get(key) {
+        const found = values.get(key)
+        if (key === 'slow') clock.advance(60_000)
+        return found
+      },
+    })
+    const cache = cluster.cache<string>('on-its-way', { tier })
+    values.set('slow', { value: 'old', expiresAt: Date.now() + 30_000, tags: [] })
+    values.set('wrong', { value: 'old', expiresAt: Number.NaN, tags: [] })
+    for (const key of ['slow', 'wrong']) expect(await cache.getOrSet(key, () => 'loaded')).toBe('loaded')
+  })
+
+  test('has not got a value that expires while it waits to be written', async () => {
+    const { tier } = mapTier({ writes: { behind: 3_600_000 } })
+    const cache = cluster.cache<string>('written-late', { tier, ttl: 1_000 })
+    await cache.set('a', 'old')
+    clock.advance(2_000)
+    expect(await cache.getOrSet('a', () => 'loaded')).toBe('loaded')
+  })
+
+  test('tells of changes by other hosts, and when it has lost some', async () => {
+    const cluster = await openSmall()
+    const { tier, log, hears } = mapTier()
+    const cache = cluster.cache<string>('shared', { tier, stale: 60_000 })
+    cluster.cache<string>('shared', { tier })
+    expect(hears).toHaveLength(1)
+    const [changed, lost] = hears[0] as Parameters<NonNullable<Tier<string>['watch']>>
+    for (const key of ['a', 'b', 'c']) await cache.set(key, key, { tags: [`tag ${key}`] })
+    const states = () => ['a', 'b', 'c'].map((key) => cache.peek(key)?.state)
+    // Just after the start, memory may not be able to tell yet.
+    await expect.poll(states).toEqual(['fresh', 'fresh', 'fresh'])
+    changed({ keys: ['a'], tags: ['tag b'] })
+    await expect.poll(() => cache.peek('a')).toBeUndefined()
+    expect(cache.peek('b')?.state).toBe('stale')
+    expect(cache.peek('c')?.state).toBe('fresh')
+    changed({ missing: ['b', 'c'] })
+    await expect.poll(() => cache.peek('c')).toBeUndefined()
+    // What has expired here too stays for its time.
+    expect(cache.peek('b')?.state).toBe('stale')
+    await cache.set('c', 'c')
+    lost()
+    expect(cache.peek('c')?.state).toBe('stale')
+    changed({ tags: 'all', how: 'gone' })
+    expect(cache.peek('c')).toBeUndefined()
+    await cluster.close()
+    expect(log.at(-1)).toBe('unwatched')
+  })
+
+  test('gets the last value of a key when it is written behind', async () => {
+    const cluster = await openSmall()
+    const { tier, log, values } = mapTier({ writes: { behind: 60_000 } })
+    const cache = cluster.cache<string>('shared', { tier })
+    for (const value of ['one', 'two', 'three']) await cache.set('a', value)
+    await cache.set('b', 'gone')
+    await cache.delete('b')
+    expect(log).toEqual(['delete b'])
+    await cluster.close()
+    expect(log).toEqual(['delete b', 'unwatched', 'set a three'])
+    expect([...values.keys()]).toEqual(['a'])
+  })
+})

@@ -1,0 +1,41 @@
+// Invalidations while nodes are in trouble, and what they cost.
+
+import { expect, test } from 'vitest'
+import type { Cluster } from '../../../dist/index.js'
+import { until } from '../../runtime/threads/cluster-helpers.js'
+import { openSmall } from '../helpers.js'
+import { openCallers } from './callers.js'
+
+const keys = Array.from({ length: 60 }, (_, index) => `key ${index}`)
+
+test('no thread reads an old value as fresh while a node is blocked and another is cut off', async () => {
+  const cluster = await openSmall()
+  const { callers } = await openCallers(cluster, 2, 'shared')
+  const cache = cluster.cache<string>('shared')
+  await Promise.all(keys.map((key) => cache.set(key, 'old', { tags: ['tag'] })))
+  await cluster.faults.stall(1, 1_000)
+  cluster.faults.isolate(2)
+  await cache.invalidate('tag')
+  for (const caller of callers) {
+    const found = await Promise.all(keys.map((key) => caller.do('peek', { key })))
+    expect(found).toEqual(keys.map(() => undefined))
+  }
+  cluster.faults.heal()
+  const loaded = await Promise.all(keys.map((key) => cache.getOrSet(key, () => 'new')))
+  expect(loaded).toEqual(keys.map(() => 'new'))
+})
+
+test('an invalidation writes nothing, whatever it covers', async () => {
+  const cluster = await openSmall()
+  const cache = cluster.cache<string>('shared')
+  const many = Array.from({ length: 1_000 }, (_, index) => `key ${index}`)
+  for (let from = 0; from < many.length; from += 100)
+    await Promise.all(many.slice(from, from + 100).map((key) => cache.set(key, 'old', { tags: ['tag'] })))
+  const writes = ({ nodes }: ReturnType<Cluster['status']>) => nodes.reduce((sum, { puts }) => sum + puts, 0)
+  // Nodes count a write some time after its answer.
+  await until('all writes are counted', () => writes(cluster.status()) >= many.length)
+  const before = writes(cluster.status())
+  await cache.invalidate('tag')
+  expect(await Promise.all(many.map((key) => cache.get(key)))).toEqual(many.map(() => undefined))
+  expect(writes(cluster.status())).toBe(before)
+})

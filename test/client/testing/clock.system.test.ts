@@ -1,0 +1,31 @@
+// The clock of ringspun/testing: one call lets time pass for the application, its attached threads and the nodes.
+
+import { expect, test } from 'vitest'
+import { clock } from '../../../dist/client/testing/testing.js'
+import { attachedHands, type Hand } from '../../scenarios/application/attached-hands.js'
+import { expectRefused } from '../helpers.js'
+
+test('a value expires for every thread at the millisecond at which the clock arrives', async () => {
+  const { cluster, hands } = await attachedHands(1)
+  const [other] = hands as [Hand]
+  const users = cluster.bucket<string>('default')
+  const expiresAt = clock.now() + 3_600_000
+  await users.put('k', 'one', { expiresAt })
+  clock.advance(3_500_000)
+  expect(await other.do('get', { key: 'k' })).toBe('one')
+  expect(await users.has('k')).toBe(true)
+  clock.advance(expiresAt - clock.now())
+  expect(await other.do('get', { key: 'k' })).toBeUndefined()
+  expect(await users.has('k')).toBe(false)
+  expect(await users.count()).toBe(0)
+  // The coordinator on a node decides this.
+  expect((await users.put('k', 'two', { condition: 'absent', ttl: 1_000 })).existed).toBe(false)
+  expect(await other.do('get', { key: 'k' })).toBe('two')
+})
+
+test('time does not go back, nor beyond the stamps of versions', async () => {
+  const before = clock.now()
+  for (const wrong of [-1, Number.NaN, Number.POSITIVE_INFINITY, 100 * 366 * 86_400_000])
+    await expectRefused(() => clock.advance(wrong), 'option-invalid')
+  expect(clock.now() - before).toBeLessThan(10_000)
+})

@@ -1,0 +1,71 @@
+// A sorted list answers as a sorted array does, whichever of its pieces are loaded.
+
+import { describe, expect, it } from 'vitest'
+import { randomBelow, seededRandom } from '../../../src/base/random.js'
+import { end, unitePages } from '../../../src/core/indexing/pages.js'
+import { type Gap, SortedList } from '../../../src/core/indexing/sorted-list.js'
+import { countEntry, emptyTally, type Slots } from '../../../src/core/indexing/tally.js'
+import { seeds } from '../../support/runs.js'
+
+const slots: Slots = { name: 'two', slots: 2, slotOf: (entry) => Number(entry) % 2 }
+
+describe('a sorted list', () => {
+  it.each(seeds(1, 10))(
+    'pages and counts like an array while it is loaded and unloaded (seed %i)',
+    (seed) => {
+      const random = seededRandom(seed, 1)
+      const anyEntry = () => String(randomBelow(random, 4_000)).padStart(4, '0')
+      const list = new SortedList(false)
+      const model = new Map<string, number>()
+      const within = (from: string, to: string) =>
+        [...model.keys()].filter((entry) => entry >= from && entry < to).sort()
+      function loading<T extends object>(read: () => T | Gap | undefined): T {
+        for (let found = read(); ; found = read()) {
+          if (found === undefined) continue
+          if (!('gap' in found)) return found
+          const stored = within(found.gap.from, found.gap.to)
+          const to = stored[300] ?? found.gap.to
+          list.fill(
+            { ...found.gap, to },
+            stored.slice(0, 300).map((entry) => ({ entry, ends: model.get(entry) as number })),
+          )
+        }
+      }
+      for (let step = 0; step < 60; step++) {
+        const removesUpTo = step % 10 === 9 ? anyEntry() : ''
+        for (const entry of [...within('', removesUpTo), ...Array.from({ length: 400 }, anyEntry)]) {
+          if (model.has(entry)) list.remove(entry, model.get(entry) as number)
+          model.delete(entry)
+          if (entry < removesUpTo || random() < 0.2) continue
+          model.set(entry, seed % 2 === 1 || random() < 0.001 ? step + random() * 5 : Infinity)
+          list.add(entry, model.get(entry) as number)
+        }
+        // The clock also moves backwards.
+        const wall = step + 10 * (random() - 0.5)
+        const how = { isPinned: () => random() < 0.1, keptFrom: list.reads, isForced: random() < 0.2, wall }
+        if (random() < 0.6) list.unload(0, randomBelow(random, 5_000), how)
+        const [from, to] = random() < 0.3 ? ['', end] : [anyEntry(), anyEntry() + (random() < 0.5 ? end : '')]
+        const wanted = { from, to, limit: 1 + randomBelow(random, 900), isReverse: random() < 0.5 }
+        const live = within(from, to).filter((entry) => (model.get(entry) as number) > wall)
+        expect(loading(() => list.page(wanted, Infinity, wall))).toEqual({
+          entries: (wanted.isReverse ? live.toReversed() : live).slice(0, wanted.limit),
+          isCut: live.length > wanted.limit,
+        })
+        const tally = emptyTally(slots)
+        for (const entry of within(from, to)) countEntry(tally, slots, entry, model.get(entry) as number, 1)
+        if (random() < 0.5) expect(loading(() => list.tally(wanted, slots, 2))).toEqual(tally)
+        expect(list.count).toBe(list.pieces.flatMap(({ entries }) => entries).length)
+      }
+    },
+  )
+
+  it('unites pages up to the first place behind which one of them is cut', () => {
+    const pages = [
+      { entries: ['a', 'c'], isCut: true },
+      { entries: ['a', 'b', 'd'], isCut: false },
+    ]
+    expect(unitePages(pages, 9, false)).toEqual({ entries: ['a', 'b', 'c'], isCut: true })
+    expect(unitePages(pages, 2, false)).toEqual({ entries: ['a', 'b'], isCut: true })
+    expect(unitePages([pages[1] as never], 9, false)).toEqual({ entries: ['a', 'b', 'd'], isCut: false })
+  })
+})

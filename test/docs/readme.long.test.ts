@@ -1,0 +1,126 @@
+// The programs of the documentation run as they stand against the built package. docs/operations/running.md names the commands and
+// options that the command line has.
+
+import { execFile } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { blocksOf, manual, promisedOutput, root, textOf } from './pages.js'
+
+const node = promisify(execFile)
+
+/** Programs of the manual, as they are written. */
+const programs = manual.flatMap((page) =>
+  blocksOf(page, 'js').map((text, index) => ({ name: `${page} ${index + 1}`, text })),
+)
+
+describe('the programs', () => {
+  let dir: string
+
+  beforeAll(() => {
+    dir = mkdtempSync(join(tmpdir(), 'ringspun-readme-'))
+    mkdirSync(join(dir, 'node_modules'))
+    symlinkSync(root, join(dir, 'node_modules', 'ringspun'), 'junction')
+    for (const name of ['bentocache', 'bullmq', 'express-session', 'keyv', 'lmdb', 'undici', 'unstorage'])
+      symlinkSync(join(root, 'node_modules', name), join(dir, 'node_modules', name), 'junction')
+  })
+
+  afterAll(() => rmSync(dir, { recursive: true, force: true }))
+
+  it('are these', () => {
+    expect(programs.map(({ name }) => name)).toEqual([
+      'README.md 1',
+      'docs/guides/adapters.md 1',
+      'docs/guides/adapters.md 2',
+      'docs/guides/adapters.md 3',
+      'docs/guides/adapters.md 4',
+      'docs/guides/adapters.md 5',
+      'docs/guides/adapters.md 6',
+      'docs/guides/buckets.md 1',
+      'docs/guides/buckets.md 2',
+      'docs/guides/cache.md 1',
+      'docs/guides/cache.md 2',
+      'docs/guides/cache.md 3',
+      'docs/guides/cache.md 4',
+      'docs/guides/cache.md 5',
+      'docs/guides/data-types.md 1',
+      'docs/guides/events.md 1',
+      'docs/guides/jobs-integration.md 1',
+      'docs/guides/jobs-integration.md 2',
+      'docs/guides/jobs.md 1',
+      'docs/guides/load.md 1',
+      'docs/guides/migrating.md 1',
+      'docs/guides/ranges.md 1',
+      'docs/guides/ranges.md 2',
+      'docs/guides/testing.md 1',
+      'docs/guides/testing.md 2',
+      'docs/guides/testing.md 3',
+      'docs/guides/values.md 1',
+      'docs/guides/values.md 2',
+      'docs/operations/monitoring.md 1',
+    ])
+  })
+
+  // One after the other in one folder, and that of the README once more: as a newcomer tries them.
+  it.each([...programs, ...programs.slice(0, 1)])(
+    '$name prints what its comments say',
+    async ({ text }) => {
+      const promised = promisedOutput(text)
+      expect(promised.length).toBeGreaterThan(0)
+      expect(promised.length).toBe(text.split('console.log(').length - 1)
+      writeFileSync(join(dir, 'program.mjs'), text)
+      const { stdout, stderr } = await node(process.execPath, ['program.mjs'], { cwd: dir })
+      expect(stderr.replaceAll(/^.* is slow: .*\n/gm, '')).toBe('')
+      expect(stdout.trimEnd().split('\n')).toEqual(promised)
+    },
+    300_000,
+  )
+
+  // These blocks need a server or a framework. The scripts and adapter tests run them where they can.
+  const modules = manual.flatMap((page) =>
+    blocksOf(page, 'mjs').map((text, index) => ({ name: `${page} ${index + 1}`, text })),
+  )
+
+  it.each(modules)('module $name has valid syntax', async ({ text }) => {
+    writeFileSync(join(dir, 'module.mjs'), text)
+    expect((await node(process.execPath, ['--check', 'module.mjs'], { cwd: dir })).stderr).toBe('')
+  })
+
+  it.each(programs)('$name is short enough to be read', ({ text }) => {
+    expect(text.split('\n').filter((line) => line !== '').length).toBeLessThanOrEqual(25)
+  })
+})
+
+describe('the command line', () => {
+  const help = async (...command: string[]) => {
+    const { stdout } = await node(process.execPath, [join(root, 'dist/cli/main.js'), ...command, '--help'])
+    return stdout
+  }
+
+  it.each(['serve', 'status'])(
+    'every option of %s is in docs/operations/running.md, and no other',
+    async (command) => {
+      const real = [...(await help(command)).matchAll(/^ {2}(--[a-z-]+)/gm)].map(([, name]) => name as string)
+      const block = new RegExp(`^ {4}ringspun ${command} .+\\n(?: {8}.+\\n)*`, 'm')
+      const named = [...(block.exec(textOf('docs/operations/running.md'))?.[0] ?? '').matchAll(/--[a-z-]+/g)]
+      expect(named.map(([name]) => name).sort()).toEqual(real.filter((name) => name !== '--help').sort())
+    },
+  )
+
+  it('every command is in docs/operations/running.md, and no other', async () => {
+    const list = (await help()).split('Commands:\n')[1]?.split('\n\n')[0] ?? ''
+    const real = [...list.matchAll(/^ {2}(\w+)/gm)].map(([, name]) => name)
+    const table =
+      textOf('docs/operations/running.md').split('| Command | Description |\n')[1]?.split('\n\n')[0] ?? ''
+    expect([...table.matchAll(/^\| `(\w+)/gm)].map(([, name]) => name)).toEqual(real)
+    expect(real.length).toBeGreaterThan(5)
+  })
+
+  it('what the server says when it is ready is what docs/operations/running.md says', async () => {
+    const line = 'ringspun ready resp=HOST:PORT nodes=K pid=PID'
+    expect(await help('serve')).toContain(line)
+    expect(textOf('docs/operations/running.md')).toContain(line)
+  })
+})

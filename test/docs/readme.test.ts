@@ -1,0 +1,147 @@
+// The tables of the documentation equal the source. The options, links and paths that it names exist.
+
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { layers } from '../tidy/rules.js'
+import { apiReference } from './api-page.js'
+import { unexportedTypes } from './declarations.js'
+import { pages, root, textOf } from './pages.js'
+import { commandReference, errorsTable, limitsTable, metricsTable } from './tables.js'
+
+const linksOf = (page: string) =>
+  [...textOf(page).matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]+))?\)/g)].map(([, link, anchor]) => ({
+    path: link === '' ? join(root, page) : join(root, dirname(page), link as string),
+    anchor,
+  }))
+
+/** Headings as links name them. */
+const headingsOf = (path: string) =>
+  [...readFileSync(path, 'utf8').matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
+    (heading as string)
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N}_ -]/gu, '')
+      .replaceAll(' ', '-'),
+  )
+
+describe('the tables', () => {
+  it('name every option of caches, and no other', () => {
+    const types = textOf('src/client/cache/api.ts')
+    const real = ['Lifetime', 'CacheOptions'].flatMap((name) => {
+      const body = new RegExp(`^export interface ${name}\\b.+\\n([\\s\\S]+?)^}`, 'm').exec(types)?.[1] ?? ''
+      return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, option]) => option)
+    })
+    const section = textOf('docs/guides/cache.md').split('\n## Options\n')[1]?.split('\n## ')[0] ?? ''
+    const cells = [...section.matchAll(/^\| (`[^|]+`) \|/gm)].flatMap(([, cell]) => [
+      ...(cell as string).matchAll(/`(\w+)`/g),
+    ])
+    expect(cells.map(([, option]) => option).sort()).toEqual(real.sort())
+  })
+
+  const tables = [
+    { page: 'docs/reference/limits.md', name: 'limits', table: limitsTable },
+    { page: 'docs/reference/errors.md', name: 'errors', table: errorsTable },
+    { page: 'docs/reference/metrics.md', name: 'metrics', table: metricsTable },
+    { page: 'docs/reference/cli.md', name: 'commands', table: commandReference },
+    { page: 'docs/reference/api.md', name: 'api', table: apiReference },
+  ]
+
+  it.each(tables)(
+    '$page equals the source (UPDATE_README=1 writes it)',
+    async ({ page, name, table }) => {
+      const [open, close] = [`<!-- ${name} -->`, `<!-- /${name} -->`]
+      const [before, rest] = textOf(page).split(open)
+      const [present, after] = (rest as string).split(close)
+      if (process.env['UPDATE_README'] !== undefined) {
+        writeFileSync(join(root, page), `${before}${open}\n${await table()}\n${close}${after}`)
+      } else {
+        expect((present as string).trim()).toBe(await table())
+      }
+    },
+    60_000,
+  )
+
+  it('cover every type that appears in a public signature', () => {
+    expect(unexportedTypes()).toEqual([])
+  })
+
+  it('say of every limit what it is of', () => {
+    expect(textOf('docs/reference/limits.md')).not.toMatch(/\|\s*\|$/m)
+  })
+
+  it('name every error code once', () => {
+    const rows = [
+      ...textOf('docs/reference/errors.md').matchAll(/^\| `([a-z-]+)` \| (refused|indeterminate) \|/gm),
+    ].map(([, code]) => code)
+    expect(new Set(rows).size).toBe(rows.length)
+    expect(rows.length).toBeGreaterThan(20)
+  })
+
+  it.each([
+    ['Cluster', ['ClusterOptions', 'SharedClusterOptions']],
+    ['Bucket', ['BucketProperties', 'BucketOptions']],
+    [
+      'Request',
+      [
+        'RequestOptions',
+        'ReadOptions',
+        'WriteOptions',
+        'PutOptions',
+        'PrefixOptions',
+        'ScanOptions',
+        'PageOptions',
+      ],
+    ],
+  ])('name every option of the section %s, and no other', (section, interfaces) => {
+    const types = ['client/api', 'client/api-listings', 'client/api-requests', 'processes/api']
+      .map((file) => textOf(`src/${file}.ts`))
+      .join('')
+    const real = interfaces.flatMap((name) => {
+      const body = new RegExp(`^export interface ${name}\\b.+\\n([\\s\\S]+?)^}`, 'm').exec(types)?.[1] ?? ''
+      return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, option]) => option as string)
+    })
+    const text = textOf('docs/reference/options.md').split(`\n## ${section}\n`)[1]?.split('\n## ')[0] ?? ''
+    const cells = [...text.matchAll(/^\| (`[^|]+`) \|/gm)].map(([, cell]) => cell as string)
+    const named = cells.flatMap((cell) =>
+      [...cell.matchAll(/`(\w+)`/g)].map(([, option]) => option as string),
+    )
+    expect(named.length).toBeGreaterThan(5)
+    // Conflicts of a cluster is a property of buckets, with the same default.
+    const own = new Set(real.filter((option) => section !== 'Cluster' || option !== 'conflicts'))
+    expect(new Set(named)).toEqual(own)
+  })
+})
+
+describe('the words', () => {
+  it.each(pages)('links of %s lead to files and headings that are there', (page) => {
+    const broken = linksOf(page).filter(({ path, anchor }) => {
+      if (!existsSync(path)) return true
+      return anchor !== undefined && !headingsOf(path).includes(anchor)
+    })
+    expect(broken).toEqual([])
+  })
+
+  it.each(pages)('paths that %s names are there', (page) => {
+    const paths = [...textOf(page).matchAll(/`((?:src|test|docs|scripts|bench)\/[\w./-]+)`/g)]
+    expect(paths.map(([, path]) => path as string).filter((path) => !existsSync(join(root, path)))).toEqual(
+      [],
+    )
+  })
+
+  it('the table of folders has each of them, in the order in which they may import', () => {
+    const text = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8')
+    const named = [...text.matchAll(/^\| `(src\/[\w/-]+)\/` \|/gm)].map(([, folder]) => folder)
+    expect(named).toEqual(layers.filter((layer) => !layer.endsWith('.ts')))
+  })
+
+  it('the commands of package.json are those that the README says', () => {
+    const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+      version: string
+      scripts: Record<string, string>
+    }
+    expect(textOf('README.md')).toContain('    npm ci && npm start\n')
+    expect(textOf('README.md')).toContain('    npm ci && npm test\n')
+    expect(textOf('README.md')).toContain(`ringspun-${manifest.version}.tgz`)
+    expect(Object.keys(manifest.scripts)).toEqual(expect.arrayContaining(['start', 'test']))
+  })
+})

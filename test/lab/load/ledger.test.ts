@@ -1,0 +1,279 @@
+// The check that no acknowledged write is missing: it finds what a faulty target drops, and blames no target that is right.
+
+import { describe, expect, it } from 'vitest'
+import { randomBelow, seededRandom } from '../../../src/base/random.js'
+import { Client } from '../../../src/lab/load/client.js'
+import { checkLedgers } from '../../../src/lab/load/ledger/check-all.js'
+import {
+  faultOf,
+  isCheckable,
+  Ledger,
+  Marker,
+  markOf,
+  mergedReport,
+  nothing,
+} from '../../../src/lab/load/ledger/ledger.js'
+import { seeds } from '../../support/runs.js'
+
+const never = Number.POSITIVE_INFINITY
+const write = (key) => ({ type: 'put', key, value: Buffer.alloc(20) })
+
+describe('marks', () => {
+  it('name each write, and leave the value of the workload as it is', () => {
+    const value = Buffer.from('a value of the workload')
+    const [one, other] = [new Marker(1, true), new Marker(700, true)]
+    const marks = [one, one, other].map((marker) => {
+      const marked = marker.mark(value)
+      expect(marked).toHaveLength(value.length)
+      expect(markOf(marked, true)).toBe(marker.last)
+      return marker.last
+    })
+    expect(new Set(marks).size).toBe(3)
+    expect(value.toString()).toBe('a value of the workload')
+  })
+
+  it('of short values, and of a workload that merges, are checksums', () => {
+    const short = new Marker(1, true)
+    expect(short.mark(Buffer.from('ab'))).toEqual(Buffer.from('ab'))
+    expect(markOf(Buffer.from('ab'), true)).toBe(short.last)
+    expect(markOf(Buffer.from('ac'), true)).not.toBe(short.last)
+  })
+})
+
+/**
+ * Clients write, delete and let values expire at overlapping times; some writes have no answer and happen late or never. Of two
+ * writes the one that took effect later stays. Returns the ledger, and the value that the key has at the end.
+ */
+function history(seed, most = 12) {
+  const random = seededRandom(seed)
+  const ledgers = [new Ledger(false), new Ledger(false), new Ledger(false)]
+  const writes = Array.from({ length: 1 + randomBelow(random, most) }, (_, number) => {
+    const began = random() * 300
+    const ended = began + random() * 60
+    const isUncertain = random() < 0.15
+    const isDelete = random() < 0.2
+    const happens = isUncertain ? began + random() * 500 : began + random() * (ended - began)
+    return {
+      began,
+      ended: isUncertain ? never : ended,
+      // The clocks of two threads may count the same millisecond differently.
+      stamp: isUncertain && random() < 0.5 ? -1 : happens + random(),
+      mark: isDelete ? nothing : number + 1,
+      ttl: !isDelete && random() < 0.2 ? random() * 1000 : undefined,
+      client: randomBelow(random, 3),
+    }
+  })
+  const order = [...writes].sort((a, b) => Math.min(a.ended, 900) - Math.min(b.ended, 900))
+  for (const { client, mark, ttl, began, ended } of order) {
+    ledgers[client].note('key', mark, ttl, began, ended, write('key'))
+  }
+  const record = mergedReport(ledgers.map((ledger) => ledger.report())).keys.get('key')
+  const stored = writes.filter(({ stamp }) => stamp >= 0).sort((a, b) => a.stamp - b.stamp)
+  return { record, stored }
+}
+
+const marksAt = (last, at) =>
+  last === undefined || last.mark === nothing || (last.ttl !== undefined && last.began + last.ttl <= at)
+    ? []
+    : [last.mark]
+
+describe('the record of a key', () => {
+  it('never blames a target that keeps the last write', () => {
+    for (const seed of seeds(1, 20_000)) {
+      const { record, stored } = history(seed)
+      expect(faultOf(record, marksAt(stored.at(-1), 1000), 1000), `seed ${seed}`).toBeUndefined()
+    }
+  })
+
+  it('never blames it for a key that is crowded either', () => {
+    for (const seed of seeds(1, 1_000)) {
+      const { record, stored } = history(seed, 600)
+      expect(faultOf(record, marksAt(stored.at(-1), 1000), 1000), `seed ${seed}`).toBeUndefined()
+    }
+  })
+
+  it('knows again which write is the last after many at once', () => {
+    const ledger = new Ledger(false)
+    for (let mark = 1; mark <= 100; mark++) ledger.note('key', mark, undefined, 50, 100 + mark, write('key'))
+    const record = ledger.report().keys.get('key')
+    expect(isCheckable(record)).toBe(false)
+    expect(faultOf(record, [1], 300)).toBeUndefined()
+    expect(faultOf(record, [], 300)).toMatch(/missing/)
+    ledger.note('key', 101, undefined, 5000, 5001, write('key'))
+    expect(isCheckable(record)).toBe(true)
+    expect(faultOf(record, [101], 9000)).toBeUndefined()
+    expect(faultOf(record, [100], 9000)).toMatch(/older value/)
+    expect(faultOf(record, [], 9000)).toMatch(/missing/)
+  })
+
+  it('finds an acknowledged write that was dropped, where no other may have replaced it', () => {
+    const ledger = new Ledger(false)
+    ledger.note('key', 1, undefined, 0, 10, write('key'))
+    ledger.note('key', 2, undefined, 100, 110, write('key'))
+    const record = ledger.report().keys.get('key')
+    expect(faultOf(record, [2], 200)).toBeUndefined()
+    expect(faultOf(record, [1], 200)).toMatch(/older value/)
+    expect(faultOf(record, [], 200)).toMatch(/missing/)
+    // Now it may have been deleted.
+    ledger.note('key', nothing, undefined, 150, never, write('key'))
+    expect(faultOf(record, [], 200)).toBeUndefined()
+  })
+
+  it('expects a value until it expires', () => {
+    const ledger = new Ledger(false)
+    ledger.note('key', 1, 500, 0, 10, write('key'))
+    const record = ledger.report().keys.get('key')
+    expect(faultOf(record, [], 100)).toMatch(/missing/)
+    expect(faultOf(record, [], 600)).toBeUndefined()
+  })
+})
+
+describe('the ledger', () => {
+  it('keeps a random part of too many keys, the same in every client', () => {
+    const ledgers = [new Ledger(false), new Ledger(false)]
+    for (let at = 0; at < 250_000; at++) {
+      for (const ledger of at < 90_000 ? ledgers : ledgers.slice(0, 1)) {
+        ledger.note(`key${at}`, at + 1, undefined, 0, 1, write(`key${at}`))
+      }
+    }
+    const [large, small] = ledgers.map((ledger) => ledger.report())
+    expect(large.keys.size).toBeGreaterThan(40_000)
+    expect(large.keys.size).toBeLessThanOrEqual(100_000)
+    expect(small.keys.size).toBe(90_000)
+    const all = mergedReport([large, small])
+    expect(all).toMatchObject({ writes: 340_000, mask: large.mask })
+    expect([...all.keys.keys()].sort()).toEqual([...large.keys.keys()].sort())
+  })
+})
+
+/** A store of one process. `drops` says which writes it acknowledges and forgets. */
+function connectionTo(store, drops = () => false) {
+  return {
+    keepsSiblings: false,
+    stores: true,
+    evicts: false,
+    settleMs: 0,
+    get: (key) => ({ values: store.has(key) ? [store.get(key)] : [] }),
+    put: async (key, value) => {
+      const copy = Buffer.from(value)
+      await null
+      if (!drops(key)) store.set(key, copy)
+    },
+    delete: async (key) => {
+      store.delete(key)
+    },
+    scan: () => undefined,
+    cleanUp: async () => store.clear(),
+    close: async () => {},
+  }
+}
+
+async function lostBy(drops, connect = connectionTo) {
+  const settings = {
+    seed: 3,
+    clients: 2,
+    keys: 100,
+    parameters: {},
+    inFlight: 8,
+    bucket: {},
+    durationMs: 100,
+  }
+  const store = new Map()
+  const value = Buffer.alloc(40, 'x')
+  let isDrawn = false
+  const clients = [0, 1].map(
+    (client) =>
+      new Client({
+        client,
+        settings,
+        makeWorkload: ({ random, keys }) => ({
+          marks: true,
+          initial: (index) => ({ key: `key${index}`, value }),
+          draw: () => {
+            // On a slow machine there may be few operations, and key42 must be among them.
+            if (client === 0 && !isDrawn) {
+              isDrawn = true
+              return { type: 'put', key: 'key42', value }
+            }
+            const key = `key${randomBelow(random, keys)}`
+            const type = random()
+            if (type < 0.4) return { type: 'get', key }
+            // A delete may be the last write of a key, and then nothing is missing.
+            if (type < 0.5 && key !== 'key42') return { type: 'delete', key }
+            return type < 0.9 ? { type: 'put', key, value } : { type: 'update', key, change: () => value }
+          },
+        }),
+        connect: async () => connect(store, drops),
+      }),
+  )
+  for (const client of clients) await client.prepare()
+  const startAt = Number(process.hrtime.bigint() / 1_000_000n)
+  const part = { startAt, fromMs: 0, untilMs: 100, warmUpMs: 0 }
+  await Promise.all(clients.map((client) => client.run(part, async () => {})))
+  return checkLedgers(clients, { evictions: 0, wallShiftMs: 0 })
+}
+
+describe('a run', () => {
+  it('finds nothing wrong with a target that keeps all', async () => {
+    expect(await lostBy(() => false)).toMatchObject({ keys: 100, lost: 0, uncertain: 0, examples: [] })
+  })
+
+  it('finds the key whose writes a faulty target drops', async () => {
+    const found = await lostBy((key) => key === 'key42')
+    expect(found).toMatchObject({ lost: 1, uncertain: 0 })
+    expect(found.examples[0]).toMatch(/^key42 is missing/)
+  })
+
+  it('finds a key that shows an older value', async () => {
+    let isWritten = false
+    const found = await lostBy((key) => {
+      const isDropped = key === 'key42' && isWritten
+      isWritten ||= key === 'key42'
+      return isDropped
+    })
+    expect(found).toMatchObject({ lost: 1, uncertain: 0 })
+    expect(found.examples[0]).toMatch(/^key42 has an older value/)
+  })
+
+  it('asks all replicas before it blames a target whose reads ask one', async () => {
+    const stale = (store) => ({
+      ...connectionTo(store),
+      settleMs: 500,
+      get: () => ({ values: [] }),
+      getFromAll: async (key) => ({ values: store.has(key) ? [store.get(key)] : [] }),
+    })
+    expect(await lostBy(() => false, stale)).toMatchObject({ keys: 100, lost: 0, uncertain: 0 })
+  })
+
+  it('tells where a concurrent writer has overwritten what another had added', async () => {
+    const settings = {
+      seed: 3,
+      clients: 1,
+      keys: 1,
+      parameters: {},
+      inFlight: 4,
+      bucket: {},
+      durationMs: 200,
+    }
+    const store = new Map()
+    let number = 0
+    const client = new Client({
+      client: 0,
+      settings,
+      makeWorkload: () => ({
+        draw: () => {
+          if (number === 200) return { type: 'get', key: 'all' }
+          const own = `${++number};`
+          return { type: 'update', key: 'all', own, change: ([value]) => Buffer.from(`${value ?? ''}${own}`) }
+        },
+        contains: ([value], { own }) => `;${value}`.includes(`;${own}`),
+      }),
+      connect: async () => connectionTo(store),
+    })
+    await client.prepare()
+    const startAt = Number(process.hrtime.bigint() / 1_000_000n)
+    await client.run({ startAt, fromMs: 0, untilMs: 200, warmUpMs: 0 }, async () => {})
+    const found = await checkLedgers([client], { evictions: 0, wallShiftMs: 0 })
+    expect(found).toMatchObject({ lost: 0, uncertain: 0, overwritten: 1, examples: [] })
+  })
+})

@@ -1,0 +1,272 @@
+// The load generator on real targets: a cluster with threads, and a server on loopback that has keys of others.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { runByTurns, runLoad } from '../../../dist/lab/load/index.js'
+import { ReplyReader } from '../../../dist/server/resp/reply-reader.js'
+import { Connection, expectRefused, ringspun, serve, temporary } from '../../cli/helpers.js'
+import { keysLeft, openCluster } from '../../runtime/threads/cluster-helpers.js'
+
+const short = { seconds: 1, warmUpSeconds: 0.2, keys: 500 }
+
+describe('a cluster', () => {
+  test('is measured by two threads while a node dies, and keeps every write', async () => {
+    const cluster = await openCluster({ nodes: 4 })
+    const rows = []
+    const report = await runLoad({
+      ...short,
+      target: cluster,
+      threads: 2,
+      inFlight: 8,
+      events: ['300ms kill node 2'],
+      onRow: (row) => rows.push(row),
+    })
+    expect(report).toMatchObject({
+      workload: 'ycsb-a',
+      threads: 2,
+      problems: [],
+      check: { lost: 0, uncertain: 0 },
+    })
+    expect(report.check.writes).toBeGreaterThan(500)
+    expect(report.check.keys).toBe(500)
+    expect(report.events).toMatchObject([{ text: '300ms kill node 2', error: undefined }])
+    expect(report.latencies.get.count + report.latencies.put.count).toBe(report.latencies.all.count)
+    expect(rows.filter(({ second }) => second >= 0)).toEqual(report.rows)
+    expect(await keysLeft(cluster)).toBe(0)
+    // Plain data.
+    expect(structuredClone(report)).toEqual(report)
+  })
+
+  test('gets as many requests as are due, and siblings of concurrent writers', async () => {
+    const cluster = await openCluster({ nodes: 4 })
+    const drawn = []
+    const workload = {
+      bucket: { conflicts: 'siblings' },
+      draw: () => {
+        drawn.push(drawn.length)
+        return { type: 'update', key: 'one', change: (values) => Buffer.from(`after ${values.length}`) }
+      },
+    }
+    const report = await runLoad({
+      ...short,
+      target: cluster,
+      workload,
+      // On a busy machine all may come at once: a key has up to 100 siblings.
+      arrivals: 'fixed:80',
+      warmUpSeconds: 0,
+    })
+    expect(drawn).toHaveLength(79)
+    expect(report).toMatchObject({ operations: 79, failed: 0, unsent: 0, workload: 'an object' })
+    expect(report.lateness.count).toBe(79)
+    const { none, one, two, more } = report.versions
+    expect(none + one + two + more).toBe(79)
+  })
+
+  test('refuses more threads for a workload that cannot be sent to them, and unknown nodes', async () => {
+    const cluster = await openCluster({ nodes: 4 })
+    const workload = { draw: () => ({ type: 'get', key: 'x' }) }
+    const refused = (message) =>
+      expect.objectContaining({ code: 'option-invalid', message: expect.stringMatching(message) })
+    await expect(runLoad({ ...short, target: cluster, workload, threads: 2 })).rejects.toEqual(
+      refused(/path of its module/),
+    )
+    await expect(runLoad({ ...short, target: cluster, events: ['900ms kill 9'] })).rejects.toEqual(
+      refused(/nodes 1 2 3 4/),
+    )
+    await expect(runLoad({ ...short, target: cluster, workload: 'ycsb-z' })).rejects.toEqual(
+      refused(/did you mean/),
+    )
+  })
+})
+
+test('the same seed draws the same operations in the same order', async () => {
+  const drawnWith = async (seed) => {
+    const { workloads } = await import('../../../dist/lab/load/workload-source.js')
+    const drawn = []
+    const make = async (settings) => {
+      const inner = await workloads['ycsb-b'].make(settings)
+      const draw = (moment) => {
+        const operation = inner.draw(moment)
+        if (drawn.length < 1000) drawn.push(`${operation.type} ${operation.key}`)
+        return operation
+      }
+      return { ...inner, draw }
+    }
+    await runLoad({ ...short, target: 'empty:', seconds: 0.1, workload: { about: 'recorded', make }, seed })
+    return drawn
+  }
+  const first = await drawnWith(5)
+  expect(first).toHaveLength(1000)
+  expect(await drawnWith(5)).toEqual(first)
+  expect(await drawnWith(6)).not.toEqual(first)
+})
+
+describe('a server on loopback', () => {
+  test('beside an empty target: the keys of others stay, its own go', async () => {
+    const serving = await serve(
+      '--dir',
+      temporary(),
+      '--nodes',
+      '3',
+      '--partitions',
+      '16',
+      '--memory',
+      '32',
+      '--faults',
+    )
+    const connection = await Connection.open(serving.port)
+    await connection.say('SET', 'load:of:others', 'stays')
+    const server = `redis://127.0.0.1:${serving.port}`
+    const reports = await runByTurns([
+      { ...short, target: server, events: ['100ms kill node 1'] },
+      { ...short, target: 'empty:' },
+      { ...short, target: server, workload: 'cart', inFlight: 4 },
+    ])
+    expect(reports.map(({ problems }) => problems)).toEqual([[], [], []])
+    expect(reports.map(({ check }) => check?.lost)).toEqual([0, undefined, 0])
+    expect(reports[2].check.writes).toBeGreaterThan(0)
+    expect(await connection.say('KEYS', '*')).toEqual(['load:of:others'])
+    await serving.end('SIGTERM')
+  })
+
+  test('that ends during the run and stays away costs the check, not the report', async () => {
+    const sockets = new Set()
+    const server = createServer((socket) => {
+      sockets.add(socket)
+      const reader = new ReplyReader(([name]) => socket.write(String(name) === 'GET' ? '$-1\r\n' : '+OK\r\n'))
+      socket.on('data', (chunk) => reader.push(chunk))
+      socket.on('error', () => {})
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const end = () => {
+      server.close()
+      for (const socket of sockets) socket.destroy()
+    }
+    onTestFinished(end)
+    const target = `redis://127.0.0.1:${server.address().port}`
+    const options = { target, workload: 'cart', seconds: 1.2, warmUpSeconds: 0, keys: 50 }
+    const report = await runLoad({ ...options, onRow: end })
+    expect(report.latencies.all.count).toBeGreaterThan(0)
+    expect(report.errors['connection-lost']).toBeGreaterThan(0)
+    expect(report.check).toMatchObject({ keys: 0, lost: 0, overwritten: 0 })
+    expect(report.check.unreadable).toBeGreaterThan(0)
+    expect(report.problems[0]).toMatch(/keys could not be read back/)
+  })
+
+  test('that does not run is named', async () => {
+    await expect(runLoad({ ...short, target: 'redis://127.0.0.1:1' })).rejects.toMatchObject({
+      code: 'server-unreachable',
+      message: expect.stringContaining('redis://127.0.0.1:1'),
+    })
+  })
+})
+
+describe('the command', () => {
+  const run = (...args) =>
+    ringspun('load', '--target', 'empty:', '--seconds', '0.5', '--warm-up', '0', ...args)
+
+  test('prints a table that fits, or JSON, and writes a line a second', () => {
+    const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
+    onTestFinished(() => rmSync(dir, { recursive: true }))
+    const file = join(dir, 'rows.csv')
+    const shown = run('--csv', file)
+    expect(shown.status).toBe(0)
+    expect(shown.stdout).toMatch(/^OPERATION +PER SECOND +MEAN/)
+    for (const line of shown.stdout.split('\n')) expect(line.length).toBeLessThanOrEqual(100)
+    expect(shown.stderr).toMatch(/^0 ms left .*\/s/m)
+    expect(readFileSync(file, 'utf8')).toMatch(/^target,second,.*\nempty:,0,/)
+    const json = run('--json')
+    expect(json.stderr).toBe('')
+    expect(JSON.parse(json.stdout)).toMatchObject({ holds: true, reports: [{ target: 'empty:' }] })
+  })
+
+  test('takes a workload of the user, and fails when its check does', () => {
+    const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
+    onTestFinished(() => rmSync(dir, { recursive: true }))
+    const file = join(dir, 'own.mjs')
+    writeFileSync(
+      file,
+      `export const workload = { about: 'own', parameters: { key: 'which' }, make: ({ parameters }) => ({
+         initial: () => ({ key: parameters.key, value: Buffer.from('x') }),
+         draw: () => ({ type: 'update', key: parameters.key, change: () => Buffer.from('x') }),
+         check: (operation, values) => values.length > 0 ? operation.key + ' is wrong' : undefined }) }`,
+    )
+    const shown = ringspun(
+      'load',
+      '--target',
+      'cluster:?nodes=3',
+      '--seconds',
+      '0.5',
+      '--keys',
+      '1',
+      '--workload',
+      `${file}:key=ann`,
+    )
+    expect(shown.stdout).toMatch(/FAILED: \d+ results were wrong: ann is wrong/)
+    expect(shown.status).toBe(1)
+    expectRefused(run('--workload', `${file}:ky=ann`), 64, /did you mean key/)
+  })
+
+  test('names the line of a workload that fails', () => {
+    const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
+    onTestFinished(() => rmSync(dir, { recursive: true }))
+    const file = join(dir, 'faulty.mjs')
+    writeFileSync(
+      file,
+      `export const workload = { about: 'faulty', make: () => ({ draw: () => missing.key }) }`,
+    )
+    expectRefused(
+      run('--workload', file),
+      70,
+      /the workload has failed: missing is not defined, at .*faulty\.mjs:1/,
+    )
+  })
+
+  test('ends early by Ctrl+C, with its report, and deletes its keys', async () => {
+    const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
+    const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
+    const target = `redis://127.0.0.1:${serving.port}`
+    const child = spawn(process.execPath, [
+      program,
+      'load',
+      '--target',
+      target,
+      '--seconds',
+      '600',
+      '--keys',
+      '200',
+    ])
+    onTestFinished(() => child.kill('SIGKILL'))
+    let output = ''
+    child.stdout.on('data', (text) => {
+      output += text
+    })
+    let progress = ''
+    for await (const text of child.stderr) {
+      progress += text
+      if (!child.killed && /left/.test(progress)) child.kill('SIGINT')
+    }
+    expect(output).toMatch(/none is missing/)
+    expect(progress).toMatch(/stopping early/)
+    expect(child.exitCode ?? (await once(child, 'exit'))[0]).toBe(0)
+    const connection = await Connection.open(serving.port)
+    expect(await connection.say('DBSIZE')).toBe(0)
+    await serving.end('SIGTERM')
+  })
+
+  test('ends with status 1 when a service level does not hold, and 64 for wrong options', () => {
+    const missed = run('--sla', 'p50=1ms@2000000000')
+    expect(missed.status).toBe(64)
+    expect(run('--sla', 'p99=1s@100').status).toBe(0)
+    expect(run('--sla', 'get:p0.1=0ms').status).toBe(1)
+    expectRefused(run('--thread', '2'), 64, /did you mean --threads/)
+    expectRefused(run('--event', '100ms kill node 1'), 64, /empty: has no nodes/)
+    expectRefused(run('--seconds', '-1'), 64, /--seconds/)
+  })
+})

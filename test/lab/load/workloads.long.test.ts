@@ -1,0 +1,49 @@
+// The built-in workloads on a cluster with threads: no write is lost, and concurrent writers make more versions than failures do
+// (Dynamo 6.3).
+
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Cluster } from '../../../dist/index.js'
+import { runLoad } from '../../../dist/lab/load/index.js'
+import { workloads } from '../../../dist/lab/load/workload-source.js'
+
+let cluster: Awaited<ReturnType<typeof Cluster.open>>
+beforeAll(async () => {
+  cluster = await Cluster.open({ nodes: 4, partitions: 16, memory: 32 * 1024 * 1024, log: () => {} })
+})
+afterAll(() => cluster.close())
+
+const short = { seconds: 0.25, warmUpSeconds: 0, keys: 300, inFlight: 16 }
+
+test.each(Object.keys(workloads))('%s runs, and every write is found again', async (workload) => {
+  const report = await runLoad({ ...short, target: cluster, workload })
+  expect(report).toMatchObject({ problems: [], wrong: 0, failed: 0 })
+  expect(report.operations).toBeGreaterThan(0)
+})
+
+/** The share of reads that see more than one version. */
+async function divergence(options) {
+  const report = await runLoad({
+    ...short,
+    seconds: 2,
+    keys: 1000,
+    target: cluster,
+    workload: 'cart',
+    ...options,
+  })
+  expect(report).toMatchObject({ problems: [], wrong: 0 })
+  const { one, two, more } = report.versions
+  return (two + more) / (one + two + more)
+}
+
+test('robots make more versions than the death of nodes, and more robots make more', async () => {
+  const none = await divergence({ parameters: { robots: 0 } })
+  const deaths = ['500ms kill node 2', '1s kill node 3']
+  const failures = await divergence({ parameters: { robots: 0 }, events: deaths })
+  const [few, many] = [
+    await divergence({ parameters: { robots: 0.1 } }),
+    await divergence({ parameters: { robots: 0.5 } }),
+  ]
+  expect(none).toBeLessThan(0.001)
+  expect(failures).toBeLessThan(few)
+  expect(few).toBeLessThan(many)
+})

@@ -1,0 +1,35 @@
+// What the measured lessons change in the nodes: slow disks, and background work that does not yield.
+
+import { expect, onTestFinished, test } from 'vitest'
+import { openCluster } from '../../../dist/client/open-cluster.js'
+import type { Experiment } from '../../../dist/runtime/threads/node-task.js'
+import { temporary } from '../../cli/helpers.js'
+
+async function opened(experiment?: Experiment) {
+  const cluster = await openCluster({ dir: temporary(), nodes: 1, memory: 4 * 1024 * 1024 }, experiment)
+  onTestFinished(() => cluster.close())
+  return cluster
+}
+
+test('a put waits for the slow disk if it asks for it', async () => {
+  const cluster = await opened({ disk: [{ type: 'delay', call: 'commit', when: { chance: 1 }, delay: 200 }] })
+  const bucket = cluster.bucket('default')
+  const begun = performance.now()
+  await bucket.put('a', 1, { dw: 1 })
+  expect(performance.now() - begun).toBeGreaterThan(195)
+})
+
+test('background work has a limit while there are requests, unless it does not yield', async () => {
+  const slicesWith = async (experiment?: Experiment) => {
+    const cluster = await opened(experiment)
+    const bucket = cluster.bucket('default')
+    for (let tries = 0; tries < 500; tries++) {
+      await bucket.put('a', 1)
+      const { slices } = cluster.status().nodes[0] as { readonly slices: number | undefined }
+      if (slices !== undefined) return slices
+    }
+    return undefined
+  }
+  expect(await slicesWith()).toBeGreaterThan(0)
+  expect(await slicesWith({ yields: false })).toBeUndefined()
+})

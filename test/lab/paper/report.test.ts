@@ -1,0 +1,50 @@
+// A run of lessons: what it reports of those that fail, and of a machine that had other work.
+
+import { expect, test } from 'vitest'
+import type { Finding, Lesson, ProcessorTime } from '../../../src/lab/paper/lesson.js'
+import { runLessons } from '../../../src/lab/paper/page.js'
+
+const found: Finding = { compared: [], plots: [], settings: {}, holds: true, verdict: 'It holds.' }
+const late: Finding = { ...found, holds: false, verdict: 'Too few requests were answered.' }
+
+function lesson(
+  id: string,
+  run: Lesson['run'],
+  method: Lesson['method'] = 'measured on this machine',
+): Lesson {
+  return { id, section: '6', title: id, question: '?', method, seconds: { quick: 1, whole: 1 }, run }
+}
+
+const lessons = [
+  lesson('holds', async () => found),
+  lesson('late', async () => late),
+  lesson('fails', () => Promise.reject(new Error('no answer.'))),
+  lesson('computed', async () => late, 'computed'),
+]
+
+/** What each lesson says when this process and others take so much of a second of two processors. */
+async function saidWith(own: number, others: number): Promise<string[]> {
+  let second = 0
+  const timeNow = (): ProcessorTime => {
+    const busy = (own + others) * second
+    return { busy, idle: 2_000 * second - busy, own: own * second++ }
+  }
+  const laboratory = { isQuick: true, seed: 1, signal: new AbortController().signal, directory: () => '' }
+  const reports = await runLessons(lessons, laboratory, () => {}, timeNow)
+  return reports.map(({ finding, error }) => finding?.verdict ?? (error as string))
+}
+
+test('a lesson that fails on a busy machine says that it was busy', async () => {
+  const busy =
+    ' The machine was busy: other programs had 40 % of its processors. Run the lesson again when they rest.'
+  expect(await saidWith(900, 800)).toEqual([
+    'It holds.',
+    `${late.verdict}${busy}`,
+    `no answer.${busy}`,
+    late.verdict,
+  ])
+})
+
+test('its own work is no excuse', async () => {
+  expect(await saidWith(1_900, 100)).toEqual(['It holds.', late.verdict, 'no answer.', late.verdict])
+})

@@ -1,0 +1,39 @@
+// Dynamo 6.1, figure 5, in the simulated world, where no other program disturbs: on disks of 2007, puts that are acknowledged from the
+// object buffer are five times as fast at the 99.9th percentile as those that are written through.
+
+import { expect, test } from 'vitest'
+import { seededRandom } from '../../../src/base/random.js'
+import { diskOf2007 } from '../../../src/lab/paper/lesson.js'
+import { World } from '../../../src/lab/sim/world.js'
+import { createFaultyStore } from '../../../src/storage/faulty-store.js'
+
+const puts = 4_000
+const gapMs = 1
+
+test('the buffer makes the slowest thousandth of puts at least five times as fast', () => {
+  const p999 = (dw: number): number => {
+    const random = seededRandom(7)
+    const world: World = new World({
+      seed: 7,
+      nodes: 3,
+      transcript: 'digest',
+      wrapStore: (_node, store) =>
+        createFaultyStore(store, diskOf2007, { random, after: (delay, task) => world.schedule(delay, task) }),
+    }).start()
+    const latencies: number[] = []
+    for (let index = 0; index < puts; index++) {
+      const begun = world.now()
+      const request = world.client.put(`key${index % 500}`, 'value', { conflicts: 'last-write-wins', dw })
+      request.onAnswer = ({ type }) => {
+        expect(type).toBe('put-answered')
+        latencies.push(world.now() - begun)
+      }
+      world.pass(gapMs)
+    }
+    world.runUntil(() => latencies.length === puts)
+    expect(latencies.length).toBe(puts)
+    return latencies.sort((a, b) => a - b)[Math.floor(puts * 0.999)] as number
+  }
+  const [buffered, through] = [p999(0), p999(2)]
+  expect(through / buffered).toBeGreaterThan(5)
+})

@@ -1,0 +1,272 @@
+// Helpers of scenarios in the simulated world: send requests and wait, read each replica directly (without a quorum),
+// and read the disks. The tests decide what is right.
+
+import { inspect } from 'node:util'
+import { expect } from 'vitest'
+import type { NodeId } from '../../../src/base/units.js'
+import {
+  type Address,
+  singleAddress,
+  supervisorThread,
+  vnodeAddress,
+} from '../../../src/core/protocol/address.js'
+import type { ClientMessage, Envelope, Message } from '../../../src/core/protocol/envelope.js'
+import type { Fetched, FetchFailed, GetAnswered } from '../../../src/core/protocol/read.js'
+import type { PutAnswered, PutFailed } from '../../../src/core/protocol/write.js'
+import { KeyWords } from '../../../src/core/ring/hash.js'
+import { preferenceList } from '../../../src/core/ring/preference.js'
+import { hashOf, packAndHash, partitionOf } from '../../../src/core/ring/ring.js'
+import { merge } from '../../../src/core/versions/merge.js'
+import type { StoredObject } from '../../../src/core/versions/object.js'
+import { decodeObject } from '../../../src/core/versions/object-codec.js'
+import {
+  internalKey,
+  type SimRead,
+  type SimRequest,
+  type SimWrite,
+  textsOf,
+} from '../../../src/lab/sim/client.js'
+import type { NetworkOptions } from '../../../src/lab/sim/network.js'
+import type { SimNode } from '../../../src/lab/sim/node.js'
+import { World } from '../../../src/lab/sim/world.js'
+import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
+import { absent } from '../../../src/storage/buffer/reader.js'
+import { redoBounds } from '../../../src/storage/redo-log/redo-record.js'
+import { objectRow } from '../../../src/storage/row-keys.js'
+
+export { takeDown } from '../../../src/lab/paper/lessons/quorums.js'
+
+/** Starts a world with small memories, because scenarios make hundreds. */
+export function startWorld(options: WorldOptions): World {
+  return new World({ memoryBytes: 1024 * 1024, ...options }).start()
+}
+
+/** Starts a world in which every put has a coordinator, also those that would go to all replicas directly. */
+export function startLedWorld(options: WorldOptions): World {
+  return startWorld({
+    ...options,
+    rarely: (branch) => branch === 'put-coordinated' || options.rarely?.(branch) === true,
+  })
+}
+
+/** Waits for the answer; a request that never gets one fails the test. */
+export function answerOf(world: World, request: SimRequest): ClientMessage {
+  const answered = world.runUntil(() => request.answer !== undefined, 120_000)
+  if (!answered) expect.fail(`request ${request.id} of seed ${world.seed} was never answered`)
+  return request.answer as ClientMessage
+}
+
+export function put(
+  world: World,
+  key: string,
+  value: string | Uint8Array,
+  options: SimWrite = {},
+): PutAnswered | PutFailed {
+  return answerOf(world, world.client.put(key, value, options)) as PutAnswered | PutFailed
+}
+
+export function mustPut(
+  world: World,
+  key: string,
+  value: string | Uint8Array,
+  options: SimWrite = {},
+): PutAnswered {
+  const answer = put(world, key, value, options)
+  if (answer.type !== 'put-answered') expect.fail(`put ${key} in seed ${world.seed}: ${inspect(answer)}`)
+  return answer as PutAnswered
+}
+
+export function get(world: World, key: string, options: SimRead = {}): ClientMessage {
+  return answerOf(world, world.client.get(key, options))
+}
+
+export function mustGet(world: World, key: string, options: SimRead = {}): GetAnswered {
+  const answer = get(world, key, options)
+  if (answer.type !== 'get-answered') expect.fail(`get ${key} in seed ${world.seed}: ${inspect(answer)}`)
+  return answer as GetAnswered
+}
+
+/** The values of a key as a quorum reads them. */
+export function values(world: World, key: string, options: SimRead = {}): string[] {
+  return textsOf(mustGet(world, key, options).object)
+}
+
+/**
+ * A read of shared memory at r replicas; undefined when the read needs messages. `isLoaded`: the read is one of a
+ * group.
+ */
+export function glance(
+  world: World,
+  key: string,
+  { n = world.copies, r = 2, conflicts = 'siblings' }: SimRead = {},
+  isLoaded = false,
+): string[] | undefined {
+  const sought = new KeyWords()
+  packAndHash(world.ring, sought, internalKey(key))
+  const { hash } = sought
+  const found = world.shared.read(sought, n, r, isLoaded)
+  if (found === undefined) return undefined
+  if (found === absent) return []
+  // A copy: the next glance overwrites the shared buffer, and an answer must not change.
+  return textsOf(merge(undefined, decodeObject(Buffer.from(world.shared.copy.value), hash), conflicts))
+}
+
+/** The preference list of the key: primaries first. */
+export function preference(world: World, key: string): readonly NodeId[] {
+  return preferenceList(world.ring, partitionOfKey(world, key))
+}
+
+export function partitionOfKey(world: World, key: string): number {
+  return partitionOf(world.ring, hashOf(world.ring, internalKey(key)))
+}
+
+let probes = 1_000_000
+
+/** Sends a message to a vnode as a client would, and waits for the answer. */
+export function askVnode(world: World, node: NodeId, key: string, message: Message): Message {
+  return ask(world, vnodeAddress(node, partitionOfKey(world, key)), message)
+}
+
+export function ask(world: World, to: Address, message: Message): Message {
+  const request = ++probes
+  let answer: Message | undefined
+  const { client } = world
+  const forward = client.answer
+  client.answer = (envelope: Envelope) => {
+    if (envelope.request === request) answer = envelope.message
+    else forward.call(client, envelope)
+  }
+  client.sendTo({
+    to,
+    from: singleAddress('client', supervisorThread),
+    request,
+    deadline: world.now() + 60_000,
+    message,
+  })
+  const answered = world.runUntil(() => answer !== undefined, 60_000)
+  client.answer = forward
+  if (!answered) expect.fail(`node ${to.node} did not answer ${message.type}`)
+  return answer as unknown as Message
+}
+
+/** The answer of a single replica for a key. */
+export function fetchFrom(world: World, node: NodeId, key: string): Fetched | FetchFailed {
+  const internal = internalKey(key)
+  const question = { type: 'fetch', key: internal, hash: hashOf(world.ring, internal) } as const
+  return askVnode(world, node, key, question) as Fetched | FetchFailed
+}
+
+/** The copy of a key at one replica. */
+export function copyAt(world: World, node: NodeId, key: string): StoredObject | undefined {
+  const answer = fetchFrom(world, node, key)
+  if (answer.type !== 'fetched') throw new Error(`node ${node} could not read ${key}`)
+  if (answer.object === undefined) return undefined
+  return decodeObject(answer.object, hashOf(world.ring, internalKey(key)))
+}
+
+/** The values at each of the first n nodes of the key's preference list. */
+export function valuesAtEach(world: World, key: string, n = world.copies): string[][] {
+  return preference(world, key)
+    .slice(0, n)
+    .map((node) => textsOf(copyAt(world, node, key)))
+}
+
+export function nodeOf(world: World, node: NodeId): SimNode {
+  return world.nodes.get(node) as SimNode
+}
+
+/** Waits until all objects of live nodes are in rows of their stores, and their logs are empty. */
+export function untilFlushed(world: World): void {
+  const isFlushed = ({ host, disk, storage }: SimNode) => {
+    if (host === undefined || storage === undefined) return true
+    const { memory } = storage
+    return memory.unflushedObjects === 0 && disk.rowsWithin(redoBounds.after, redoBounds.before).length === 0
+  }
+  expect(world.runUntil(() => [...world.nodes.values()].every(isFlushed), 60_000)).toBe(true)
+  // The last rows are fsynced within a second.
+  world.pass(2_000)
+}
+
+/** The object under a key on a node's disk, without its memory. */
+export function diskAt(world: World, node: NodeId, key: string): StoredObject | undefined {
+  const internal = internalKey(key)
+  const row = objectRow(partitionOfKey(world, key), internal)
+  let found: Uint8Array | Error | undefined
+  let done = false
+  nodeOf(world, node).disk.read([row], (_error, values) => {
+    found = values[0]
+    done = true
+  })
+  world.runUntil(() => done)
+  return found instanceof Uint8Array ? decodeObject(found, hashOf(world.ring, internal)) : undefined
+}
+
+/** Expects that no node has the key, in memory or on disk. */
+export function expectNoTrace(world: World, key: string): void {
+  for (const { node, host } of world.nodes.values()) {
+    if (host !== undefined) {
+      expect(fetchFrom(world, node, key), `node ${node}`).toMatchObject({
+        type: 'fetched',
+        object: undefined,
+      })
+    }
+    expect(diskAt(world, node, key), `disk of node ${node}`).toBeUndefined()
+  }
+}
+
+/** Ends the threads of these nodes. They stay down until `world.start()`; their memory and disks remain. */
+export function sendAway(world: World, nodes: readonly NodeId[]): void {
+  for (const number of nodes) {
+    const node = nodeOf(world, number)
+    const { generation } = node
+    node.die()
+    world.tellSupervisor({ type: 'node-exited', node: number, generation, reason: 'away', failure: false })
+  }
+  world.pass(5)
+}
+
+/** How many hints each living node keeps for the others, as `keeper->owner`. */
+export function hintsOf(world: World): Record<string, number> {
+  const kept: Record<string, number> = {}
+  for (const { node, host } of world.nodes.values()) {
+    for (const { owner, count } of host?.hints ?? []) if (count > 0) kept[`${node}->${owner}`] = count
+  }
+  return kept
+}
+
+/** True when the node is up, keeps no hints, and searches for no hints of an earlier life. It lists paused owners in any case. */
+export function hasNoHints({ host }: SimNode): boolean {
+  return host?.hints.every(({ count, paused }) => count === 0 && paused) === true
+}
+
+/** Waits until no node has hints. */
+export function drainHints(world: World): void {
+  const done = world.runUntil(() => [...world.nodes.values()].every(hasNoHints), 60_000)
+  expect(done, `hints that are left: ${JSON.stringify(hintsOf(world))}`).toBe(true)
+}
+
+/** Switches faults of the network on or off while the world runs. */
+export function setNetwork(world: World, options: Partial<NetworkOptions>): void {
+  world.network.options = { ...world.network.options, ...options }
+}
+
+/** Makes a link lose all messages, in both directions. */
+export function separate(world: World, a: NodeId, b: NodeId): void {
+  world.network.cutLink(a, b)
+  world.network.cutLink(b, a)
+}
+
+/** A key of which this node is the first replica. */
+export function keyLedBy(world: World, node: NodeId, prefix = 'key'): string {
+  for (let i = 0; i < 10_000; i++) {
+    const key = `${prefix}-${i}`
+    if (preference(world, key)[0] === node) return key
+  }
+  throw new Error('no such key')
+}
+
+/** Runs the world until every node is complete and all objects are flushed. */
+export function settle(world: World, ms = 3_000): void {
+  world.runUntil(() => world.whole, 60_000)
+  world.pass(ms)
+}

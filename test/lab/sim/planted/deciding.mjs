@@ -1,0 +1,68 @@
+// Planted bugs: rules by which one node decides about a partition, left out (see bugs.mjs).
+
+const found = ['an exact bucket is not linearizable']
+const focus = {
+  style: 'exact',
+  kinds: ['kill', 'pause', 'cut', 'isolate', 'loss', 'tail', 'clock', 'clog'],
+  copies: 3,
+  nodes: 4,
+  readsMemory: false,
+}
+const always = () => () => true
+const term = 'actors/vnode/term.js'
+
+export const decidingBugs = [
+  {
+    name: 'before a decision the gateway reads one replica too few',
+    near: 96,
+    file: 'actors/gateway/decided.js',
+    of: 'answersWanted',
+    plant:
+      (answersWanted) =>
+      (...all) =>
+        Math.max(1, answersWanted(...all) - 1),
+  },
+  {
+    name: 'before a decision the gateway reads the memory of only one replica',
+    near: 36,
+    focus: { ...focus, readsMemory: true },
+    file: 'runtime/shared/shared-reads.js',
+    of: 'SharedReads.primaryCopies',
+    plant: (primaryCopies) =>
+      function (...all) {
+        return primaryCopies.apply(this, all)?.map((_copy, _slot, copies) => copies.at(-1))
+      },
+  },
+  { name: 'a decider answers after its term', near: 128, file: term, of: 'isInTerm', plant: always },
+  {
+    name: 'a put that may have been decided is sent again',
+    near: 14,
+    file: 'actors/gateway/decided.js',
+    of: 'deciderLost',
+    plant: (deciderLost) => (state, request, pending, turn) =>
+      deciderLost(state, request, { ...pending, mayHaveEffect: false }, turn),
+  },
+  {
+    name: 'a former replica keeps the word',
+    near: 13,
+    file: term,
+    of: 'giveUpWord',
+    plant: () => () => {},
+    found: ['the cluster is not whole', ...found],
+    focus: { ...focus, kinds: ['ring', 'kill', 'pause'] },
+  },
+  {
+    name: 'a decider says that a key is absent as soon as it finds nothing',
+    near: 196,
+    file: 'actors/vnode/conditional-puts.js',
+    of: 'staysAbsent',
+    plant: always,
+  },
+  {
+    name: 'plain puts pass the decider by',
+    near: 32,
+    file: 'core/protocol/write.js',
+    of: 'isDecided',
+    plant: (isDecided) => (put) => isDecided(put.exact ? { ...put, exact: false } : put),
+  },
+].map((bug) => ({ found, focus, ...bug }))

@@ -1,0 +1,28 @@
+// Planted bugs where objects of another host come in (see bugs.mjs).
+
+import { latestOf } from '../../../../dist/core/versions/merge.js'
+import { differ, lost } from './checks.mjs'
+
+export const mergingBugs = [
+  {
+    name: 'an object of another host replaces the stored one',
+    file: 'actors/vnode/put.js',
+    of: 'mergeWith',
+    plant: (mergeWith) => (state, _local, incoming) => mergeWith(state, undefined, incoming),
+    found: differ,
+    focus: { style: 'merging' },
+  },
+  {
+    name: 'of the values of two hosts only the latest stays',
+    file: 'actors/vnode/put.js',
+    of: 'mergeWith',
+    plant:
+      (mergeWith) =>
+      (...all) => {
+        const merged = mergeWith(...all)
+        return { clock: merged.clock, siblings: [latestOf(merged)] }
+      },
+    found: lost,
+    focus: { style: 'merging' },
+  },
+]

@@ -1,0 +1,163 @@
+// Planted bugs: hinted handoff, handoff of partitions, and the rings of a change (see bugs.mjs).
+
+import { hintKey } from '../../../../dist/core/protocol/hint.js'
+import { differ, lost } from './checks.mjs'
+import { saying } from './saying.mjs'
+
+export const placeBugs = [
+  // -- hints ----------------------------------------------------------------------------------------------
+  {
+    name: 'a hint is deleted before it is confirmed',
+    near: 50,
+    file: 'actors/hinted-handoff/deliver.js',
+    of: 'rowsRead',
+    plant: (rowsRead) => (state, envelope, message, turn) => {
+      const say = (send, to, said, request, ...rest) => {
+        const { partition, hint, hash } = state.deliveries.get(request)
+        turn.delete(partition, hint, hash)
+        send(to, said, request, ...rest)
+      }
+      saying(turn, say, () => rowsRead(state, envelope, message, turn))
+    },
+    found: lost,
+  },
+  {
+    name: 'a hint that was not confirmed is deleted',
+    near: 50,
+    file: 'actors/hinted-handoff/deliver.js',
+    of: 'closeDelivery',
+    plant: (closeDelivery) => (state, request, _isDone, turn) => closeDelivery(state, request, true, turn),
+    found: lost,
+  },
+  {
+    name: 'a fallback acknowledges a hint that it does not keep',
+    file: 'actors/hinted-handoff/hinted-handoff.js',
+    of: 'storeHint',
+    plant: () => (_state, envelope, message, turn) =>
+      turn.send(envelope.from, { type: 'replicated', level: message.level }, envelope.request),
+    found: lost,
+  },
+  {
+    name: 'a hint is deleted although it was written again on its way',
+    near: 192,
+    file: 'actors/hinted-handoff/hinted-handoff.js',
+    of: 'storeHint',
+    plant: (storeHint) => (state, envelope, message, turn) => {
+      const delivery = state.deliveriesByHint.get(hintKey(message.owner, message.key))
+      const isStale = delivery?.isStale
+      storeHint(state, envelope, message, turn)
+      if (delivery !== undefined) delivery.isStale = isStale
+    },
+    found: ['a hint is gone before its owner has it', ...lost],
+    focus: { kinds: ['cut', 'isolate', 'away', 'tail'], nodes: 5 },
+  },
+  {
+    name: 'a fallback denies every hint',
+    file: 'actors/hinted-handoff/hinted-handoff.js',
+    of: 'fetchHint',
+    plant:
+      () =>
+      (_state, envelope, { owner }, turn) => {
+        const nothing = { type: 'hint-fetched', owner, object: undefined }
+        turn.send(envelope.from, nothing, envelope.request, turn.travelEnd)
+      },
+    found: ['a keeper denies its hint', ...lost],
+  },
+  // -- handoff and the ring -------------------------------------------------------------------------------
+  {
+    name: 'the old owner does not forward writes during a transfer',
+    near: 18,
+    file: 'actors/vnode/handoff/giver.js',
+    of: 'forwardToReceivers',
+    plant: () => () => {},
+    found: differ,
+    focus: { kinds: ['ring', 'tail', 'clog'], copies: 1 },
+  },
+  {
+    name: 'an owner that has handed over still answers for the partition',
+    near: 14,
+    file: 'actors/vnode/handoff/giver.js',
+    of: 'successorFor',
+    plant: () => () => undefined,
+    found: lost,
+    focus: { kinds: ['ring'], copies: 1 },
+  },
+  {
+    name: 'a node that leaves a preference list passes on only objects with the fewest copies',
+    near: 194,
+    file: 'core/ring/transfers.js',
+    of: 'transfersOf',
+    plant:
+      (transfersOf) =>
+      (...all) =>
+        transfersOf(...all).map((transfer) => ({ ...transfer, until: transfer.place + 1 })),
+    found: [...lost, 'two have won'],
+    focus: { kinds: ['ring'], copies: 3 },
+  },
+  {
+    name: 'a receiver ends a transfer before it has any objects',
+    near: 18,
+    file: 'actors/vnode/handoff/receiver.js',
+    of: 'copyObjects',
+    plant:
+      (copyObjects) =>
+      (state, ...rest) => {
+        copyObjects(state, ...rest)
+        if (state.receiving?.walk !== undefined) state.receiving.walk.peers.length = 0
+      },
+    found: differ,
+  },
+  {
+    name: 'an answer of any actor on the receiver’s node counts as the receiver’s',
+    near: 105,
+    file: 'actors/vnode/handoff/giver.js',
+    of: 'isFromSuccessor',
+    plant:
+      () =>
+      (receiver, { from }) =>
+        from.node === receiver,
+    found: lost,
+    focus: { kinds: ['ring', 'away', 'kill', 'isolate'], style: 'register', copies: 1 },
+  },
+  {
+    name: 'suspected nodes do not get a new ring',
+    near: 17,
+    file: 'actors/claimant/claimant.js',
+    of: 'canHear',
+    plant: (canHear) => (state, node) => state.nodes[node]?.state !== 'suspected' && canHear(state, node),
+    found: ['the ring is wrong'],
+    focus: { kinds: ['ring', 'split', 'isolate', 'cut'] },
+  },
+  {
+    name: 'half of the nodes do not get a new ring',
+    near: 18,
+    file: 'actors/claimant/claimant.js',
+    of: 'canHear',
+    plant: (canHear) => (state, node) => (state.ring.epoch + node) % 2 === 0 && canHear(state, node),
+    found: ['the ring is wrong', 'the cluster is not whole'],
+  },
+  {
+    name: 'a node that has left is still catching up',
+    near: 35,
+    file: 'actors/vnode/state.js',
+    of: 'isCatchingUp',
+    plant: () => (state) => !state.complete,
+    found: ['the cluster is not whole'],
+  },
+  {
+    name: 'a receiver clears the partition after the transfer has begun',
+    near: 116,
+    file: 'actors/vnode/handoff/receiver.js',
+    of: 'startTransfer',
+    plant:
+      (startTransfer) =>
+      (state, ...rest) => {
+        const { clearing } = state
+        state.clearing = 0
+        startTransfer(state, ...rest)
+        state.clearing = clearing
+      },
+    found: ['two have won', ...lost],
+    focus: { kinds: ['ring'], copies: 1 },
+  },
+]

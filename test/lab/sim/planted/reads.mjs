@@ -1,0 +1,102 @@
+// Planted bugs in reads, by messages and from shared memory (see bugs.mjs).
+
+import { noteRead } from '../../../../dist/core/quorum/tally.js'
+import { differ, lost } from './checks.mjs'
+import { saying } from './saying.mjs'
+
+export const readBugs = [
+  {
+    name: 'a read succeeds with one answer too few',
+    near: 8,
+    file: 'core/quorum/tally.js',
+    of: 'readVerdict',
+    plant: (readVerdict) => (tally) => readVerdict({ ...tally, r: tally.r - 1 }),
+    found: lost,
+  },
+  {
+    name: 'a replica that is catching up answers as if it were complete',
+    near: 25,
+    file: 'actors/vnode/fetch.js',
+    of: 'fetch',
+    plant:
+      (fetch) =>
+      (state, ...rest) => {
+        const { complete } = state
+        state.complete = true
+        fetch(state, ...rest)
+        state.complete = complete
+      },
+    found: lost,
+    focus: { kinds: ['power', 'kill', 'slow-disk', 'wipe'], copies: 2 },
+  },
+  {
+    name: 'a copy that cannot be read is answered as absent',
+    near: 3,
+    file: 'actors/vnode/fetch.js',
+    of: 'fetch',
+    plant: (fetch) => (state, envelope, message, turn) => {
+      const absent = { type: 'fetched', object: undefined, complete: true }
+      const say = (send, to, said, request, deadline) =>
+        said.type === 'fetch-failed' && said.code === 'unreadable'
+          ? send(to, absent, request, turn.travelEnd)
+          : send(to, said, request, deadline)
+      saying(turn, say, () => fetch(state, envelope, message, turn))
+    },
+    found: lost,
+  },
+  {
+    name: 'a copy that cannot be read counts as an answer',
+    near: 19,
+    file: 'actors/gateway/read.js',
+    of: 'noteDamaged',
+    plant: (noteDamaged) => (pending, index) => {
+      noteDamaged(pending, index)
+      noteRead(pending.tally, index, true)
+    },
+    found: lost,
+  },
+  {
+    name: 'a read from memory asks one replica too few',
+    near: 11,
+    file: 'runtime/shared/shared-reads.js',
+    of: 'SharedReads.read',
+    plant: (read) =>
+      function (sought, n, r, ...rest) {
+        return read.call(this, sought, n, Math.max(1, r - 1), ...rest)
+      },
+    found: lost,
+  },
+  {
+    name: 'a read from memory takes replicas that differ for the same',
+    near: 19,
+    file: 'storage/buffer/reader.js',
+    of: 'ObjectReader.matches',
+    plant: (matches) =>
+      function (...all) {
+        return matches.apply(this, all) === undefined ? undefined : true
+      },
+    found: lost,
+  },
+  {
+    name: 'a read from memory uses nodes that do not serve',
+    near: 71,
+    file: 'runtime/shared/serving-table.js',
+    of: 'ServingTable.isServed',
+    plant: () => () => true,
+    found: lost,
+    focus: { kinds: ['wipe', 'restore'] },
+  },
+  {
+    name: 'memory still answers that keys are absent after an eviction',
+    near: 49,
+    file: 'storage/buffer/live-entries.js',
+    of: 'LiveEntries.evict',
+    plant: (evict) =>
+      function (slot, unit) {
+        const { hasAllRows } = this
+        evict.call(this, slot, unit)
+        this.hasAllRows = hasAllRows
+      },
+    found: [...differ, 'an invariant is broken'],
+  },
+]

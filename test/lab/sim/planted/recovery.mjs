@@ -1,0 +1,165 @@
+// Planted bugs in recovery: memory, store and log at the start of a life, and repair (see bugs.mjs). Bugs of the redo
+// log that these runs miss are found by test/runtime/restart/redo-story.test.ts (docs/internals/correctness.md).
+
+import { entryState } from '../../../../dist/storage/buffer/layout.js'
+import { differ, lost } from './checks.mjs'
+
+export const recoveryBugs = [
+  {
+    name: 'catching up ends before it begins',
+    near: 1,
+    file: 'actors/vnode/catch-up.js',
+    of: 'catchUpDue',
+    plant:
+      (catchUpDue) =>
+      (state, ...rest) => {
+        if (state.catchingUp !== undefined) state.catchingUp.peers.length = 0
+        catchUpDue(state, ...rest)
+      },
+    found: lost,
+  },
+  {
+    name: 'a sync sends no objects',
+    near: 13,
+    file: 'actors/vnode/sync/compare-listings.js',
+    of: 'pushObject',
+    plant: (pushObject) => (state, envelope, message, turn) =>
+      pushObject(state, envelope, { ...message, key: `${message.key} of which nothing is here` }, turn),
+    found: ['replicas differ', 'the cluster is not whole', ...lost],
+  },
+  {
+    name: 'every sync reads whole partitions, and gives up after ten seconds',
+    near: 19,
+    file: 'actors/vnode/sync/sync.js',
+    of: 'hashesFetched',
+    plant: (hashesFetched) => (state, envelope, message, turn) => {
+      state.patience.timeoutMs = 10_000
+      const rarely = (branch) => branch === 'recent-keys-unknown' || turn.rarely(branch)
+      hashesFetched(state, envelope, message, Object.create(turn, { rarely: { value: rarely } }))
+    },
+    found: ['the cluster is not whole'],
+    focus: { kinds: ['process', 'power'], pageMs: 12_000 },
+  },
+  {
+    name: 'leaves count as explained although no key was compared',
+    near: 13,
+    file: 'actors/vnode/sync/compare-recent.js',
+    of: 'takeExplained',
+    plant: (takeExplained) => (ring, run, own, theirs) =>
+      takeExplained(ring, run, { ...own, keys: [], remainders: theirs.remainders }, theirs),
+    found: ['replicas differ', ...lost],
+  },
+  {
+    name: 'a leaf of the tree is stale',
+    near: 13,
+    file: 'runtime/commit/trees.js',
+    of: 'Trees.toggle',
+    plant: (toggle) =>
+      function (slot, leaf, ...rest) {
+        if (leaf % 3 !== 0) toggle.call(this, slot, leaf, ...rest)
+      },
+    found: differ,
+  },
+  {
+    name: 'the next life drops unflushed objects',
+    file: 'storage/buffer/adopt.js',
+    of: 'checkSlot',
+    plant:
+      (checkSlot) =>
+      (table, slot, unit, ...rest) => {
+        const verdict = checkSlot(table, slot, unit, ...rest)
+        const isUnflushed = verdict === 'whole' && (table.state(unit) & entryState.unflushed) !== 0
+        return isUnflushed ? 'damaged' : verdict
+      },
+    found: lost,
+  },
+  {
+    name: 'an empty node counts as complete',
+    near: 56,
+    file: 'storage/recovery.js',
+    of: 'assess',
+    plant: (assess) => (findings) => {
+      const verdict = assess(findings)
+      return findings.meta === undefined ? { ...verdict, lacksSince: undefined, amnesia: false } : verdict
+    },
+    found: lost,
+    focus: { kinds: ['wipe'] },
+  },
+  // -- the redo log ---------------------------------------------------------------------------------------
+  {
+    name: 'the log is not read',
+    near: 18,
+    file: 'runtime/restart/recover.js',
+    of: 'restoreRedo',
+    plant: () => (_sources, done) => done(undefined, undefined),
+    found: lost,
+  },
+  {
+    name: 'the journal releases answers before their batch',
+    near: 52,
+    file: 'runtime/commit/journal.js',
+    of: 'Journal.gate',
+    plant: () =>
+      function (level, envelope) {
+        this.persist(level)
+        this.release(envelope)
+      },
+    found: lost,
+  },
+  {
+    name: 'an object that is overwritten during its flush counts as flushed',
+    file: 'storage/buffer/unflushed-entries.js',
+    of: 'UnflushedEntries.token',
+    plant: () => () => 0,
+    found: differ,
+    near: 1,
+    focus: { kinds: ['power'] },
+  },
+  {
+    name: 'only the last page of the log is read',
+    file: 'runtime/restart/recover.js',
+    of: 'restoreRedo',
+    plant: (restoreRedo) => (sources, done) => {
+      const { store } = sources
+      let pages = 0
+      const walk = (after, before, limit, take, isReverse) =>
+        pages++ === 0 ? store.walk(after, before, limit, take, isReverse) : take(undefined, [])
+      restoreRedo(
+        {
+          ...sources,
+          store: { walk, read: (...all) => store.read(...all), commit: (...all) => store.commit(...all) },
+        },
+        done,
+      )
+    },
+    found: lost,
+    near: 107,
+  },
+  {
+    name: 'every third batch logs nothing',
+    near: 18,
+    file: 'runtime/commit/journal.js',
+    of: 'RecordEncoder.take',
+    plant: (take) =>
+      function () {
+        const logged = take.call(this)
+        this.taken = (this.taken ?? 0) + 1
+        return this.taken % 3 === 0 ? undefined : logged
+      },
+    found: lost,
+  },
+  {
+    name: 'objects restored from the log count as flushed',
+    near: 45,
+    file: 'runtime/restart/recover.js',
+    of: 'RestoredRecords.object',
+    plant: (object) =>
+      function (key, hash, value) {
+        object.call(this, key, hash, value)
+        const taken = this.memory.handOut(key, hash)
+        if (taken !== undefined) this.memory.markFlushed(key, hash, taken.token)
+      },
+    // The object is missing on one node, and in its accounts.
+    found: [...differ, 'an account is wrong'],
+  },
+]

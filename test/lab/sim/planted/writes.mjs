@@ -1,0 +1,152 @@
+// Planted bugs in writes, from the gateway to the disk (see bugs.mjs).
+
+import { noteStored } from '../../../../dist/core/quorum/tally.js'
+import { back, differ, lost } from './checks.mjs'
+
+export const writeBugs = [
+  {
+    name: 'acknowledged before it is durable',
+    file: 'runtime/turn.js',
+    of: 'HostTurn.sendDurable',
+    plant: (sendDurable) =>
+      function (_level, ...rest) {
+        sendDurable.call(this, 'memory', ...rest)
+      },
+    found: lost,
+    near: 52,
+  },
+  {
+    name: 'written without fsync',
+    near: 5,
+    file: 'lab/sim/disk.js',
+    of: 'FaultyDisk.commit',
+    plant: (commit) =>
+      function (writes, _level, done) {
+        commit.call(this, writes, 'os', done)
+      },
+    found: lost,
+  },
+  {
+    name: 'a write succeeds with one copy too few',
+    near: 43,
+    file: 'core/quorum/tally.js',
+    of: 'writeVerdict',
+    plant: (writeVerdict) => (tally) => writeVerdict({ ...tally, w: tally.w - 1 }),
+    found: lost,
+  },
+  {
+    name: 'durable copies are not counted',
+    file: 'core/quorum/tally.js',
+    of: 'writeVerdict',
+    plant: (writeVerdict) => (tally) => writeVerdict({ ...tally, dw: 0 }),
+    found: lost,
+    near: 52,
+  },
+  {
+    name: 'an incoming copy replaces the stored object',
+    file: 'actors/vnode/replicate.js',
+    of: 'storeCopy',
+    plant: (storeCopy) => (partition, key, envelope, copy, turn) => {
+      // As for an absent key.
+      turn.get = () => undefined
+      turn.locate = () => undefined
+      const outcome = storeCopy(partition, key, envelope, copy, turn)
+      delete turn.get
+      delete turn.locate
+      return outcome
+    },
+    found: differ,
+  },
+  {
+    name: 'an older last-write-wins copy is stored',
+    near: 19,
+    file: 'core/versions/encoded-object.js',
+    of: 'replaces',
+    plant: () => () => true,
+    found: differ,
+  },
+  {
+    name: 'any copy counts as a durable one',
+    file: 'actors/vnode/coordinate.js',
+    of: 'countCopy',
+    plant: (countCopy) => (pending, index) => countCopy(pending, index, pending.level),
+    found: lost,
+    near: 145,
+  },
+  {
+    name: 'the coordinator counts its own copy as durable before it is',
+    file: 'actors/vnode/coordinate.js',
+    of: 'storeOwnCopy',
+    plant: (storeOwnCopy) => (state, request, pending, slot, object, turn) => {
+      storeOwnCopy(state, request, pending, slot, object, turn)
+      noteStored(pending.tally, slot, true)
+    },
+    found: lost,
+    near: 145,
+  },
+  {
+    name: 'a put is refused after it was written',
+    file: 'actors/vnode/coordinate.js',
+    of: 'coordinate',
+    plant: (coordinate) => (state, envelope, message, version, turn) => {
+      coordinate(state, envelope, message, version, turn)
+      if (turn.random() >= 0.02) return
+      turn.send(envelope.from, { type: 'put-failed', code: 'overloaded', details: {} }, envelope.request)
+    },
+    found: ['a refused write is seen', 'a value stands twice', 'a value that was replaced is back', ...lost],
+  },
+  {
+    name: 'a later attempt at a put does not name the earlier ones',
+    file: 'actors/vnode/earlier-attempts.js',
+    of: 'withEarlier',
+    plant:
+      () =>
+      ({ context }) =>
+        context,
+    found: ['a value stands twice', ...back],
+  },
+  {
+    name: "a reader's context covers only the attempt that it has read",
+    near: 73,
+    file: 'core/versions/read.js',
+    of: 'contextOf',
+    plant: (contextOf) => (object) => ({ ...contextOf(object), clock: object.clock }),
+    found: back,
+  },
+  {
+    name: 'a coordinator repeats a put that another has coordinated since',
+    near: 32,
+    file: 'actors/vnode/earlier-attempts.js',
+    of: 'originalStamp',
+    plant: () => () => undefined,
+    found: back,
+    focus: { kinds: ['pause'], style: 'latest' },
+  },
+  {
+    name: 'the expiry of a write is dropped',
+    file: 'core/versions/write.js',
+    of: 'write',
+    plant: (write) => (local, context, sibling, conflicts, timeSeconds) =>
+      write(local, context, { ...sibling, expires: 0 }, conflicts, timeSeconds),
+    found: ['a value from nowhere'],
+  },
+  {
+    name: 'a delete writes an empty value',
+    file: 'core/versions/write.js',
+    of: 'write',
+    plant: (write) => (local, context, sibling, conflicts, timeSeconds) =>
+      write(local, context, { ...sibling, deleted: false }, conflicts, timeSeconds),
+    found: ['a value from nowhere'],
+  },
+  {
+    name: 'requests have no deadline',
+    file: 'actors/gateway/open-requests.js',
+    of: 'fail',
+    plant:
+      (fail) =>
+      (pending, code, ...rest) => {
+        if (code !== 'deadline' && code !== 'expired') fail(pending, code, ...rest)
+      },
+    found: ['a request was answered late or never'],
+  },
+]

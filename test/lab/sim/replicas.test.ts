@@ -1,0 +1,20 @@
+// What the simulation sees of a replica, from outside.
+
+import { expect, it } from 'vitest'
+import { copiesOf, damaged } from '../../../src/lab/sim/replicas.js'
+import { mustPut, startWorld, untilFlushed } from './helpers.js'
+
+it('a key that was forgotten has no value, although its old row goes a moment later', () => {
+  const world = startWorld({ seed: 1, nodes: 3, reapAfterMs: 2_000 })
+  const { context } = mustPut(world, 'key', 'old')
+  untilFlushed(world)
+  mustPut(world, 'key', '', { change: 'delete', context })
+  const seen = new Set<string>()
+  world.runUntil(() => {
+    const [copy] = copiesOf(world, 'key')
+    const isLive = copy === damaged || copy?.siblings.some(({ deleted }) => !deleted)
+    seen.add(copy === undefined ? 'nothing' : isLive ? 'a value' : 'a tombstone')
+    return copy === undefined
+  })
+  expect([...seen]).toEqual(['a tombstone', 'nothing'])
+})

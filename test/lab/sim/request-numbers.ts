@@ -1,0 +1,30 @@
+// Moves the actors of a simulated world near the end of their request numbers.
+
+import type { World } from '../../../src/lab/sim/world.js'
+
+interface Numbered {
+  lastRequest: number
+}
+
+function numbered(world: World): Numbered[] {
+  const all: Numbered[] = [world.host.gateway]
+  for (const { host } of world.nodes.values()) {
+    if (host === undefined) continue
+    const { gateway, hintedHandoff, antiEntropy, reaper } = host['actors']
+    for (const actor of [gateway, hintedHandoff, antiEntropy, reaper, ...host['vnodes']['states']]) {
+      if (actor !== undefined) all.push(actor)
+    }
+  }
+  return all
+}
+
+/** Leaves so many numbers to each actor. */
+export function wrapSoon(world: World, left: number): void {
+  for (const actor of numbered(world)) actor.lastRequest = 0xffff_ffff - left
+}
+
+/** True when some actors have wrapped around, and none has exceeded the limit. */
+export function firstAfterWrap(world: World): boolean {
+  const last = numbered(world).map(({ lastRequest }) => lastRequest)
+  return last.some((each) => each > 0 && each < 0x8000_0000) && last.every((each) => each <= 0xffff_ffff)
+}

@@ -1,0 +1,46 @@
+// Which setting is chosen for which wishes, from a matrix with round numbers (round-matrix.ts).
+
+import { describe, expect, it } from 'vitest'
+import { choose, type Wishes } from '../../../src/lab/tune/check.js'
+import { matrix } from './round-matrix.js'
+
+const chosen = (wishes: Wishes) => {
+  const { row } = choose(matrix, wishes)
+  return row && [row.n, row.r, row.w, row.dw]
+}
+
+describe('a setting', () => {
+  it('is that of the paper when little is wished', () => {
+    expect(chosen({ survive: 1 })).toEqual([3, 2, 2, 1])
+    expect(chosen({ survive: 0 })).toEqual([3, 2, 2, 1])
+    expect(chosen({ survive: 1, p999Ms: 10, stale: { share: 0, afterMs: 0 } })).toEqual([3, 2, 2, 1])
+  })
+
+  it('does not wait for the disk when that takes too long', () => {
+    expect(chosen({ survive: 1, p999Ms: 5 })).toEqual([3, 2, 2, 0])
+  })
+
+  it('has stale reads only when nothing else is quick enough, and not more than allowed', () => {
+    expect(chosen({ survive: 2, p999Ms: 1, stale: { share: 0.003, afterMs: 10 } })).toEqual([3, 1, 1, 0])
+    expect(chosen({ survive: 2, p999Ms: 1, stale: { share: 0.001, afterMs: 10 } })).toBeUndefined()
+  })
+})
+
+describe('without a setting', () => {
+  it('each wish that can be given up has its nearest', () => {
+    const { nearest, keepsOthers } = choose(matrix, {
+      survive: 1,
+      p999Ms: 0.5,
+      stale: { share: 0, afterMs: 0 },
+    })
+    expect(keepsOthers).toBe(true)
+    expect(nearest.map(({ wish, row }) => [wish, row.writes.p999])).toEqual([['p999Ms', 2]])
+  })
+
+  it('or each wish alone, when two cannot be met', () => {
+    const { nearest, keepsOthers } = choose(matrix, { survive: 4, p999Ms: 0.5 })
+    expect(keepsOthers).toBe(false)
+    expect(nearest.map(({ wish }) => wish)).toEqual(['p999Ms', 'survive'])
+    expect(nearest[1]?.row).toMatchObject({ n: 4, r: 1, w: 1 })
+  })
+})

@@ -1,0 +1,146 @@
+// ringspun where native packages are missing, as in images with musl. Each test runs a copy of the build beside those packages that it names.
+
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const isLinux = process.platform === 'linux'
+const plain = ['comlink', 'msgpackr', 'piscina']
+
+function copyWith(packages: readonly string[]): string {
+  const home = temporary()
+  const files = ['dist', 'package.json', ...[...plain, ...packages].map((name) => `node_modules/${name}`)]
+  const filter = (from: string) => !/\.map$|\.d\.ts$|prebuilds.(?!linux)/.test(from)
+  for (const file of files) cpSync(join(root, file), join(home, file), { recursive: true, filter })
+  cpSync(join(root, 'test/package/one-cache.mjs'), join(home, 'one-cache.mjs'))
+  return home
+}
+
+async function run(home: string, ...args: readonly string[]): Promise<string> {
+  // What RocksDB needs besides its binary.
+  const env = { ...process.env, NODE_PATH: join(home, 'needed') }
+  return (await promisify(execFile)(process.execPath, args, { cwd: home, env })).stdout.trim()
+}
+
+/** The errors of opening a cluster and a bucket that keep values on disk. */
+function refusals(home: string): Promise<string> {
+  const program = `
+    import { Cluster } from 'ringspun'
+    const dir = './data'
+    const say = (error) => console.log(error.code + ': ' + error.message)
+    await Cluster.open({ dir, log() {} }).catch(say)
+    const cluster = await Cluster.open({ dir, durability: 'memory' })
+    try {
+      cluster.bucket('stock', { durability: 'disk' })
+    } catch (error) {
+      say(error)
+    }
+    await cluster.close()`
+  return run(home, '--input-type=module', '-e', program)
+}
+
+test('threads share a cache without any native package', async () => {
+  expect(await run(copyWith([]), 'one-cache.mjs', 'threads')).toBe('100 keys, loaded 1 to 1 times')
+})
+
+test.runIf(isLinux)('processes share a cache with koffi alone', async () => {
+  const home = copyWith(['koffi', '@koromix'])
+  expect(await run(home, 'one-cache.mjs', 'workers', './data')).toBe('100 keys, loaded 1 to 1 times')
+  const [cluster, bucket] = (await refusals(home)).split('\n')
+  expect(cluster).toMatch(/^storage-unavailable: RocksDB, .* the package rocksdb is missing/)
+  expect(bucket).toMatch(/^storage-unavailable: durability 'disk' is not possible here: RocksDB, /)
+})
+
+test.runIf(isLinux)('the locks of koffi and of fs-native-extensions refuse each other', async () => {
+  const home = copyWith(['koffi', '@koromix'])
+  const file = join(home, 'LOCK')
+  const module = pathToFileURL(join(home, 'dist/storage/file-lock.js')).href
+  const lockThere = `import { lockFile } from '${module}'; console.log(lockFile('${file}') !== undefined)`
+  const lock = lockFile(file) as number
+  expect(await run(home, '--input-type=module', '-e', lockThere)).toBe('false')
+  unlockFile(lock)
+  const other = spawn(process.execPath, [
+    '--input-type=module',
+    '-e',
+    `${lockThere}; setInterval(() => {}, 1e6)`,
+  ])
+  onTestFinished(() => void other.kill('SIGKILL'))
+  expect(String(await once(other.stdout, 'data'))).toBe('true\n')
+  expect(lockFile(file)).toBeUndefined()
+})
+
+test.runIf(isLinux)('a library that is missing is named, with the package that has it', async () => {
+  const home = copyWith(['koffi', '@koromix', 'rocksdb'])
+  const needed = ['require-addon', 'compact-encoding', 'ready-resource', 'refcounter', 'signal-promise']
+  mkdirSync(join(home, 'needed'))
+  for (const name of [...needed, 'resolve-reject-promise', 'streamx'])
+    symlinkSync(join(root, 'node_modules', name), join(home, 'needed', name))
+  // The loader of the system looks for a library that no system has.
+  const binary = join(home, `node_modules/rocksdb/prebuilds/linux-${process.arch}/rocksdb-native.node`)
+  const bytes = readFileSync(binary)
+  const at = bytes.indexOf('libatomic.so.1')
+  expect(at).toBeGreaterThan(0)
+  bytes.write('libatomiX.so.1', at, 'latin1')
+  writeFileSync(binary, bytes)
+  for (const line of (await refusals(home)).split('\n'))
+    expect(line).toMatch(/^storage-unavailable: .*libatomiX\.so\.1 is missing.*apt-get install libatomic1/)
+})
+
+test.runIf(isLinux)(
+  'a process that cannot load the binary of koffi warns once, and names the file',
+  async () => {
+    const home = copyWith(['koffi'])
+    symlinkSync(
+      join(root, 'node_modules/fs-native-extensions'),
+      join(home, 'node_modules/fs-native-extensions'),
+    )
+    const program = `
+    import { Cluster } from 'ringspun'
+    const log = (level, text) => level === 'warn' && process.stdout.write(text + '\\n')
+    const open = (memory) => Cluster.open({ dir: './data', nodes: 1, durability: 'memory', shared: { lingerMs: 0, memory }, log })
+    for (const cluster of [await open(), await open(), await open('socket')]) await cluster.close()`
+    const warnings = (await run(home, '--input-type=module', '-e', program)).split('\n')
+    expect(warnings).toEqual([expect.stringMatching(/cannot use shared memory.*linux_\w+\/koffi\.node/)])
+  },
+)
+
+test.runIf(isLinux)("the holder process gets the preload of Yarn's Plug'n'Play, and no other", async () => {
+  const home = copyWith(['koffi', '@koromix'])
+  // Like the real file, this one is the only way to find the packages.
+  renameSync(join(home, 'node_modules'), join(home, 'packages'))
+  const resolver = `process.env.NODE_PATH = __dirname + '/packages'; require('node:module')._initPaths()`
+  writeFileSync(join(home, '.pnp.cjs'), resolver)
+  writeFileSync(join(home, 'agent.cjs'), `if (process.argv[1]?.endsWith('holder.cjs')) process.exit(1)`)
+  const program = `
+    const { Cluster } = require('./dist/ringspun.cjs')
+    Cluster.open({ dir: './data', nodes: 1, durability: 'memory', shared: { lingerMs: 0 } }).then(async (cluster) => {
+      process.stdout.write(await cluster.cache('c').getOrSet('k', () => 'loaded'))
+      await cluster.close()
+    })`
+  expect(await run(home, '-r', './.pnp.cjs', '-r', './agent.cjs', '-e', program)).toBe('loaded')
+})
+
+test.each(['bun', 'deno'])(
+  'on %s (simulated) the disk is refused, and threads agree on the time',
+  async (name) => {
+    const program = `
+    const { now } = await import('./dist/runtime/threads/clock.js')
+    const refusal = await import('./dist/storage/missing-store.js').then((it) => it.whyWithoutStores(process.argv[1]))
+    process.stdout.write(JSON.stringify([refusal.code, refusal.message, Math.abs(now() - Date.now()) < 5_000]))`
+    const args = ['-r', './test/package/other-runtime.cjs', '--input-type=module', '-e', program, temporary()]
+    const env = { ...process.env, RUNTIME: name }
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root, env })
+    expect(JSON.parse(stdout)).toEqual([
+      'storage-unavailable',
+      expect.stringContaining(`${name} does not`),
+      true,
+    ])
+  },
+)

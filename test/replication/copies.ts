@@ -1,0 +1,229 @@
+// What a small host holds: one copy of each key in memory, and what of it is on disk. A crash loses the rest. It stands for a whole cluster
+// behind the port that the carrier uses.
+
+import { randomBelow } from '../../src/base/random.js'
+import { merge } from '../../src/core/versions/merge.js'
+import { conflictsOf, withMode, withPlace } from '../../src/core/versions/mode.js'
+import type { Conflicts, Dot, Sibling, Stamp, StoredObject } from '../../src/core/versions/object.js'
+import { contextOf } from '../../src/core/versions/read.js'
+import { clockStamp, stampSeconds } from '../../src/core/versions/stamp.js'
+import { nextWriteStamp, write } from '../../src/core/versions/write.js'
+import { deathOf } from '../../src/replication/forgetting.js'
+import type { HomedKey, LocalCopies } from '../../src/replication/home.js'
+import type { VirtualTime } from './virtual-time.js'
+
+/** Times of these hosts are short: a story lasts a minute or two. */
+export const travelMsMax = 3_000
+const entriesMax = 40
+const copies = 3
+
+export interface Written {
+  readonly key: HomedKey
+  readonly dot: Dot
+  readonly stamp: Stamp
+  readonly isDelete: boolean
+  /** The dots that the writer has replaced. */
+  readonly replaced: readonly string[]
+}
+
+export interface CopiesOptions {
+  readonly time: VirtualTime
+  readonly random: () => number
+  readonly wall: () => number
+  /** What the last life has left on disk. */
+  readonly disk: Map<HomedKey, StoredObject>
+  /** The life after a stamp gives later ones only. */
+  readonly stampFloor: Stamp
+  /** The share of events that are lost, and of calls that fail. */
+  /** What was written is on disk after this time at most. */
+  readonly syncMsMax: number
+  readonly troubles: () => number
+  readonly seen: (dots: readonly Dot[], isDurable: boolean) => void
+}
+
+/** One of several writers in a host, each with a clock of its own. */
+interface Writer {
+  readonly actor: number
+  counter: number
+  lastStamp: Stamp
+}
+
+export const nameOf = ({ actor, counter }: Dot) => `${actor}.${counter}`
+
+export class Copies implements LocalCopies {
+  isOver = false
+  keptFrom: Stamp = Number.POSITIVE_INFINITY
+  readonly memory: Map<HomedKey, StoredObject>
+  private readonly options: CopiesOptions
+  private readonly writers: Writer[]
+  private readonly dirty = new Set<HomedKey>()
+  private readonly changedAt = new Map<HomedKey, number>()
+  private waiting: (() => void)[] = []
+  private follower:
+    | { wrote: (key: HomedKey, stamp: Stamp) => void; missed: (until?: Promise<void>) => void }
+    | undefined
+  /** No write is told. */
+  isSilent = false
+  /** A write is told so late. */
+  tellMsMax = 100
+
+  constructor(options: CopiesOptions) {
+    const { disk, random, stampFloor, wall } = options
+    this.options = options
+    this.memory = new Map(disk)
+    const lastStamp = Math.max(stampFloor, clockStamp(wall()))
+    this.writers = [0, 1].map(() => ({ actor: 1 + randomBelow(random, 2 ** 40), counter: 0, lastStamp }))
+    this.sync()
+    this.reap()
+  }
+
+  get stampFloor(): Stamp {
+    return Math.max(...this.writers.map(({ lastStamp }) => lastStamp))
+  }
+
+  private soon(msMax: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.options.time.after(this.options.random() * msMax, () => {
+        if (!this.isOver) resolve()
+      })
+    })
+  }
+
+  private writerOf(key: HomedKey): Writer {
+    return this.writers[key.charCodeAt(key.length - 1) % 2] as Writer
+  }
+
+  private sync(): void {
+    this.options.time.after(this.options.random() * this.options.syncMsMax, () => {
+      if (this.isOver) return
+      this.syncNow()
+      this.sync()
+    })
+  }
+
+  syncNow(): void {
+    const { disk, seen } = this.options
+    for (const key of this.dirty) {
+      const object = this.memory.get(key)
+      if (object === undefined) disk.delete(key)
+      else disk.set(key, object)
+      seen(object?.siblings.map(({ dot }) => dot) ?? [], true)
+    }
+    this.dirty.clear()
+    const { waiting } = this
+    this.waiting = []
+    for (const done of waiting) done()
+  }
+
+  /** Dead objects go when all copies that were under way have arrived, as in a cluster. */
+  private reap(): void {
+    const { time, wall } = this.options
+    time.after(1_000, () => {
+      if (this.isOver) return
+      for (const [key, object] of this.memory) {
+        const isNew = time.now - (this.changedAt.get(key) ?? 0) < 2 * travelMsMax
+        const isKept = object.siblings.some(({ stamp }) => stamp >= this.keptFrom)
+        if (isNew || isKept || deathOf(object) > wall()) continue
+        this.memory.delete(key)
+        this.dirty.add(key)
+      }
+      this.reap()
+    })
+  }
+
+  private change(key: HomedKey, object: StoredObject): void {
+    const { time, random, troubles } = this.options
+    this.memory.set(key, object)
+    this.dirty.add(key)
+    this.changedAt.set(key, time.now)
+    const stamp = Math.max(...object.siblings.map((sibling) => sibling.stamp))
+    const writer = this.writerOf(key)
+    writer.lastStamp = Math.max(writer.lastStamp, stamp)
+    const isMissed = random() < troubles()
+    time.after(random() * this.tellMsMax + (isMissed ? 500 : 0), () => {
+      if (this.isOver || this.isSilent) return
+      if (isMissed) this.missed()
+      else this.follower?.wrote(key, stamp)
+    })
+  }
+
+  missed(until?: Promise<void>): void {
+    this.follower?.missed(until)
+  }
+
+  put(key: HomedKey, value: string | undefined, isBlind: boolean, conflicts: Conflicts): Written {
+    const { wall } = this.options
+    const held = this.memory.get(key)
+    const context = isBlind || held === undefined ? undefined : contextOf(held)
+    const writer = this.writerOf(key)
+    const stamp = nextWriteStamp(held, context, writer.lastStamp, wall())
+    const dot = { actor: writer.actor, counter: ++writer.counter }
+    const sibling: Sibling = {
+      dot,
+      stamp,
+      expires: 0,
+      deleted: value === undefined,
+      encoding: withMode(0, conflicts, false, copies),
+      value: Buffer.from(value ?? ''),
+    }
+    const object = write(held, context, sibling, conflicts, stampSeconds(stamp), entriesMax)
+    const left = new Set(object.siblings.map((each) => nameOf(each.dot)))
+    const replaced = (held?.siblings ?? []).map((each) => nameOf(each.dot)).filter((name) => !left.has(name))
+    this.change(key, object)
+    return { key, dot, stamp, isDelete: value === undefined, replaced }
+  }
+
+  follow(
+    wrote: (key: HomedKey, stamp: Stamp) => void,
+    missed: (until?: Promise<void>) => void,
+  ): { close(): void } {
+    this.follower = { wrote, missed }
+    return {
+      close: () => {
+        this.follower = undefined
+      },
+    }
+  }
+
+  async read(key: HomedKey): Promise<StoredObject | undefined> {
+    await this.soon(5)
+    this.mayFail()
+    return this.memory.get(key)
+  }
+
+  private mayFail(): void {
+    if (this.options.random() < this.options.troubles()) throw new Error('too few replicas are up')
+  }
+
+  async merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
+    await this.soon(20)
+    this.mayFail()
+    const incoming = withPlace(object, false, copies)
+    const held = this.memory.get(key)
+    const merged = merge(held, incoming, conflictsOf(incoming, held))
+    this.options.seen(
+      merged.siblings.map(({ dot }) => dot),
+      false,
+    )
+    if (merged !== held) this.change(key, merged)
+    if (this.dirty.has(key)) await new Promise<void>((resolve) => this.waiting.push(resolve))
+    return merged
+  }
+
+  async *walk(since: Stamp): AsyncIterable<HomedKey> {
+    for (const [key, { siblings }] of [...this.memory]) {
+      await this.soon(2)
+      this.mayFail()
+      if (siblings.some(({ stamp }) => stamp >= since)) yield key
+    }
+  }
+
+  keepFrom(stamp: Stamp): void {
+    this.keptFrom = stamp
+  }
+
+  /** For three seconds of each ten. */
+  areRequestsLate(): boolean {
+    return this.options.time.now % 10_000 < 3_000
+  }
+}

@@ -1,0 +1,113 @@
+// A small host with a real carrier. It can die at any moment, and lives on with what its disk has.
+
+import { makeCarrier } from '../../src/client/home/begin-carrier.js'
+import type { StoredObject } from '../../src/core/versions/object.js'
+import type { Carrier } from '../../src/replication/carrier.js'
+import type { Home, HomedKey } from '../../src/replication/home.js'
+import { hostText, parseHostText } from '../../src/replication/record.js'
+import { Copies, type CopiesOptions, travelMsMax } from './copies.js'
+import type { VirtualTime } from './virtual-time.js'
+
+/** The beginning of the story by the right clock. */
+export const epoch = 1_800_000_000_000
+
+export interface HostOptions {
+  readonly name: string
+  readonly time: VirtualTime
+  readonly random: () => number
+  readonly connect: () => Home
+  readonly seen: CopiesOptions['seen']
+  readonly syncMsMax: number
+  readonly forgetAfterMs: number
+  readonly hostAwayMs: number
+}
+
+export class Host {
+  readonly name: string
+  /** How wrong the wall clock is. */
+  clockOffset = 0
+  troubles = 0
+  copies: Copies | undefined
+  carrier: Carrier | undefined
+  readonly disk = new Map<HomedKey, StoredObject>()
+  file: string | undefined
+  readonly logged: string[] = []
+  private readonly options: HostOptions
+  private stampFloor = 0
+
+  constructor(options: HostOptions) {
+    this.options = options
+    this.name = options.name
+  }
+
+  get isUp(): boolean {
+    return this.copies !== undefined
+  }
+
+  private readonly wall = () => epoch + this.options.time.now + this.clockOffset
+
+  /** Rejects as `Carrier.start` does. */
+  async begin(join = false): Promise<void> {
+    const { time, random, seen, syncMsMax, connect, name, forgetAfterMs, hostAwayMs } = this.options
+    const { wall, disk, stampFloor } = this
+    const troubles = () => this.troubles
+    const copies = new Copies({ time, random, wall, disk, stampFloor, syncMsMax, troubles, seen })
+    const carrier = makeCarrier({
+      home: whileAlive(copies, connect()),
+      local: copies,
+      host: name,
+      record: this.file === undefined ? undefined : parseHostText(this.file),
+      keep: (record) => {
+        if (random() < this.troubles) throw new Error('the disk is full')
+        this.file = hostText(record)
+      },
+      clock: {
+        now: () => time.now,
+        wall,
+        after: (ms, run) => time.after(ms, () => copies.isOver || run()),
+      },
+      random,
+      log: (_level, text) => this.logged.push(text),
+      ...{ travelMsMax, forgetAfterMs, hostAwayMs, join },
+    })
+    this.copies = copies
+    this.carrier = carrier
+    await carrier.start()
+  }
+
+  /** The process dies: what was not synced is gone. */
+  die(): void {
+    if (this.copies === undefined) return
+    this.copies.isOver = true
+    this.stampFloor = Math.max(this.stampFloor, this.copies.stampFloor)
+    this.copies = undefined
+    this.carrier = undefined
+  }
+
+  async close(): Promise<void> {
+    const { carrier, copies } = this
+    await carrier?.close(5_000)
+    if (this.copies !== copies) return
+    copies?.syncNow()
+    this.die()
+  }
+}
+
+/** After the host's death no answer reaches its carrier, and no call leaves it. */
+function whileAlive(life: { readonly isOver: boolean }, home: Home): Home {
+  return new Proxy(home, {
+    get(target, name) {
+      const value: unknown = Reflect.get(target, name, target)
+      if (typeof value !== 'function') return value
+      return (...all: unknown[]) =>
+        new Promise((resolve, reject) => {
+          if (life.isOver) return
+          const answer = value.apply(target, all) as Promise<unknown>
+          answer.then(
+            (result) => life.isOver || resolve(result),
+            (error) => life.isOver || reject(error),
+          )
+        })
+    },
+  })
+}

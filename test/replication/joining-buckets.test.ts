@@ -1,0 +1,105 @@
+// A bucket gets its home: the home gets all its keys, and the host hears again what it has passed over before. For that it compares itself with
+// the home.
+
+import { expect, it } from 'vitest'
+import { RingspunError } from '../../src/base/errors.js'
+import { clockStamp } from '../../src/core/versions/stamp.js'
+import type { Forgetting } from '../../src/replication/forgetting.js'
+import { clockOf, made } from '../core/versions/arbitrary.js'
+import type { Copies } from './copies.js'
+import { epoch, type Host } from './host.js'
+import { at, hour, put, Scene } from './scene.js'
+
+const noHome = new RingspunError('option-invalid', 'the bucket has no home on this host')
+
+/** The bucket `stock` has no home on this host until `join` is called. */
+function withoutHome(host: Host): { join(): void } {
+  const copies = host.copies as Copies
+  const { merge } = copies
+  copies.merge = (key, object) =>
+    key.startsWith('stock') ? Promise.reject(noHome) : merge.call(copies, key, object)
+  return {
+    join() {
+      copies.merge = merge
+      host.carrier?.bucketJoined()
+    },
+  }
+}
+
+it('while other hosts write', async () => {
+  const scene = new Scene()
+  const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
+  const bucket = withoutHome(two)
+  put(one, 'stock\0lamp', '5')
+  await scene.time.pass(3_000)
+  bucket.join()
+  for (let count = 0; count < 100; count++) {
+    put(one, `carts\0${count}`, 'milk')
+    await scene.time.pass(50)
+  }
+  await scene.time.pass(3_000)
+  expect(at(two, 'stock\0lamp')).toEqual(['5'])
+})
+
+it('while the host hears all for the first time', async () => {
+  const scene = new Scene()
+  const [one] = (await scene.begin('one')) as [Host]
+  put(one, 'stock\0lamp', '5')
+  await scene.time.pass(1_000)
+  for (let count = 0; count < 1_000; count++) put(one, `carts\0${count}`, 'milk')
+  await scene.time.pass(10_000)
+  const two = scene.add('two')
+  const begun = two.begin()
+  const bucket = withoutHome(two)
+  await scene.wait(begun)
+  await scene.time.pass(200)
+  expect(at(two, 'carts\x00999')).toEqual([])
+  bucket.join()
+  await scene.time.pass(20_000)
+  expect([at(two, 'carts\x00999'), at(two, 'stock\0lamp')]).toEqual([['milk'], ['5']])
+})
+
+it('while the host begins anew, and keeps what it had', async () => {
+  const scene = new Scene({ hostAwayMs: hour })
+  const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
+  for (let count = 0; count < 1_000; count++) put(one, `carts\0${count}`, 'milk')
+  await scene.time.pass(60_000)
+  two.die()
+  const sibling = { ...made(7, 1), stamp: clockStamp(epoch), value: Buffer.from('5') }
+  two.disk.set('stock\0lamp', { clock: clockOf([7, 1]), siblings: [sibling] })
+  await scene.time.pass(hour)
+  await scene.wait(two.begin())
+  await scene.time.pass(200)
+  expect(two.logged.join()).toContain('downloading everything from the home again')
+  two.carrier?.bucketJoined()
+  await scene.time.pass(20_000)
+  expect([at(one, 'stock\0lamp'), at(two, 'stock\0lamp')]).toEqual([['5'], ['5']])
+})
+
+it('has all its keys there soon', async () => {
+  const scene = new Scene()
+  const [one] = (await scene.begin('one')) as [Host]
+  // Written without an event, as to a bucket that has no home yet.
+  const follower = one.copies?.follow(
+    () => {},
+    () => {},
+  )
+  for (let count = 0; count < 20; count++) put(one, `old\0${count}`, 'milk')
+  await scene.time.pass(200_000)
+  expect(scene.home.stored.entries).toHaveLength(0)
+  follower?.close()
+  one.carrier?.bucketJoined()
+  await scene.time.pass(10_000)
+  expect(scene.home.stored.entries).toHaveLength(20)
+})
+
+it('finds out anew whether the host can keep all deleted keys in mind', async () => {
+  const scene = new Scene()
+  const [one] = (await scene.begin('one')) as [Host]
+  const { forgetting } = (one.carrier as unknown as { parts: { forgetting: Forgetting } }).parts
+  for (let count = 0; count <= 131_072; count++) forgetting.heard(`${count}`, 1, epoch)
+  expect(forgetting.isOverfull).toBe(true)
+  one.carrier?.bucketJoined()
+  await scene.time.pass(3_000)
+  expect(forgetting.isOverfull).toBe(false)
+})

@@ -1,0 +1,42 @@
+// The answer to a put that comes after the watch has told a later entry of the key.
+
+import { expect, it } from 'vitest'
+import type { Stored } from '../../src/lab/sim/home/simulated-home.js'
+import { homeKeyOf } from '../../src/replication/entry.js'
+import type { Home, HomeKey, Revision } from '../../src/replication/home.js'
+import { put, Scene } from './scene.js'
+
+const key = 'names\0ann'
+
+it('does not hide that the later entry lacks the write', async () => {
+  const scene = new Scene()
+  const { stored } = scene.home
+  let isTwice = false
+  /** As a home that accepts a second put for one revision, by another host. The first one is never told: it is replaced at once. */
+  const twice = async (name: HomeKey, bytes: Uint8Array): Promise<Revision> => {
+    isTwice = false
+    const last = stored.lastOf(`key ${name}`) as Stored
+    const revision = stored.store(`key ${name}`, bytes, scene.home.clock.wall())
+    stored.store(`key ${name}`, last.bytes, scene.home.clock.wall())
+    await new Promise<void>((resolve) => scene.time.after(3_000, resolve))
+    return revision
+  }
+  const connect = (): Home => {
+    const home = scene.home.connect('one')
+    const putTo = home.put.bind(home)
+    home.put = (name, bytes, expected) => (isTwice ? twice(name, bytes) : putTo(name, bytes, expected))
+    return home
+  }
+  const one = scene.add('one', connect)
+  await scene.wait(one.begin())
+  await scene.time.pass(3_000)
+  put(one, key, 'milk', 'last-write-wins')
+  await scene.time.pass(1_000)
+  expect(stored.lastOf(`key ${homeKeyOf(key)}`)).toBeDefined()
+  isTwice = true
+  put(one, key, 'bread', 'last-write-wins')
+  await scene.time.pass(2_000)
+  expect([isTwice, scene.inHome(key)]).toEqual([false, ['milk']])
+  await scene.time.pass(10_000)
+  expect(scene.inHome(key)).toEqual(['bread'])
+})

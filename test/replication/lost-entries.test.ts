@@ -1,0 +1,74 @@
+// Hosts bring back what their home has lost, as after a set-back, a failover or damage.
+
+import { describe, expect, it } from 'vitest'
+import { SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
+import type { Host } from './host.js'
+import { at, put, Scene } from './scene.js'
+
+const key = 'carts\0ann'
+const statusOf = (host: Host | undefined) => host?.carrier?.status()
+
+describe('a home that loses what it had', () => {
+  it('gets all of it back from its hosts', async () => {
+    const scene = new Scene()
+    const [one, two] = await scene.begin('one', 'two')
+    for (let count = 0; count < 50; count++) put((count % 2 ? one : two) as Host, `carts\0${count}`, 'milk')
+    await scene.time.pass(60_000)
+    scene.home.setBack(0, 8_000)
+    await scene.time.pass(40_000)
+    expect(scene.home.stored.entries).toHaveLength(50)
+    expect(scene.home.stored.text).toBeDefined()
+    expect(statusOf(one)).toMatchObject({ connected: true, owedKeys: 0 })
+  })
+
+  it('gets back its last entry, also if others have its number before the next beat', async () => {
+    const scene = new Scene()
+    const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
+    put(one, key, 'milk')
+    await scene.time.pass(100)
+    const { revision } = scene.home.stored
+    expect(scene.inHome(key)).toEqual(['milk'])
+    scene.home.setBack(revision - 1, 10)
+    for (let count = 0; count < 50; count++) put(two, `carts\0${count}`, 'tea')
+    await scene.time.pass(200)
+    expect(scene.home.stored.revision).toBeGreaterThan(revision)
+    await scene.time.pass(10_000)
+    expect(scene.inHome(key)).toEqual(['milk'])
+  })
+
+  it('and is back later, gets what hosts have brought to another one meanwhile', async () => {
+    const scene = new Scene()
+    const other = new SimulatedHome({ clock: scene.home.clock, random: () => 0.5 })
+    let current = scene.home
+    const host = scene.add('one', () => current.connect('one'))
+    await scene.wait(host.begin())
+    for (let count = 0; count < 1_000; count++) {
+      put(host, 'carts\0bob', `${count}`, 'last-write-wins')
+      await scene.time.pass(100)
+    }
+    await scene.wait(host.close())
+    current = other
+    await scene.wait(host.begin())
+    put(host, key, 'milk')
+    await scene.time.pass(200_000)
+    expect(statusOf(host)).toMatchObject({ connected: true, owedKeys: 0 })
+    await scene.wait(host.close())
+    current = scene.home
+    await scene.wait(host.begin())
+    await scene.time.pass(20_000)
+    expect([at(host, key), scene.inHome(key)]).toEqual([['milk'], ['milk']])
+  })
+
+  it('gets back an entry that it has damaged, when the host compares', async () => {
+    const scene = new Scene()
+    const [one] = await scene.begin('one')
+    put(one as Host, key, 'milk')
+    await scene.time.pass(1_000)
+    const [entry] = scene.home.stored.entries
+    ;(entry as { bytes: Uint8Array }).bytes.fill(0)
+    expect(scene.inHome(key)).toBeUndefined()
+    one?.carrier?.bucketJoined()
+    await scene.time.pass(10_000)
+    expect(scene.inHome(key)).toEqual(['milk'])
+  })
+})

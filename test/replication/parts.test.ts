@@ -1,0 +1,443 @@
+// The parts of the carrier, each by itself: formats, owed keys, position, hosts, what is under way.
+
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { merge } from '../../src/core/versions/merge.js'
+import { conflictsOf, withPlace } from '../../src/core/versions/mode.js'
+import type { StoredObject } from '../../src/core/versions/object.js'
+import { encodeObject } from '../../src/core/versions/object-codec.js'
+import { clockStamp } from '../../src/core/versions/stamp.js'
+import { encodeEntry, homeKeyOf, Position, readEntry, versionsOf } from '../../src/replication/entry.js'
+import { Hosts, Proofs, parseBeat } from '../../src/replication/hosts.js'
+import { NamedKeys } from '../../src/replication/known-entries.js'
+import { type Debt, OwedKeys, owedKeysMax } from '../../src/replication/owed-keys.js'
+import { WallWindow } from '../../src/replication/progress.js'
+import {
+  type HostRecord,
+  homeText,
+  hostText,
+  parseHomeText,
+  parseHostText,
+} from '../../src/replication/record.js'
+import { withoutForgotten } from '../../src/replication/walks.js'
+import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
+import type { Copies } from './copies.js'
+import type { Host } from './host.js'
+import { put, Scene } from './scene.js'
+
+const codeOf = (run: () => unknown) => {
+  try {
+    run()
+    return 'no error'
+  } catch (error) {
+    return (error as { code?: string }).code
+  }
+}
+
+describe('an entry', () => {
+  const binary = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString('latin1'))
+
+  it('is the same on all hosts, whatever their seeds and places are', () => {
+    fc.assert(
+      fc.property(
+        anyObject,
+        binary,
+        fc.boolean(),
+        fc.integer({ min: 1, max: 16 }),
+        (object, name, volatile, copies) => {
+          const key = `carts\0${name}`
+          const here = withPlace(object, volatile, copies)
+          // As it comes from a store, sealed by a seed of this host.
+          encodeObject(here, 12345)
+          const bytes = encodeEntry(key, here)
+          expect(Buffer.compare(bytes, encodeEntry(key, withPlace(object, false, 3)))).toBe(0)
+          const entry = readEntry(bytes)
+          expect(entry?.key).toBe(key)
+          expect(entry?.object.encoded).toBeUndefined()
+          expect(versionsOf(entry?.object as StoredObject)).toBe(versionsOf(object))
+          expect(conflictsOf(entry?.object as StoredObject)).toBe(conflictsOf(object))
+        },
+      ),
+    )
+  })
+
+  it('is refused when a byte is damaged, cut off or added', () => {
+    const bytes = encodeEntry('carts\0ann', { clock: clockOf([1, 1]), siblings: [made(1, 1)] })
+    for (let at = 0; at < bytes.length; at++) {
+      const damaged = Uint8Array.from(bytes)
+      damaged[at] = (damaged[at] as number) ^ 16
+      expect(readEntry(damaged), `byte ${at}`).toBeUndefined()
+      expect(readEntry(bytes.subarray(0, at))).toBeUndefined()
+    }
+    expect(readEntry(Buffer.concat([bytes, Buffer.from([0])]))).toBeUndefined()
+  })
+
+  it('has a name of 22 characters that every engine takes', () => {
+    expect(homeKeyOf('carts\0ann')).toMatch(/^[\w-]{22}$/)
+    expect(homeKeyOf('carts\0ann')).not.toBe(homeKeyOf('carts\0anna'))
+  })
+
+  it('names values, and not clocks', () => {
+    const one: StoredObject = { clock: clockOf([1, 1]), siblings: [made(1, 1)] }
+    const other = { clock: clockOf([1, 1], [2, 5]), siblings: [made(1, 1)] }
+    expect(versionsOf(one)).toBe(versionsOf(other))
+    for (const change of [{ stamp: 99 }, { expires: 5 }, { deleted: true }, { value: Buffer.from('else') }])
+      expect(versionsOf({ ...one, siblings: [{ ...made(1, 1), ...change }] })).not.toBe(versionsOf(one))
+  })
+})
+
+describe('records', () => {
+  const record: HostRecord = {
+    ...{
+      set: 'a-set',
+      secret: [1, 2 ** 32 - 1],
+      position: 7,
+      through: 8,
+      beat: 9,
+      beatAt: 10.5,
+      savedAt: 11,
+    },
+    ...{ directory: 'here', comparedAt: 12, hosts: [{ host: 'web-1', position: 3, at: 4 }] },
+    proofs: [{ at: 13.5, through: 14 }],
+  }
+
+  it('come back as they were', () => {
+    expect(parseHostText(hostText(record))).toEqual(record)
+    expect(parseHostText(hostText({ ...record, renewSince: 5 }))).toEqual({ ...record, renewSince: 5 })
+    expect(parseHomeText(homeText(record))).toEqual({ set: record.set, secret: record.secret })
+  })
+
+  it('are refused when a digit is wrong', () => {
+    const text = hostText(record)
+    for (let at = 0; at < text.length; at++) {
+      if (!/\d/.test(text[at] as string)) continue
+      const damaged = `${text.slice(0, at)}${(Number(text[at]) + 1) % 10}${text.slice(at + 1)}`
+      expect(
+        codeOf(() => parseHostText(damaged)),
+        damaged,
+      ).toBe('data-dir-invalid')
+    }
+  })
+
+  it.each([
+    '',
+    'null',
+    '{}',
+    '[1]',
+    '{"format":1}',
+    '{"format":2,"parts":1}',
+    '{"format":1,"parts":1,"set":"","secret":[1,2]}',
+  ])('are refused as %s', (text) => {
+    expect(codeOf(() => parseHomeText(text))).toBe('home-invalid')
+    expect(codeOf(() => parseHostText(text))).toBe('data-dir-invalid')
+  })
+
+  it('say when a later version is needed', () => {
+    expect(() => parseHomeText('{"format":2,"parts":1}')).toThrow('use a later version')
+    expect(() => parseHostText('{"format":2}')).toThrow('a later version of ringspun')
+  })
+})
+
+describe('owed keys', () => {
+  const begin = () => {
+    const full: number[] = []
+    const owed = new OwedKeys(
+      () => {},
+      (stamp) => full.push(stamp),
+    )
+    return { owed, full }
+  }
+
+  it('come when they are due, the earliest first, and one at a time', () => {
+    const { owed } = begin()
+    owed.owe('b', 0, { stamp: 5, due: 20 })
+    owed.owe('a', 0, { stamp: 6, due: 10 })
+    expect(owed.take(5)).toBeUndefined()
+    const first = owed.take(30) as Debt
+    expect(first.key).toBe('a')
+    owed.owe('a', 1, { stamp: 9, due: 0 })
+    const second = owed.take(30) as Debt
+    expect(second.key).toBe('b')
+    expect(owed.take(30)).toBeUndefined()
+    owed.paid(first, 0)
+    expect(owed.take(30)?.key).toBe('a')
+    owed.paid(second, 0)
+    expect(owed.size).toBe(1)
+  })
+
+  it('keep the least stamp until it is paid', () => {
+    const { owed } = begin()
+    owed.owe('a', 0, { stamp: 5, due: 0 })
+    const debt = owed.take(0) as Debt
+    owed.owe('a', 50_000, { stamp: 3, due: 0 })
+    expect(owed.leastStamp).toBe(3)
+    owed.failed(debt, 10)
+    expect(owed.leastStamp).toBe(3)
+    expect(owed.take(5)).toBeUndefined()
+    const again = owed.take(10) as Debt
+    owed.owe('a', 90_000, { stamp: 8, due: 0 })
+    owed.paid(again, 0)
+    expect(owed.leastStamp).toBe(8)
+    expect(owed.since).toBe(90_000)
+    owed.paid(owed.take(10) as Debt, 0)
+    expect([owed.leastStamp, owed.size, owed.since]).toEqual([Number.POSITIVE_INFINITY, 0, undefined])
+  })
+
+  it('tell a waiter when all is carried that was held at its call', () => {
+    const { owed } = begin()
+    const told: string[] = []
+    const waiter = (name: string) => ({
+      resolve: () => told.push(name),
+      reject: () => told.push(`no ${name}`),
+    })
+    owed.owe('a', 0, { stamp: 1, due: 100 })
+    owed.owe('a', 0, { stamp: 1, due: 0, waiter: waiter('first') })
+    const debt = owed.take(0) as Debt
+    owed.owe('a', 0, { stamp: 1, due: 0, waiter: waiter('second') })
+    owed.paid(debt, 1_000)
+    expect(told).toEqual(['first'])
+    // A waiting user is not made to wait for further writes.
+    owed.failed(owed.take(0) as Debt, 7)
+    owed.abandon(new Error('closed'))
+    expect(told).toEqual(['first', 'no second'])
+  })
+
+  it('have a limit, beyond which only the stamp is noted', () => {
+    const { owed, full } = begin()
+    for (let at = 0; at < owedKeysMax; at++) owed.owe(`key ${at}`, 0, { stamp: at, due: 0 })
+    owed.owe('one more', 0, { stamp: 77, due: 0 })
+    owed.owe('key 1', 0, { stamp: 1, due: 0 })
+    expect([owed.size, full]).toEqual([owedKeysMax, [77]])
+  })
+})
+
+describe('the position', () => {
+  it('follows what is merged without a gap, some seconds later', () => {
+    const position = new Position(5)
+    const merged = [6, 9, 12].map((revision) => position.begin(revision))
+    merged[2]?.()
+    merged[0]?.()
+    position.settle(0)
+    position.settle(9_999)
+    expect(position.settled).toBe(5)
+    merged[1]?.()
+    position.settle(10_000)
+    expect(position.settled).toBe(6)
+    position.settle(19_999)
+    expect(position.settled).toBe(6)
+    position.settle(20_000)
+    expect(position.settled).toBe(12)
+  })
+
+  it('does not go back when earlier entries are told again', () => {
+    const position = new Position(5)
+    position.begin(3)()
+    position.settle(0)
+    position.settle(10_000)
+    expect(position.settled).toBe(5)
+  })
+})
+
+describe('stamps of writes that are under way', () => {
+  it('are bounded by the least clock of that time, in both directions', () => {
+    const walls = new WallWindow(3_000, 1_000, 50_000)
+    const millis = () => walls.least / 2048
+    for (const wall of [51_000, 52_000, 9_000_000]) walls.note(wall)
+    expect(millis()).toBe(50_000)
+    for (const wall of [9_001_000, 9_002_000, 9_003_000, 9_004_000]) walls.note(wall)
+    expect(millis()).toBe(9_000_000)
+    walls.note(60_000)
+    expect(millis()).toBe(60_000)
+  })
+})
+
+describe('tombstones', () => {
+  const forgetAfterMs = 1_000
+
+  it('stay until the home has had them for that long, whatever else it told', () => {
+    const beats = fc.array(fc.record({ ms: fc.integer({ min: 1, max: 400 }), behindMs: fc.nat(5_000) }))
+    fc.assert(
+      fc.property(beats, (all) => {
+        let proofs = new Proofs(forgetAfterMs, [])
+        let at = 10_000
+        const told = all.map(({ ms, behindMs }) => {
+          at += ms
+          const through = clockStamp(at - behindMs)
+          proofs.add(at, through)
+          return { at, through }
+        })
+        const isOver = (each: number) => (told[each + 1]?.at ?? at) <= at - forgetAfterMs
+        const needed = told.filter((_, each) => !isOver(each)).map(({ through }) => through)
+        expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockStamp(at - forgetAfterMs), ...needed))
+        // The next life of the host keeps as many.
+        proofs = new Proofs(forgetAfterMs, proofs.list)
+        proofs.add(at, clockStamp(at))
+        expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockStamp(at - forgetAfterMs), ...needed))
+      }),
+    )
+  })
+
+  it('go soon after that, also when a clock was a year ahead', () => {
+    const proofs = new Proofs(forgetAfterMs, [])
+    proofs.add(365 * 86_400_000, 0)
+    for (let at = 10_000; at <= 11_200; at += 50) proofs.add(at, clockStamp(at))
+    expect(proofs.keepFrom).toBe(clockStamp(10_150))
+    expect(proofs.list.length).toBeLessThan(11)
+  })
+})
+
+describe('hosts', () => {
+  it('let go only what all have heard, without those that are away too long', () => {
+    const hosts = new Hosts([{ host: 'old', position: 3, at: 100 }])
+    hosts.told('one', 50, 60, 1_000)
+    hosts.told('two', 40, 61, 1_000)
+    expect(hosts.heardByAll(1_000, 10_000)).toBe(3)
+    expect(hosts.heardByAll(10_200, 10_000)).toBe(40)
+    expect(hosts.list(10_200, 10_000).map(({ host }) => host)).toEqual(['one', 'two'])
+    expect(new Hosts([]).heardByAll(0, 1)).toBe(0)
+  })
+
+  it('have heard nothing for certain after the home was set back', () => {
+    const hosts = new Hosts([])
+    hosts.told('one', 50, 60, 1_000)
+    hosts.doubt()
+    expect(hosts.heardByAll(1_000, 10_000)).toBe(0)
+    // This one has not noticed yet.
+    hosts.told('one', 50, 20, 1_000)
+    expect(hosts.heardByAll(1_000, 10_000)).toBe(0)
+    hosts.told('one', 21, 22, 1_000)
+    expect(hosts.heardByAll(1_000, 10_000)).toBe(21)
+  })
+
+  it('share tasks: each has exactly one host', () => {
+    const hosts = new Hosts([])
+    const names = ['one', 'two', 'three']
+    for (const name of names) hosts.told(name, 1, 2, 1_000)
+    const counts = names.map(() => 0)
+    for (let at = 0; at < 300; at++) {
+      const key = homeKeyOf(`b\0${at}`)
+      const tasked = names.map((name) => hosts.isTaskOf(name, key, 1_000))
+      expect(tasked.filter(Boolean)).toHaveLength(1)
+      counts[tasked.indexOf(true)]++
+    }
+    expect(Math.min(...counts)).toBeGreaterThan(50)
+  })
+
+  it.each(['', '[]', 'null', '{"directory":1}'])('a beat that reads %s says nothing', (text) => {
+    expect(parseBeat(text)).toBeUndefined()
+  })
+})
+
+it('named keys are found again, and no others', () => {
+  const named = new NamedKeys()
+  const keys = Array.from({ length: 20_000 }, (_, at) => homeKeyOf(`b\0${at}`))
+  for (const key of keys.slice(0, 10_000)) named.add(key)
+  for (const key of keys.slice(0, 100)) named.add(key)
+  expect(keys.filter((key) => named.has(key))).toEqual(keys.slice(0, 10_000))
+})
+
+describe('a host that begins anew', () => {
+  const dot = () => ({ actor: 900, counter: 1 })
+  const objectOf = (...siblings: ReturnType<typeof made>[]): StoredObject => ({
+    clock: clockOf(...siblings.map((each) => [each.dot.actor, each.dot.counter] as const)),
+    siblings,
+  })
+  const [old, fresh, there] = [
+    made(1, 1, { stamp: 10 }),
+    made(2, 1, { stamp: 30 }),
+    made(3, 1, { stamp: 15 }),
+  ]
+  const since = 20
+
+  it.each([
+    ['what it may owe stays', objectOf(fresh), undefined, 'fresh'],
+    ['what the home has stays', objectOf(there), objectOf(there), 'there'],
+    ['an old value goes that the home does not have', objectOf(old), undefined, ''],
+    ['beside one that it may owe', objectOf(old, fresh), undefined, 'fresh'],
+    ['beside one that the home has', objectOf(old, there), objectOf(there), 'there'],
+    ['what is newer than the home stays', objectOf(old), objectOf(there), 'old'],
+  ])('%s', (_name, held, came, expected) => {
+    const rest = withoutForgotten(held, came, since, dot)
+    const result = rest === undefined ? held : merge(held, rest, conflictsOf(rest, held))
+    const names = new Map([
+      [1, 'old'],
+      [2, 'fresh'],
+      [3, 'there'],
+    ])
+    const left = result.siblings.filter(({ deleted }) => !deleted).map((each) => names.get(each.dot.actor))
+    expect(left.join(' ')).toBe(expected)
+  })
+
+  it('deletes with a stamp that loses against each later write', () => {
+    const rest = withoutForgotten(objectOf(old), undefined, since, dot)
+    expect(rest?.siblings).toMatchObject([{ deleted: true, stamp: 11, dot: dot() }])
+    expect(withoutForgotten(rest as StoredObject, undefined, since, dot)).toBeUndefined()
+  })
+})
+
+describe('what is under way', () => {
+  it('does not end a watch that has much to tell before the next beat', async () => {
+    const scene = new Scene()
+    const one = await scene.beginWith('one', (home) => {
+      const watch = home.watch.bind(home)
+      home.watch = (after, tell) =>
+        watch(after, async (news) => {
+          await tell(news)
+          if (news.type === 'entry') await new Promise<void>((resolve) => scene.time.after(20, resolve))
+        })
+    })
+    const watches = scene.calls.get('watch')
+    for (let count = 0; count < 500; count++) put(one, `carts\0${count}`, 'milk')
+    await scene.time.pass(9_000)
+    expect(one.carrier?.status().behindMs).toBeGreaterThan(6_000)
+    await scene.time.pass(6_000)
+    expect(one.carrier?.status()).toMatchObject({ behindMs: 0, lastError: undefined })
+    expect(scene.calls.get('watch')).toBe(watches)
+  })
+
+  it('holds back the watch, also when it has just told a beat', async () => {
+    const scene = new Scene()
+    const isHeld: boolean[] = []
+    const two = await scene.beginWith('two', (home) => {
+      const watch = home.watch.bind(home)
+      home.watch = (after, tell) =>
+        watch(after, (news) => {
+          const room = tell(news)
+          if (news.type === 'beat') isHeld.push(room !== undefined)
+        })
+    })
+    expect(isHeld.at(-1)).toBe(false)
+    ;(two.copies as Copies).merge = () => new Promise(() => {})
+    const [one] = (await scene.begin('one')) as [Host]
+    for (let count = 0; count < 300; count++) put(one, `carts\0${count}`, 'milk')
+    await scene.time.pass(3_000)
+    expect(isHeld.at(-1)).toBe(true)
+  })
+
+  it('has few bytes on the way to the home, and from it', async () => {
+    const scene = new Scene()
+    const most = { sent: 0, merged: 0 }
+    const counted = async <A>(kind: keyof typeof most, open: Set<object>, work: Promise<A>): Promise<A> => {
+      open.add(work)
+      most[kind] = Math.max(most[kind], open.size)
+      return work.finally(() => open.delete(work))
+    }
+    const [sent, merged] = [new Set<object>(), new Set<object>()]
+    const one = await scene.beginWith('one', (home) => {
+      const putTo = home.put.bind(home)
+      home.put = (...all) => counted('sent', sent, putTo(...all))
+    })
+    const [two] = (await scene.begin('two')) as [Host]
+    const copies = two.copies as Copies
+    const merge = copies.merge.bind(copies)
+    copies.merge = (...all) => counted('merged', merged, merge(...all))
+    const value = 'x'.repeat(500_000)
+    for (let count = 0; count < 40; count++) put(one, `carts\0${count}`, value)
+    await scene.time.pass(5_000)
+    expect(scene.home.stored.entries).toHaveLength(40)
+    expect(two.copies?.memory.size).toBe(40)
+    // Of some the watch has told the entry, and the answer is still on its way.
+    expect(most.sent).toBeLessThanOrEqual(8)
+    expect(most.merged).toBeLessThanOrEqual(9)
+  })
+})

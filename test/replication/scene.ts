@@ -1,0 +1,123 @@
+// Hosts with one home, in virtual time, for tests that tell a single scene.
+
+import { seededRandom } from '../../src/base/random.js'
+import type { Conflicts, StoredObject } from '../../src/core/versions/object.js'
+import { SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
+import { readEntry } from '../../src/replication/entry.js'
+import type { Home, HomedKey } from '../../src/replication/home.js'
+import { epoch, Host } from './host.js'
+import { VirtualTime } from './virtual-time.js'
+
+export const hour = 3_600_000
+export const day = 24 * hour
+
+export interface SceneOptions {
+  readonly forgetAfterMs?: number
+  readonly hostAwayMs?: number
+  readonly entryBytesMax?: number
+}
+
+export class Scene {
+  readonly time = new VirtualTime()
+  readonly home: SimulatedHome
+  /** Calls of the home, by name. */
+  readonly calls = new Map<string, number>()
+  private readonly options: SceneOptions
+  private lastSeed = 0
+
+  constructor(options: SceneOptions = {}) {
+    const { time } = this
+    const clock = {
+      now: () => time.now,
+      wall: () => epoch + time.now,
+      after: (ms: number, run: () => void) => time.after(ms, run),
+    }
+    this.options = options
+    this.home = new SimulatedHome({ clock, random: seededRandom(1), ...options })
+  }
+
+  /** Not begun yet. `connect`: to another home than that of the scene. */
+  add(name: string, connect = () => this.home.connect(name)): Host {
+    const { forgetAfterMs = 7 * day, hostAwayMs = 30 * day } = this.options
+    const random = seededRandom(2, ++this.lastSeed)
+    const counted = () => countCalls(connect(), this.calls)
+    return new Host({
+      name,
+      time: this.time,
+      random,
+      connect: counted,
+      syncMsMax: 200,
+      seen: () => {},
+      forgetAfterMs,
+      hostAwayMs,
+    })
+  }
+
+  /** Resolves as the work does, while time passes. */
+  async wait<T>(work: Promise<T>, msMax = 60_000): Promise<T> {
+    let isOver = false
+    const end = () => {
+      isOver = true
+    }
+    work.then(end, end)
+    for (let ms = 0; ms < msMax && !isOver; ms += 50) await this.time.pass(50)
+    if (!isOver) throw new Error(`not done after ${msMax} ms`)
+    return work
+  }
+
+  async begin(...names: string[]): Promise<Host[]> {
+    const hosts = names.map((name) => this.add(name))
+    for (const host of hosts) await this.wait(host.begin())
+    await this.time.pass(3_000)
+    return hosts
+  }
+
+  /** `change`: what is special about the home for this host. */
+  async beginWith(name: string, change: (home: Home) => void): Promise<Host> {
+    const host = this.add(name, () => {
+      const home = this.home.connect(name)
+      change(home)
+      return home
+    })
+    await this.wait(host.begin())
+    await this.time.pass(3_000)
+    return host
+  }
+
+  /** Live values of the key in the home. */
+  inHome(key: HomedKey): string[] | undefined {
+    for (const { bytes } of this.home.stored.entries) {
+      const entry = readEntry(bytes)
+      if (entry?.key === key) return valuesOf(entry.object)
+    }
+    return undefined
+  }
+}
+
+export function valuesOf(object: StoredObject | undefined): string[] {
+  const live = (object?.siblings ?? []).filter(({ deleted }) => !deleted)
+  return live.map(({ value }) => Buffer.from(value).toString()).sort()
+}
+
+export const at = (host: Host, key: HomedKey) => valuesOf(host.copies?.memory.get(key))
+
+/** `value`: undefined deletes. */
+export function put(
+  host: Host,
+  key: HomedKey,
+  value: string | undefined,
+  conflicts: Conflicts = 'siblings',
+): void {
+  host.copies?.put(key, value, false, conflicts)
+}
+
+function countCalls(home: Home, calls: Map<string, number>): Home {
+  return new Proxy(home, {
+    get(target, name) {
+      const value: unknown = Reflect.get(target, name, target)
+      if (typeof value !== 'function') return value
+      calls.set(String(name), (calls.get(String(name)) ?? 0) + 1)
+      return value.bind(target)
+    },
+  })
+}

@@ -1,0 +1,106 @@
+// The simulated home passes the contract while it behaves, and does each bad thing that it is told to do.
+
+import { describe, expect, it } from 'vitest'
+import { seededRandom } from '../../src/base/random.js'
+import { noHomeFaults, SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
+import { describeHome } from './contract.js'
+import { VirtualTime } from './virtual-time.js'
+
+describeHome('the simulated home', () => {
+  const home = new SimulatedHome({
+    clock: {
+      now: () => performance.now(),
+      wall: () => Date.now(),
+      after: (ms, run) => {
+        const timer = setTimeout(run, ms)
+        return { cancel: () => clearTimeout(timer) }
+      },
+    },
+    random: seededRandom(1),
+  })
+  return { connect: (host) => home.connect(host), end: () => {} }
+})
+
+describe('the simulated home misbehaves', () => {
+  function begin(faults: Partial<typeof noHomeFaults> = {}) {
+    const time = new VirtualTime()
+    const clock = {
+      now: () => time.now,
+      wall: () => 1_000_000 + time.now,
+      after: (ms: number, run: () => void) => time.after(ms, run),
+    }
+    const home = new SimulatedHome({ clock, random: seededRandom(2), faults: { ...noHomeFaults, ...faults } })
+    const connection = home.connect('one')
+    /** The answer, an error, or undefined if there is none within ten seconds. */
+    const ask = async <T>(call: Promise<T>): Promise<T | Error | undefined> => {
+      let answer: T | Error | undefined
+      call.then(
+        (value) => {
+          answer = value
+        },
+        (error: Error) => {
+          answer = error
+        },
+      )
+      await time.pass(10_000)
+      return answer
+    }
+    return { home, connection, ask, time }
+  }
+  const bytes = (text: string) => Buffer.from(text)
+
+  it('accepts two puts for one revision', async () => {
+    const { home } = begin({ twice: 1 })
+    home.replace('key a', bytes('1'), 0)
+    expect(home.replace('key a', bytes('2'), 1)).toBe(2)
+    expect(home.replace('key a', bytes('3'), 1)).toBe(3)
+  })
+
+  it('names an earlier entry', async () => {
+    const late = begin({ late: 1 })
+    late.home.replace('key a', bytes('1'), 0)
+    late.home.replace('key a', bytes('2'), 1)
+    expect(await late.ask(late.connection.get('a'))).toMatchObject({ revision: 1 })
+    expect(await late.ask(late.connection.get('a'))).toMatchObject({ revision: 2 })
+  })
+
+  it('loses an answer after it has stored, refuses, and fails', async () => {
+    const lost = begin({ lost: 1 })
+    expect(await lost.ask(lost.connection.put('a', bytes('1'), 0))).toBeUndefined()
+    expect(lost.home.stored.lastOf('key a')?.revision).toBe(1)
+    const refused = begin({ refused: 1 })
+    expect(await refused.ask(refused.connection.put('a', bytes('1'), 0))).toBe('changed')
+    const failed = begin({ failed: 1 })
+    await failed.ask(failed.connection.put('a', bytes('1'), 0))
+    expect(failed.home.stored.revision).toBe(0)
+  })
+
+  it('is set back, and gives its numbers again', async () => {
+    const { home, connection, ask } = begin()
+    home.stored.join('text')
+    home.replace('key a', bytes('1'), 0)
+    home.replace('key a', bytes('2'), 2)
+    home.replace('key b', bytes('1'), 0)
+    home.setBack(2, 5_000)
+    const away = await ask(connection.get('b'))
+    expect(away === undefined || away instanceof Error).toBe(true)
+    expect(await ask(connection.get('a'))).toMatchObject({ revision: 2 })
+    expect(await ask(connection.get('b'))).toBeUndefined()
+    expect(home.replace('key b', bytes('2'), 0)).toBe(3)
+    home.setBack(0, 0)
+    expect(await ask(connection.join('new text'))).toBe('new text')
+  })
+
+  it('falls silent, and its watches alone', async () => {
+    const { home, connection, ask, time } = begin()
+    const told: string[] = []
+    await ask(connection.watch(0, (news) => void told.push(news.type)))
+    home.silence(5_000, true)
+    const put = connection.put('a', bytes('1'), 0)
+    await time.pass(1_000)
+    expect(await Promise.race([put, 'nothing'])).toBe(1)
+    expect(told).toEqual([])
+    await time.pass(5_000)
+    expect(told).toEqual(['entry'])
+  })
+})

@@ -1,0 +1,47 @@
+// The carrier looks by their stamps for writes that it has not been told of.
+
+import { expect, it } from 'vitest'
+import type { Carrier } from '../../src/replication/carrier.js'
+import type { Progress } from '../../src/replication/progress.js'
+import type { Copies } from './copies.js'
+import type { Host } from './host.js'
+import { put, Scene } from './scene.js'
+
+it('finds what was written before all nodes told of writes, however long that took', async () => {
+  const scene = new Scene()
+  const [one] = (await scene.begin('one')) as [Host]
+  const copies = one.copies as Copies
+  const { progress } = (one.carrier as Carrier)['parts'] as { progress: Progress }
+  let tell = () => {}
+  const told = new Promise<void>((resolve) => {
+    tell = resolve
+  })
+  copies.missed(told)
+  copies.isSilent = true
+  const { stamp } = copies.put('carts\0ann', 'milk', false, 'siblings')
+  await scene.time.pass(300_000)
+  expect(scene.inHome('carts\0ann')).toBe(undefined)
+  expect(progress.through).toBeLessThanOrEqual(stamp)
+  copies.isSilent = false
+  tell()
+  await scene.time.pass(3_000)
+  expect(scene.inHome('carts\0ann')).toEqual(['milk'])
+  await scene.time.pass(10_000)
+  expect(progress.through).toBeGreaterThan(stamp)
+})
+
+it('does not ask the home for old keys when another bucket gets a home', async () => {
+  const scene = new Scene()
+  const [one] = (await scene.begin('one')) as [Host]
+  for (let count = 0; count < 500; count++) put(one, `carts\0${count}`, 'milk')
+  await scene.time.pass(30_000)
+  await scene.wait(one.close())
+  await scene.wait(one.begin())
+  await scene.time.pass(30_000)
+  scene.calls.clear()
+  one.carrier?.bucketJoined()
+  one.copies?.missed()
+  await scene.time.pass(10_000)
+  expect(scene.calls.get('watch')).toBe(2)
+  expect(scene.calls.get('get') ?? 0).toBe(0)
+})

@@ -1,0 +1,114 @@
+// The tables of a cluster and the copies of a client without its memory: after each message of news they say the same.
+
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { createRing } from '../../../src/core/ring/ring.js'
+import { ClientRelay } from '../../../src/runtime/relay/client-relay.js'
+import { TableWatch } from '../../../src/runtime/relay/table-watch.js'
+import { CacheOptionsTable } from '../../../src/runtime/shared/cache-options.js'
+import { Generations } from '../../../src/runtime/shared/generations.js'
+import { Invalidations, keySlot, tagSlot, wholeSlot } from '../../../src/runtime/shared/invalidations.js'
+import { StatusTable } from '../../../src/runtime/shared/status-table.js'
+import { Leases } from '../../../src/runtime/threads/leases.js'
+import { createSharedState } from '../../../src/runtime/threads/shared-state.js'
+import { runs } from '../../support/runs.js'
+
+const ring = createRing({ epoch: 1, partitions: 4, copies: 2, nodes: [1, 2], hash: 'halfsip', seed: [1, 2] })
+const client = 70
+const names = ['a', 'b', 'c', 'd']
+const slots = names.flatMap((name) => [wholeSlot(name), tagSlot(name), keySlot(name)])
+
+function startTables() {
+  const shared = createSharedState(ring, 4 * 1024 * 1024)
+  const status = new StatusTable(shared.status, shared.counters)
+  const leases = new Leases(shared.leases, client, 1, () => true)
+  const watch = new TableWatch(shared, status, client, leases)
+  const news = watch.take() ?? {}
+  const start = structuredClone({ nodes: [], news, counters: watch.takeCounters(), process: '1f' })
+  const relay = new ClientRelay({ start, thread: client, partitions: ring.partitions, post: () => {} })
+  const tables = {
+    generations: new Generations(shared.generations),
+    invalidations: new Invalidations(shared.invalidations),
+    options: new CacheOptionsTable(shared.cacheOptions),
+    status,
+    leases,
+  }
+  return { shared, watch, relay, tables }
+}
+
+type Tables = ReturnType<typeof startTables>['tables']
+
+const change = fc.record({
+  kind: fc.constantFrom('raise', 'gone', 'key', 'clear', 'option', 'life', 'fence', 'news'),
+  name: fc.constantFrom(...names),
+  number: fc.integer({ min: 1, max: 3 }),
+})
+
+function apply({ generations, invalidations, options, status }: Tables, { kind, name, number }: Step): void {
+  if (kind === 'raise') invalidations.raise([wholeSlot(name), tagSlot(name)], 'stale', number)
+  else if (kind === 'gone') invalidations.raise([tagSlot(name)], 'gone', number)
+  else if (kind === 'key') invalidations.raiseKey(keySlot(name), number)
+  else if (kind === 'clear') generations.set(name, generations.of(name) + 1)
+  else if (kind === 'option') options.set(options.rowOf(name), 'ttl', number)
+  else if (kind === 'life') status.startLife(number)
+  else if (kind === 'fence') status.fence(number, status.generation(number))
+}
+
+interface Step {
+  readonly kind: string
+  readonly name: string
+  readonly number: number
+}
+
+const seenIn = ({ generations, invalidations, options, status }: Omit<Tables, 'leases'>) => ({
+  last: invalidations.last,
+  hasKeys: invalidations.hasKeys,
+  rows: slots.map((slot) => invalidations.row(slot).toString('hex')),
+  generations: names.map((name) => generations.of(name)),
+  options: names.map((name) => options.get(options.rowOf(name), 'ttl')),
+  lives: [1, 2, 3].map((node) => [
+    status.generation(node),
+    status.isAlive(node, status.generation(node)),
+    status.fences(),
+  ]),
+})
+
+test('the copies follow every change', () => {
+  const { watch, relay, tables } = startTables()
+  const { shared, invalidations, cacheOptions } = relay
+  const copies = {
+    invalidations,
+    options: cacheOptions,
+    generations: new Generations(shared.generations),
+    status: new StatusTable(shared.status, shared.counters),
+  }
+  fc.assert(
+    fc.property(fc.array(change, { maxLength: 30 }), (story) => {
+      for (const step of [...story, { kind: 'news', name: 'a', number: 1 }]) {
+        apply(tables, step)
+        if (step.kind !== 'news') continue
+        const news = structuredClone(watch.take())
+        relay.receive({ type: 'relay-news', news, frames: undefined })
+        expect(seenIn(copies)).toEqual(seenIn(tables))
+        expect(watch.take()).toBeUndefined()
+      }
+    }),
+    { numRuns: runs(500) },
+  )
+  relay.close()
+})
+
+test('a client learns that its lease has ended', () => {
+  const { watch, relay, tables } = startTables()
+  const key = { low: 1, high: 2 }
+  const lease = tables.leases.take(key, 60_000)
+  if (lease === undefined) throw new Error('the table of leases is empty')
+  watch.watchLease(lease)
+  relay.leases.taken(lease)
+  expect(watch.take()).toBeUndefined()
+  expect(relay.leases.isValid(lease)).toBe(true)
+  void tables.leases.forbidStoring(key)
+  relay.receive({ type: 'relay-news', news: watch.take(), frames: undefined })
+  expect(relay.leases.isValid(lease)).toBe(false)
+  relay.close()
+})

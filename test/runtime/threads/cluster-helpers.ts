@@ -1,0 +1,74 @@
+// Shared by tests of real clusters: directories and clusters that end with their test, and a wait for a condition in
+// place of a sleep. They use the built dist/, since worker threads need built files.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished } from 'vitest'
+import type { LocalCluster } from '../../../dist/client/cluster.js'
+import { Cluster, type ClusterOptions, RingspunError } from '../../../dist/index.js'
+
+export const quick: ClusterOptions = {
+  nodes: 3,
+  partitions: 16,
+  memory: 32 * 1024 * 1024,
+  log: () => {},
+}
+
+/** A directory that is removed when the test is over. */
+export function temporary(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
+  // The process that has the nodes may write its last file meanwhile.
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true, maxRetries: 20 }))
+  return dir
+}
+
+/** A cluster that is closed when the test is over; `machine` and `status` reach below its public face. */
+export async function openCluster(options: ClusterOptions = {}): Promise<LocalCluster> {
+  const cluster = (await Cluster.open({ ...quick, ...options })) as LocalCluster
+  onTestFinished(() => cluster.close())
+  return cluster
+}
+
+/** The states of all nodes as this thread knows them: by these it chooses the nodes that it asks. */
+export function statesSeen(cluster: LocalCluster): Readonly<Record<number, string>> {
+  return Object.fromEntries(cluster.host.nodesSeen().map(({ node, state }) => [node, state]))
+}
+
+/** The error of opening a cluster; nothing stays open in any case. */
+export async function refusalOf(options: ClusterOptions): Promise<RingspunError> {
+  let error: unknown
+  try {
+    const cluster = await Cluster.open({ ...quick, ...options })
+    await cluster.close()
+  } catch (caught) {
+    error = caught
+  }
+  expect(error).toBeInstanceOf(RingspunError)
+  return error as RingspunError
+}
+
+/** Resolves when the condition holds. Fails, and does not hang, when it never does. */
+export async function until(what: string, holds: () => boolean, msMax = 30_000): Promise<void> {
+  const end = performance.now() + msMax
+  while (!holds()) {
+    if (performance.now() > end) throw new Error(`timed out after ${msMax} ms: ${what}`)
+    await new Promise((resolve) => setTimeout(resolve, 5))
+  }
+}
+
+/** The keys of all buckets. */
+export async function keysLeft(cluster: Cluster): Promise<number> {
+  const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))
+  return counts.reduce((sum, count) => sum + count, 0)
+}
+
+export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const found: T[] = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('utf8')
+}

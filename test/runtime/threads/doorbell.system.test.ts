@@ -1,0 +1,163 @@
+// The doorbell wakes a sleeping thread, and does nothing otherwise. Two threads ring each other in doorbell.long.test.ts.
+
+import { setImmediate as turn } from 'node:timers/promises'
+import { MessageChannel } from 'node:worker_threads'
+import { describe, expect, test, vi } from 'vitest'
+import { Bell, createBells, Ringer } from '../../../src/runtime/threads/doorbell.js'
+import { exchangeOver, Switchboard } from '../../../src/runtime/threads/exchange.js'
+
+const idle = () => false
+
+/** Whether no thread sleeps. */
+function areQuiet(bells: SharedArrayBuffer): boolean {
+  return new Int32Array(bells).every((word, at) => at % 16 !== 0 || word === 0)
+}
+
+/** Rings as a thread without lines. */
+function ring(bells: SharedArrayBuffer, thread: number): void {
+  new Ringer(bells).ring(thread)
+}
+
+describe('in one thread', () => {
+  test('a ring wakes a sleeping thread', async () => {
+    const bells = createBells()
+    await new Promise<void>((resolve) => {
+      new Bell(bells, 3, 1, resolve).sleep(idle)
+      ring(bells, 3)
+    })
+    expect(areQuiet(bells)).toBe(true)
+  })
+
+  test('only the first ring of a sleep is heard, and none while the thread is awake', async () => {
+    const bells = createBells()
+    let heard = 0
+    const bell = new Bell(bells, 1, 1, () => heard++)
+    ring(bells, 1)
+    bell.sleep(idle)
+    ring(bells, 1)
+    ring(bells, 1)
+    ring(bells, 2)
+    await onceAnotherWasWoken(bells)
+    expect(heard).toBe(1)
+    bell.close()
+  })
+
+  test('a thread that has work does not fall asleep', () => {
+    const bells = createBells()
+    let heard = 0
+    const bell = new Bell(bells, 1, 1, () => heard++)
+    bell.sleep(() => true)
+    expect(heard).toBe(1)
+    expect(areQuiet(bells)).toBe(true)
+  })
+
+  test('a ring between the last check and the sleep is heard', () => {
+    const bells = createBells()
+    let heard = 0
+    const bell = new Bell(bells, 1, 1, () => heard++)
+    bell.sleep(() => {
+      ring(bells, 1)
+      return false
+    })
+    expect(heard).toBe(1)
+  })
+
+  test('a thread that something else woke sleeps again and is woken by the bell', async () => {
+    const bells = createBells()
+    await new Promise<void>((resolve) => {
+      const bell = new Bell(bells, 1, 1, resolve)
+      bell.sleep(idle)
+      bell.sleep(idle)
+      bell.sleep(idle)
+      ring(bells, 1)
+    })
+    expect(Atomics.load(new Int32Array(bells), 16)).toBe(0)
+  })
+
+  test('a thread that something else woke is not rung until it sleeps again', async () => {
+    const bells = createBells()
+    let heard = 0
+    const bell = new Bell(bells, 1, 1, () => heard++)
+    bell.sleep(idle)
+    bell.awaken()
+    ring(bells, 1)
+    await onceAnotherWasWoken(bells)
+    expect(heard).toBe(0)
+    bell.sleep(idle)
+    ring(bells, 1)
+    await onceAnotherWasWoken(bells)
+    expect(heard).toBe(1)
+    bell.close()
+  })
+
+  test('a closed bell is silent', async () => {
+    const bells = createBells()
+    let heard = 0
+    const bell = new Bell(bells, 1, 1, () => heard++)
+    bell.sleep(idle)
+    bell.close()
+    ring(bells, 1)
+    bell.sleep(() => true)
+    bell.ref()
+    await onceAnotherWasWoken(bells)
+    expect(heard).toBe(0)
+  })
+
+  test('a referenced bell keeps the process, one that is not does not', () => {
+    const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
+    const before = timers()
+    const bell = new Bell(createBells(), 1, 1, () => {})
+    bell.sleep(idle)
+    expect(timers()).toBe(before)
+    bell.ref()
+    expect(timers()).toBe(before + 1)
+    bell.unref()
+    expect(timers()).toBe(before)
+    bell.ref()
+    expect(timers()).toBe(before + 1)
+    bell.close()
+    expect(timers()).toBe(before)
+  })
+
+  test('a thread that is rung often gets a line, but not before it listens', async () => {
+    const bells = createBells()
+    const { port1, port2 } = new MessageChannel()
+    const switchboard = new Switchboard(0)
+    switchboard.join(1, port1)
+    const exchange = exchangeOver(port2)
+    const ringer = new Ringer(bells, switchboard)
+    const notify = vi.spyOn(Atomics, 'notify')
+    let heard = () => {}
+    const bell = new Bell(bells, 1, 7, () => heard())
+    const ringOften = async () => {
+      for (let i = 0; i < 40; i++) {
+        await new Promise<void>((resolve) => {
+          heard = resolve
+          bell.sleep(idle)
+          ringer.ring(1)
+        })
+      }
+      // Messages on their way arrive.
+      for (let i = 0; i < 10; i++) await turn()
+      return notify.mock.calls.length
+    }
+    expect(await ringOften()).toBe(40)
+    exchange.onPort((line) => bell.listen(line))
+    const before = await ringOften()
+    expect(before).toBeLessThanOrEqual(80)
+    expect(await ringOften()).toBe(before)
+    notify.mockRestore()
+    bell.close()
+    ringer.close()
+    port1.close()
+  })
+
+  /** Rings one more thread and waits until it wakes; earlier rings have arrived by then. */
+  async function onceAnotherWasWoken(bells: SharedArrayBuffer): Promise<void> {
+    await new Promise<void>((resolve) => {
+      new Bell(bells, 9, 1, resolve).sleep(idle)
+      ring(bells, 9)
+    })
+    await turn()
+  }
+})

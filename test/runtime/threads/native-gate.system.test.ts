@@ -1,0 +1,57 @@
+// The gate before native code: a thread is never ended within a native call. From the moment `terminate` is called the
+// binding of RocksDB works with pointers that were never set (docs/internals/correctness.md); `npm run chaos -- native` ends
+// threads by the thousand.
+
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
+import { expect, onTestFinished, test } from 'vitest'
+import { createNativeGate, NativeGate } from '../../../dist/runtime/threads/native-gate.js'
+import { temporary, until } from './cluster-helpers.js'
+
+/** Shared counters of the worker: calls begun, calls ended. */
+function begin(plan: { readonly dir?: string; readonly callMs?: number }) {
+  const shared = createNativeGate()
+  const counts = new Int32Array(new SharedArrayBuffer(8))
+  const worker = new Worker(new URL('./native-gate-caller.mjs', import.meta.url), {
+    workerData: { ...plan, shared, counts },
+  })
+  onTestFinished(async () => {
+    await worker.terminate()
+  })
+  const begun = () => Atomics.load(counts, 0)
+  const ended = () => Atomics.load(counts, 1)
+  return { worker, gate: new NativeGate(shared), begun, ended }
+}
+
+test('the gate waits for a thread in a native call, and lets it begin no other', async () => {
+  const { worker, gate, begun, ended } = begin({ callMs: 100 })
+  await until('a call has begun', () => begun() === 1)
+  expect(ended()).toBe(0)
+  await gate.shut()
+  expect([begun(), ended()]).toEqual([1, 1])
+  await new Promise((resolve) => setTimeout(resolve, 150))
+  expect(begun()).toBe(1)
+  // The thread waits at the gate, where it can be ended.
+  await worker.terminate()
+})
+
+test('the same without a turn of the event loop, as when the process exits', async () => {
+  const { gate, begun, ended } = begin({ callMs: 100 })
+  await until('a call has begun', () => begun() === 1)
+  gate.shutNow()
+  expect([begun(), ended()]).toEqual([1, 1])
+})
+
+test('an open gate does not delay a thread', async () => {
+  const { begun } = begin({ callMs: 0 })
+  await until('a thousand calls were made', () => begun() > 1_000)
+})
+
+test('all native calls of a store go through the gate', async () => {
+  const { worker, begun, ended } = begin({ dir: temporary() })
+  const [counted] = await once(worker, 'message')
+  const steps = Object.entries(counted as Record<string, number>)
+  expect(steps.map(([step]) => step)).toEqual(['open', 'commit', 'read', 'walk', 'delete', 'close'])
+  for (const [step, calls] of steps) expect(calls, step).toBeGreaterThan(0)
+  expect(ended()).toBe(begun())
+})

@@ -1,0 +1,246 @@
+// Records the inputs and outputs of a node's host on its thread, one line of JSON for each, in order.
+// test/runtime/threads/trace-build.ts plants it into a copy of the build; the product has no code for it.
+//
+// The host is entered by `receive`, `step`, `drain` and the answers of the store. Its actions follow the line of the
+// entry: reads of clocks and randomness, posted envelopes with their results, and calls of the store. Every K turns
+// there is a digest of the host's state.
+
+import { existsSync, openSync, writeFileSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import { Writer } from '../../../dist/base/bytes.js'
+import { encodeHistory } from '../../../dist/core/membership/history.js'
+import { encodeEnvelope } from '../../../dist/core/protocol/codec.js'
+import { headerWord } from '../../../dist/storage/buffer/layout.js'
+import { redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
+import { digestOf, digestOfRows, digestOfWrites, textOf } from './trace-digest.mjs'
+
+const digestEveryTurns = 40
+
+/** The life of the node on this thread, once it has begun; a thread of an application has none. */
+let life
+/** Of the host that this thread runs. */
+let trace
+
+/** For scripts/copy-build.mjs: traces are written to `dir`. */
+export function plants(dir) {
+  const recover = (recover) =>
+    async function (sequenceSeen, latestStamp) {
+      keepMemory(this.task, dir)
+      life = { peersSaw: sequenceSeen, logFrom: await firstRow(this.store, redoBounds) }
+      const recovered = await recover.call(this, sequenceSeen, latestStamp)
+      const { task, memory, meta, highWaterFound: highWater } = this
+      life = { ...life, verdict: recovered.verdict, task, memory, meta, highWater }
+      return recovered
+    }
+  const construct = (Host, all) => (life === undefined ? new Host(...all) : recorded(Host, all[0], dir))
+  const host = (Host) => new Proxy(Host, { construct })
+  // The object buffer reads the clock itself, to find expired objects.
+  const buffer = (ObjectBuffer) =>
+    new Proxy(ObjectBuffer, {
+      construct(_, [memory, lifetimes]) {
+        const wall = () => (trace === undefined ? lifetimes.wall() : trace.drawn('wall', lifetimes.wall)())
+        return new ObjectBuffer(memory, { ...lifetimes, wall })
+      },
+    })
+  return {
+    'runtime/threads/node-data.js': { 'NodeData.recover': recover },
+    'runtime/host.js': { Host: host },
+    'storage/buffer/object-buffer.js': { ObjectBuffer: buffer },
+  }
+}
+
+const scratch = new Writer()
+
+function encode(envelope) {
+  scratch.reset()
+  encodeEnvelope(scratch, envelope)
+  return Buffer.from(scratch.copy()).toString('base64')
+}
+
+function recorded(Host, ports, dir) {
+  const { task, verdict, meta, highWater, peersSaw, logFrom, memory } = life
+  trace = new Trace(dir, task.node)
+  const { storage, gossip } = ports
+  const { incarnation, stampFloor } = ports.life
+  trace.note({
+    t: 'life',
+    node: task.node,
+    generation: task.generation,
+    ring: task.ring,
+    copies: task.copies,
+    peersSaw,
+    metaSequence: meta?.sequence ?? 0,
+    highWater: highWater ?? 0,
+    logFrom,
+    predecessor: task.hasPredecessor ? { wasComplete: task.wasComplete } : undefined,
+    verdict,
+    incarnation,
+    stampFloor,
+    sequence: storage.sequence,
+    memoryBytes: task.shared.memories[task.node].byteLength,
+    antiEntropyEveryMs: ports.antiEntropyEveryMs,
+    reapAfterMs: ports.reapAfterMs,
+    travelMsMax: ports.travelMsMax,
+    history: textOf(encodeHistory(gossip.history)),
+    everyMs: gossip.everyMs,
+    seeds: gossip.seeds,
+  })
+  const host = trace.enter({ t: 'new' }, () => new Host(trace.portsOf(ports), { supervisor: false }))
+  trace.look = () => digestOf({ host, memory, trees: storage.trees })
+  trace.wrap(host)
+  return host
+}
+
+/** The first row within these bounds; '' when there is none. */
+function firstRow(store, { after, before }) {
+  return new Promise((resolve, reject) => {
+    store.walk(after, before, 1, (error, rows) => (error ? reject(error) : resolve(rows[0]?.row ?? '')))
+  })
+}
+
+/** The memory that the last life left, before the new life reads it. */
+function keepMemory(task, dir) {
+  if (!task.hasPredecessor) return
+  const shared = task.shared.memories[task.node]
+  task.wasComplete = new Int32Array(shared)[headerWord.isNodeComplete] === 1
+  const memory = Buffer.from(shared)
+  writeFileSync(join(dir, `${task.node}-${nextOf(dir, task.node)}.memory`), memory)
+}
+
+function nextOf(dir, node) {
+  let life = 1
+  while (existsSync(join(dir, `${node}-${life}.jsonl`))) life++
+  return life
+}
+
+class Trace {
+  look = () => ({})
+
+  constructor(dir, node) {
+    this.file = openSync(join(dir, `${node}-${nextOf(dir, node)}.jsonl`), 'w')
+    this.lines = []
+    this.inside = false
+    this.calls = 0
+    this.turns = 0
+    this.received = 0
+  }
+
+  note(event) {
+    this.lines.push(JSON.stringify(event))
+  }
+
+  flush() {
+    if (this.lines.length === 0) return
+    writeSync(this.file, `${this.lines.join('\n')}\n`)
+    this.lines = []
+  }
+
+  /** Calls from within the host are no entries. */
+  enter(event, run) {
+    if (this.inside) return run()
+    this.inside = true
+    this.note(event)
+    // When a thread dies in a turn, the trace still has the beginning of that turn.
+    if (event.t !== 'receive') this.flush()
+    const result = run()
+    this.note({ t: 'end' })
+    this.inside = false
+    return result
+  }
+
+  /** Reads for the reports of a node are no inputs of the host. */
+  drawn(t, draw) {
+    return () => {
+      const value = draw()
+      if (this.inside) this.note({ t, value })
+      return value
+    }
+  }
+
+  portsOf(ports) {
+    return {
+      ...ports,
+      // The waiting times of requests cannot be replayed, so they are no inputs.
+      lateness: undefined,
+      now: this.drawn('now', ports.now),
+      wall: this.drawn('wall', ports.wall),
+      random: this.drawn('random', ports.random),
+      peers: this.drawn('peers', ports.peers),
+      post: (envelope) => {
+        const bytes = encode(envelope)
+        const posted = ports.post(envelope)
+        this.note({ t: 'post', bytes, posted })
+        return posted
+      },
+      storage: {
+        ...ports.storage,
+        store: this.storeOf(ports.storage.store),
+        highWater: {
+          note: (incarnation, sequence) => {
+            this.note({ t: 'high-water', incarnation, sequence })
+            ports.storage.highWater.note(incarnation, sequence)
+          },
+        },
+      },
+    }
+  }
+
+  storeOf(store) {
+    const call = (what) => {
+      const number = ++this.calls
+      this.note({ t: 'call', number, ...what })
+      // A batch may reach the disk although its thread dies in this turn, so the trace must have it.
+      this.flush()
+      return number
+    }
+    const answered = (number, rowsOf, done) => (error, result) => {
+      const rows = error === undefined ? digestOfRows(rowsOf(result)) : undefined
+      this.enter({ t: 'answer', number, error: error?.message, rows }, () => done(error, result))
+      this.flush()
+    }
+    const none = () => []
+    return {
+      commit: (writes, level, done) => {
+        const number = call({ kind: 'commit', level, asked: digestOfWrites(writes) })
+        store.commit(writes, level, answered(number, none, done))
+      },
+      deleteRange: (from, to, done) => {
+        const number = call({ kind: 'delete-range', asked: [from, to] })
+        store.deleteRange(from, to, answered(number, none, done))
+      },
+      read: (rows, done) => {
+        const number = call({ kind: 'read', asked: rows })
+        store.read(
+          rows,
+          answered(number, (values) => values, done),
+        )
+      },
+      walk: (after, before, limit, done) => {
+        const number = call({ kind: 'walk', asked: [after, before, limit] })
+        const flat = (rows) => rows.flatMap(({ row, value }) => [row, value])
+        store.walk(after, before, limit, answered(number, flat, done))
+      },
+    }
+  }
+
+  wrap(host) {
+    const { receive, step, journal } = host
+    const { drain } = journal
+    host.receive = (envelope) => {
+      if (this.inside) return receive.call(host, envelope)
+      this.enter({ t: 'receive', bytes: encode(envelope) }, () => receive.call(host, envelope))
+      // The first message is the ring, with which every life begins.
+      if (this.received++ === 0) this.note({ t: 'digest', parts: this.look() })
+    }
+    host.step = () => {
+      this.enter({ t: 'step' }, () => step.call(host))
+      if (++this.turns % digestEveryTurns === 0) this.note({ t: 'digest', parts: this.look() })
+      this.flush()
+    }
+    journal.drain = (done) => {
+      this.note({ t: 'digest', parts: this.look() })
+      this.enter({ t: 'drain' }, () => drain.call(journal, done))
+      this.flush()
+    }
+  }
+}

@@ -1,0 +1,37 @@
+// An object is removed from memory before its row is deleted. If the node dies in between, its next life finds the row, so
+// adopted memory must not claim to hold all that the store has.
+
+import { describe, expect, it } from 'vitest'
+import type { Key } from '../../../src/base/units.js'
+import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
+
+function bufferWithOne(): { memory: SharedArrayBuffer; buffer: ObjectBuffer } {
+  const memory = createObjectBuffer(256 * 1024)
+  const buffer = new ObjectBuffer(memory)
+  buffer.hasAllRows = true
+  buffer.put('b\0k' as Key, 7, Buffer.from('value'), 'flushed')
+  return { memory, buffer }
+}
+
+describe('a deleted object', () => {
+  it('may come back from the store if the node dies before its row is deleted', () => {
+    const { memory, buffer } = bufferWithOne()
+    buffer.hasPendingDeletes = true
+    buffer.remove('b\0k' as Key, 7)
+    const successor = new ObjectBuffer(memory)
+    successor.adopt(() => true)
+    expect(successor.hasAllRows).toBe(false)
+    expect(successor.hasPendingDeletes).toBe(false)
+  })
+
+  it('is gone once its row is deleted', () => {
+    const { memory, buffer } = bufferWithOne()
+    buffer.hasPendingDeletes = true
+    buffer.remove('b\0k' as Key, 7)
+    buffer.hasPendingDeletes = false
+    const successor = new ObjectBuffer(memory)
+    successor.adopt(() => true)
+    expect(successor.hasAllRows).toBe(true)
+  })
+})
