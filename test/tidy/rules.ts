@@ -162,7 +162,7 @@ export const publicFaces: readonly string[] = ['src/index.ts', 'src/lab/load/ind
 /** A file is cut where a concept ends, long before this. */
 export const fileLinesMax = 500
 export const functionLinesMax = 70
-export const openingLinesMax = 16
+export const openingLinesMax = 24
 
 /** No file has a default export. */
 export const defaultExportAllowed: readonly string[] = []

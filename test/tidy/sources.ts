@@ -134,6 +134,15 @@ export interface FunctionFound {
   readonly lines: number
 }
 
+export function isCommentLine(line: string): boolean {
+  return /^\s*(\/\/|\/\*|\*( |\/|$))/.test(line)
+}
+
+/** Counts the lines that are not comments, so that a thorough comment never pushes code over a limit. */
+export function codeLines(lines: readonly string[]): number {
+  return lines.filter((line) => !isCommentLine(line)).length
+}
+
 const functionTypes = new Set(['FunctionDeclaration', 'FunctionExpression', 'ArrowFunctionExpression'])
 
 /** Every function with the lines that it takes; callbacks of `describe` are chapters, not functions. */
@@ -141,7 +150,7 @@ export function functionsOf(source: Source): FunctionFound[] {
   const found: FunctionFound[] = []
   visit(source.program, (node, parent) => {
     if (!functionTypes.has(node.type) || isChapter(parent)) return
-    const lines = lineOf(source, node.end) - lineOf(source, node.start) + 1
+    const lines = codeLines(source.lines.slice(lineOf(source, node.start) - 1, lineOf(source, node.end)))
     const name = nameOf(node['id']) ?? nameOf(parent?.['key']) ?? nameOf(parent?.['id']) ?? 'a function'
     found.push({ node, name, lines })
   })

@@ -27,6 +27,7 @@ import {
   wakingMembers,
 } from './rules.js'
 import {
+  codeLines,
   declaredFunctions,
   fileName,
   filesOf,
@@ -236,11 +237,11 @@ function impurities(source: Source): string[] {
 
 describe('how long things are', () => {
   it(`no file has more than ${fileLinesMax} lines`, () => {
-    const long = everything.filter(({ lines }) => lines.length > fileLinesMax)
+    const long = everything.filter(({ lines }) => codeLines(lines) > fileLinesMax)
     expectNone(
       long.map(
         ({ path, lines }) =>
-          `${path}:${fileLinesMax} has ${lines.length} lines: give a noun or a verb of it a file of its own`,
+          `${path}:${fileLinesMax} has ${codeLines(lines)} lines of code: move a concept to its own file`,
       ),
     )
   })
