@@ -1,8 +1,9 @@
-// How a host begins to talk with its home: it joins, beats, and hears that beat. So it learns the home's clock, and whether the home is
-// still what it was.
+// The handshake with the home. The host joins, publishes a heartbeat, and waits for that heartbeat to arrive
+// on its own watch. The round trip gives it the home's clock and reveals whether the home has been rolled
+// back.
 //
-// The home takes a beat only in place of this host's last one. If it has no longer the last beat that this host knows, it was set back to an
-// earlier state, and may lack anything.
+// The home accepts a heartbeat only as the replacement of this host's previous one. If the home no longer has
+// the last heartbeat that the host knows, it was rolled back and may be missing any entry.
 
 import { isErrorCode, RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -23,11 +24,13 @@ export interface Met {
   /** The home's clock. */
   readonly at: Millis
   readonly isSetBack: boolean
-  /** This host has told the home a later position than its record has: the data directory comes from a backup. */
+  /**
+   * This host has told the home a later position than its record has: the data directory comes from a backup.
+   */
   readonly isOldDirectory: boolean
 }
 
-/** `text` makes the beats. */
+/** Performs the handshake. `text` builds the content of each heartbeat. */
 export async function meet(
   parts: CarrierParts & { readonly progress: Progress },
   text: (isAfterLoss: boolean) => string,
@@ -53,7 +56,8 @@ export async function meet(
     expected = last?.revision ?? 0
     const told = last && parseBeat(last.text)
     if (last === undefined || told?.directory !== directory) continue
-    // The host has beaten elsewhere since: an earlier home is back, and lacks what another one has had meanwhile.
+    // The host has beaten elsewhere since: an earlier home is back, and lacks what another one has had
+    // meanwhile.
     if (last.at < beatAt) isAfterLoss = true
     // A position beyond the beat itself is older than a set-back of the home.
     else if (told.position > position && told.position < expected) isOldDirectory = true
@@ -137,8 +141,9 @@ const tryMsMin: Millis = 500
 const againMsMax: Millis = 2_000
 const joinMsMax: Millis = 10_000
 /**
- * A home that knows no text may have lost it. Hosts that know it bring it back within this time: they notice within a second, or two seconds
- * after their server is back. A new text would make another home of this one, which they refuse.
+ * A home that knows no text may have lost it. Hosts that know it bring it back within this time: they notice
+ * within a second, or two seconds after their server is back. A new text would make another home of this one,
+ * which they refuse.
  */
 const patienceMs: Millis = 3_000
 
@@ -171,7 +176,10 @@ interface Joined {
   readonly hasAnswered: boolean
 }
 
-/** Throws `home-mismatch`, `home-invalid`, and `unavailable` for a home that does not answer when it is needed. */
+/**
+ * Throws `home-mismatch`, `home-invalid`, and `unavailable` for a home that does not answer when it is
+ * needed.
+ */
 export async function joinFirst(parts: CarrierParts, known: Identity | undefined): Promise<Joined> {
   if (known === undefined) return { identity: await meetFirst(parts), hasAnswered: true }
   let found: Identity
