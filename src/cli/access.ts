@@ -1,7 +1,8 @@
-// The password of `ringspun serve` and its files for TLS. They are read again when they change, so that a certificate is renewed
-// without a restart.
+// Loads the password file and the TLS files of `ringspun serve`. They are reloaded when they change, so a
+// certificate can be renewed without a restart.
 //
-// Invariant: files that cannot be used end the command at its start. Later they leave everything as it was, and are logged.
+// Invariant: an unusable file fails the command at startup. If a file becomes unusable later, the error is
+// logged and the previous settings stay in effect.
 
 import { statSync } from 'node:fs'
 import type { Millis } from '../base/units.js'
@@ -30,7 +31,7 @@ export interface Access {
 
 const lookEveryMs: Millis = 5_000
 
-/** Without any of these options, every client may do all. */
+/** Without any of these options, every client has full access. */
 export function readAccess(given: Arguments, log: Log): Access {
   const path = (name: string) => (given[name] === undefined ? undefined : String(given[name]))
   const [passwordFile, cert, key, ca] = ['password-file', 'tls-cert', 'tls-key', 'tls-ca'].map(path)
@@ -81,7 +82,10 @@ function warnIfOpen(path: string, log: Log): void {
   log('warn', `every user of this machine can read ${path}: chmod 600 ${path}`)
 }
 
-/** Calls `readAgain` when one of the files has changed. It is called before they are read, so that no change is missed. */
+/**
+ * Calls `reload` whenever one of the files changes. Call this before the first read, so that no change is
+ * missed.
+ */
 function followFiles(paths: readonly string[], log: Log, readAgain: () => void): void {
   let known = paths.map(stampNow)
   const look = () => {
@@ -102,7 +106,10 @@ function followFiles(paths: readonly string[], log: Log, readAgain: () => void):
   setInterval(look, lookEveryMs).unref()
 }
 
-/** Equal while the file is the same. A pipe is read only once. */
+/**
+ * Returns a string that changes whenever the file does. It is constant for a pipe, which can be read only
+ * once.
+ */
 function stampNow(path: string): string {
   try {
     const found = statSync(path)

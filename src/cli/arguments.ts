@@ -1,16 +1,16 @@
-// Command-line arguments: `--name value`, `--name=value` and `--flag`, parsed by node:util. A mistake becomes a UsageError, and
-// the process ends with exit code 64.
+// Parses command-line arguments (`--name value`, `--name=value` and `--flag`) with node:util. An invalid
+// argument throws a UsageError, which makes the process exit with code 64.
 
 import { parseArgs } from 'node:util'
 import { closest } from '../base/closest.js'
 
 export interface Option {
   readonly name: string
-  /** Placeholder for its value in the help; undefined for a flag. */
+  /** The placeholder for the option's value in the help text. Undefined for a flag. */
   readonly value?: string
   readonly help: string
   readonly default?: string
-  /** It may be given several times: see `listOption`. */
+  /** Whether the option may be given several times. Read its values with `listOption`. */
   readonly isRepeatable?: boolean
 }
 
@@ -22,7 +22,10 @@ export function readArguments(args: readonly string[], options: readonly Option[
   return parse(args, options, false).given
 }
 
-/** For a command with one word beside its options, such as a file. The word may stand before or behind them. */
+/**
+ * Parses the options and at most one positional argument, such as a file name, which may come before or after
+ * them.
+ */
 export function readWithWord(
   args: readonly string[],
   options: readonly Option[],
@@ -56,7 +59,7 @@ function parse(args: readonly string[], options: readonly Option[], allowPositio
   }
 }
 
-/** A message of parseArgs, in one sentence. */
+/** Shortens an error message from parseArgs to one sentence, and suggests a fix for a misspelled option. */
 function explain(message: string, options: readonly Option[]): string {
   const unknown = /Unknown option '(--?[^']+)'/.exec(message)?.[1]
   if (unknown === undefined) return message.split('. ')[0] ?? message
@@ -65,7 +68,7 @@ function explain(message: string, options: readonly Option[]): string {
   return `there is no option ${unknown}${near === undefined ? '' : `; did you mean --${near}?`}`
 }
 
-/** All values of a repeatable option. */
+/** Returns all values of a repeatable option. */
 export function listOption(args: Arguments, name: string): readonly string[] {
   const given = args[name]
   return Array.isArray(given) ? given : []
@@ -93,7 +96,7 @@ export function choiceOption<T extends string>(
   return text as T
 }
 
-/** The options as aligned lines of a help page. */
+/** Formats the options as aligned lines of help text. */
 export function optionLines(options: readonly Option[]): string {
   const heads = options.map(({ name, value }) => `  --${name}${value === undefined ? '' : ` ${value}`}`)
   const width = Math.max(...heads.map((head) => head.length)) + 2

@@ -1,4 +1,4 @@
-// `ringspun verify` compares all replicas, `ringspun repair` repairs those that differ.
+// `ringspun verify` compares all replicas. `ringspun repair` also repairs the replicas that differ.
 
 import { type Option, optionLines, readArguments } from './arguments.js'
 import { print, printJson } from './output.js'

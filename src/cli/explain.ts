@@ -1,4 +1,4 @@
-// `ringspun explain`: has a running server read a key or a range, and tells what has happened to that request.
+// `ringspun explain`: asks a running server to read a key or a range, and shows how the request was handled.
 
 import type { Explanation } from '../client/api-reports.js'
 import {
@@ -63,7 +63,7 @@ async function explainRequest(args: readonly string[]): Promise<number> {
   return 0
 }
 
-/** The options of `bucket.range`, as JSON of an export has them. */
+/** Builds the options for `bucket.range`, in the JSON encoding that exports use. */
 function rangeOf(given: Arguments): object {
   const { index, from, to, prefix, reverse } = given
   const equals = listOption(given, 'equals').map(fieldValue)
@@ -79,7 +79,7 @@ function rangeOf(given: Arguments): object {
   }
 }
 
-/** What is no JSON is text. */
+/** Parses a field value as JSON. Anything that is not valid JSON is taken as a string. */
 function fieldValue(text: string): unknown {
   try {
     return JSON.parse(text)

@@ -1,4 +1,4 @@
-// The options by which a command shows itself over HTTP: a live page and metrics.
+// The command-line options that serve the dashboard and the metrics over HTTP.
 
 import { BlockList, isIP } from 'node:net'
 import type { Monitor } from '../monitor/http-server.js'
@@ -26,7 +26,9 @@ export interface Http {
   readonly names: readonly string[]
 }
 
-/** `taken`: where the command listens for something else. */
+/**
+ * Parses the HTTP options. `taken` is an address on which the command already listens for another purpose.
+ */
 export function readHttp(
   given: Arguments,
   taken?: { readonly host: string; readonly port: number },
@@ -38,20 +40,23 @@ export function readHttp(
     if (given['http-host'] === undefined && name === undefined) return undefined
     throw new UsageError('--http-host and --http-name need --http PORT')
   }
-  // Node.js takes it for all addresses. Mostly it is a variable of the shell that is not set.
+  // Node.js would listen on all addresses. The usual cause of an empty host is an unset shell variable.
   if (host === '') throw new UsageError('--http-host must be an address or a name, got an empty string')
   if (port !== 0 && port === taken?.port && !areDistinct(host, taken.host))
     throw new UsageError(`--http and --port must differ, got ${port} for both`)
   return { host, port, names: name === undefined ? [] : [String(name)] }
 }
 
-/** Whether servers on these hosts can certainly have the same port. A name may stand for any address. */
+/**
+ * Whether servers on these two hosts can certainly share a port number. A host name may resolve to any
+ * address.
+ */
 function areDistinct(host: string, other: string): boolean {
   if (isIP(host) === 0 || isIP(other) === 0) return false
   const family = (address: string) => (isIP(address) === 4 ? 'ipv4' : 'ipv6')
   const taken = new BlockList()
   const isTaken = (address: string) => taken.check(address, family(address))
-  // These two stand for all addresses.
+  // The wildcard addresses conflict with every other address.
   taken.addAddress('0.0.0.0', 'ipv4')
   taken.addAddress('::', 'ipv6')
   if (isTaken(host)) return false
@@ -63,7 +68,7 @@ export function isLoopback(host: string): boolean {
   return ['127.0.0.1', '::1', 'localhost'].includes(host)
 }
 
-/** `access`: of a command whose options can demand a password. */
+/** Starts the HTTP server, if one was requested. Only commands that have password options pass `access`. */
 export async function openMonitor(
   http: Http | undefined,
   source: MonitorSource,
@@ -80,7 +85,7 @@ export async function openMonitor(
       `the dashboard on ${host} has no password: every client that reaches this address can read it${remedy}`,
     )
   }
-  // Most servers run without it, and start sooner.
+  // The module is loaded on demand, because most servers do not need it and start faster without it.
   const { startMonitor } = await import('../monitor/http-server.js')
   const monitor = await startMonitor({ ...http, passwords, tls, source, log })
   const shown = monitor.host.includes(':') ? `[${monitor.host}]` : monitor.host

@@ -1,4 +1,4 @@
-// The live page of `ringspun load --http`. It opens with the targets and ends with the run.
+// The dashboard of `ringspun load --http`. It starts once the targets are open, and stops when the run ends.
 
 import type { Cluster } from '../client/api.js'
 import { writeError } from '../client/standard-error.js'
@@ -21,7 +21,7 @@ export class LoadPage {
     if (this.http === undefined) return
     const { LoadSource } = await import('../lab/load/load-source.js')
     const names = targets.map(({ name }) => name)
-    // The command has opened its clusters itself.
+    // The cast is safe, because the command opens all its clusters itself.
     const cluster = targets.find((target) => target.cluster !== undefined)?.cluster as Cluster | undefined
     this.source = new LoadSource(`ringspun load, ${names.join(', ')}`, names, cluster)
     this.monitor = await openMonitor(this.http, this.source, (_level, text) => writeError(text))

@@ -1,4 +1,5 @@
-// What `ringspun load` prints: its progress, a table that fits 100 columns, and a CSV file with a line for each second.
+// Formats the output of `ringspun load`: the progress display, a table that fits into 100 columns, and a CSV
+// file with one row per second.
 
 import type { Latencies } from '../lab/load/measured.js'
 import type { Phase } from '../lab/load/options.js'
@@ -91,7 +92,7 @@ function notesOf(report: LoadReport): string[] {
   return [...lines, ...problems.map((problem) => `FAILED: ${problem}`)]
 }
 
-/** A node that is stalled or isolated stays so for a while. */
+/** A stall or an isolation lasts for a while, so it is reported as started rather than done. */
 function outcomeOf(event: string, ms: number): string {
   return /\b(stall|isolate)\b/i.test(event) ? 'begun' : `done in ${milliseconds(ms)} ms`
 }
@@ -128,10 +129,10 @@ export function csvOf(reports: readonly LoadReport[]): string {
   return `${[`${titles},versions_none,versions_one,versions_two,versions_more`, ...lines].join('\n')}\n`
 }
 
-// The progress of `ringspun load`, on standard error: one line that is written again and again on a terminal, otherwise a line each
-// second.
+// The progress of `ringspun load` goes to standard error. On a terminal, one line is redrawn in place.
+// Otherwise, a new line is printed every second.
 
-/** Three digits, for milliseconds. */
+/** Formats milliseconds with about three digits. */
 function milliseconds(ms: number): string {
   if (ms >= 100) return String(Math.round(ms))
   return ms.toFixed(ms >= 10 ? 1 : ms >= 1 ? 2 : 3)
@@ -167,7 +168,10 @@ export class LoadProgress {
     this.say(shown.join('  '))
   }
 
-  /** The phases that have no rows. A workload may have fewer initial keys than it was given, or none. */
+  /**
+   * Shows a phase that produces no per-second rows. A workload may write fewer initial keys than `keys`, or
+   * none.
+   */
   showPhase(target: number, phase: Phase, keys: number): void {
     if (phase === 'measure') return
     const shown = phase === 'write' ? `writes up to ${perSecond(keys)} keys` : 'verifying the written keys'

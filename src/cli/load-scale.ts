@@ -1,5 +1,5 @@
-// `ringspun load --scale`: measures a cluster on the cores of this machine, and calculates what more cores would give. Sizes that the
-// machine has are measured.
+// `ringspun load --scale`: measures a cluster on this machine, and estimates its throughput on more cores.
+// Core counts that are smaller than this machine's are measured as well.
 
 import { availableParallelism } from 'node:os'
 import type { ClusterStatus } from '../client/api-reports.js'
@@ -28,7 +28,7 @@ interface Measurement {
   readonly division: Division
   readonly report: LoadReport
   readonly costs: Costs
-  /** Copies that nodes stored or sent, an operation. */
+  /** The number of replicas that the nodes stored or sent per operation. */
   readonly copies: number
 }
 
@@ -49,7 +49,7 @@ export async function showScale(
   for (const size of sizes) {
     if (size < cores) measured.push(await measure(target, options, size, divide(size, costs), isJson))
   }
-  // Of this machine too, so that the calculation can be judged.
+  // This machine's core count is included, so that the estimate can be compared with a measurement.
   const calculated = [...new Set([cores, ...sizes])]
     .sort((a, b) => a - b)
     .map((size) => ({ cores: size, ...predict(size, costs) }))
@@ -79,7 +79,8 @@ async function measure(
   const progress = new LoadProgress([target], options.seconds ?? 10, isQuiet)
   const warmUpSeconds = Math.max(1, options.warmUpSeconds ?? 1)
   try {
-    // Without the preparation, and without the check after the run.
+    // The node counters are sampled per row, which excludes the preparation and the verification after the
+    // run.
     let before: readonly number[] = []
     let after: readonly number[] = []
     const onRow = (row: Row) => {
@@ -108,7 +109,7 @@ async function measure(
   }
 }
 
-/** Of each node. */
+/** Returns the number of requests that each node has handled. */
 function workOf({ nodes }: ClusterStatus): number[] {
   return nodes.map(({ puts, gets, replications }) => puts + gets + replications)
 }

@@ -1,5 +1,5 @@
-// `ringspun load`: runs a workload against a cluster or a server, shows its progress, and ends with a table. The exit status is 0 only
-// if no acknowledged write is missing and the service levels hold.
+// `ringspun load`: runs a workload against a cluster or a server, shows its progress, and prints a table of
+// results. The exit code is 0 only if no acknowledged write is missing and all service levels are met.
 
 import { writeFileSync } from 'node:fs'
 import type { LoadOptions } from '../lab/load/options.js'
@@ -88,7 +88,10 @@ function secondsOption(given: Arguments, name: string, min: number): number | un
   throw new UsageError(`--${name} must be a number from ${min} to 86400, got ${String(text)}`)
 }
 
-/** The highest rate that a service level names: without --rate it is offered. A level of one operation names only a part of a rate. */
+/**
+ * Returns the highest rate that any service level specifies, which is the default for --rate. Service levels
+ * for a single operation type are ignored, because their rate is only a part of the total.
+ */
 function rateOfLevels(levels: readonly string[]): string | undefined {
   const rates = levels.map((level) => Number(/^[^:]*@([\d.]+)/.exec(level)?.[1] ?? 0))
   const most = Math.max(0, ...rates)
@@ -135,7 +138,9 @@ async function run(args: readonly string[]): Promise<number> {
   return holds ? 0 : 1
 }
 
-/** The first Ctrl+C ends the run with its report, the second at once. */
+/**
+ * Runs the load. The first Ctrl+C stops the run and still produces a report. The second exits immediately.
+ */
 async function measure(
   targets: readonly string[],
   common: Omit<LoadOptions, 'target'>,

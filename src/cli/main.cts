@@ -1,6 +1,7 @@
 #!/usr/bin/env node
-// The command `ringspun`. It sets the size of libuv's thread pool before anything else can start it: all stores of the process
-// share it (docs/internals/durability.md). CommonJS, because Node 20 reads ES modules through that pool.
+// The entry point of the `ringspun` command. It sets the size of libuv's thread pool before anything can
+// start the pool, because all stores in the process share it (docs/internals/durability.md). This file is
+// CommonJS because Node 20 uses that pool to read ES modules.
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 

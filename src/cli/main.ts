@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// The command as an ES module, for programs that start dist/cli/main.js themselves. Here the size of the thread pool takes effect
-// from Node 22 on; main.cts sets it for all versions.
+// The entry point as an ES module, for programs that start dist/cli/main.js directly. Setting the thread pool
+// size here works only on Node 22 and later, whereas main.cts works on all versions.
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 

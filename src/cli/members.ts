@@ -1,4 +1,4 @@
-// `ringspun plan`, `commit` and `transfers`: adds, removes, replaces and weighs nodes.
+// `ringspun plan`, `commit` and `transfers`: add, remove and replace nodes, and change their weights.
 
 import type { ChangeReport, Plan } from '../client/api-reports.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from './arguments.js'

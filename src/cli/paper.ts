@@ -1,4 +1,5 @@
-// `ringspun paper`: runs the lessons of the Dynamo paper, prints the paper's numbers beside ours, and writes a page with plots.
+// `ringspun paper`: repeats the experiments of the Dynamo paper, prints the paper's results beside the local
+// ones, and writes an HTML page with plots.
 
 import {
   accessSync,
@@ -64,10 +65,10 @@ function chosenLessons(given: Arguments): readonly Lesson[] {
   return lessons.filter(({ id }) => names.includes(id))
 }
 
-/** The type that Linux gives file systems in memory. */
+/** The file system type of tmpfs on Linux. */
 const memoryFileSystem = 0x01021994
 
-/** For temporary files, or in the working directory where those are in memory. */
+/** Returns --dir, or else the temporary directory. If that is in memory, returns the working directory. */
 function diskDirectory(given: Arguments): string {
   if (given['dir'] !== undefined) return resolve(String(given['dir']))
   return statfsSync(tmpdir()).type === memoryFileSystem ? process.cwd() : tmpdir()
@@ -80,7 +81,10 @@ function describeMachine(dir: string): string {
   return `${model}, ${availableParallelism()} cores, ${memory} GiB, ${process.platform}, Node.js ${process.versions.node}${disk}`
 }
 
-/** Before the measurements: they take too long to fail afterwards. */
+/**
+ * Checks that the output can be written. This runs first, so that a long measurement does not fail at its
+ * end.
+ */
 function checkOutput(out: string, figures: string | undefined, parent: string): void {
   try {
     for (const folder of [dirname(out), parent, ...(figures === undefined ? [] : [figures])]) {
@@ -89,7 +93,7 @@ function checkOutput(out: string, figures: string | undefined, parent: string): 
     }
     const isNew = !existsSync(out)
     closeSync(openSync(out, 'a'))
-    // A run that is ended at once leaves no empty page.
+    // The file is removed again, so that an aborted run does not leave an empty page behind.
     if (isNew) rmSync(out)
   } catch (error) {
     throw new UsageError(`cannot write there: ${(error as Error).message}`)
@@ -129,7 +133,7 @@ async function run(args: readonly string[]): Promise<number> {
     const missing = chosen.filter(({ id }) => !done.some((each) => each.id === id)).map(({ id }) => id)
     const report = { version, date, machine: describeMachine(dir), isQuick, seed, missing, lessons: done }
     const isJson = given['json'] === true
-    // First: the disk may have become full.
+    // The report is printed before any file is written, in case the disk has filled up.
     if (isJson) printJson(report)
     else print(render(report))
     writeFileSync(out, renderPage(report))
@@ -138,7 +142,7 @@ async function run(args: readonly string[]): Promise<number> {
     return ending.signal.aborted ? 130 : 0
   } finally {
     progress.end()
-    // A lesson that was ended may still have threads, and they may write.
+    // An interrupted experiment may have left threads running, and they may still write.
     if (ending.signal.aborted) setTimeout(() => process.exit(130), 100)
     removeDirectory(dir)
   }
@@ -179,7 +183,10 @@ function render(report: PaperReport): string[] {
   return lines
 }
 
-/** What is under way, and the time that is left. On a terminal one line, otherwise a line for each lesson. */
+/**
+ * Shows the current experiment and the remaining time. On a terminal, one line is redrawn in place.
+ * Otherwise, one line is printed per experiment.
+ */
 class Progress {
   private readonly isTerminal = canShowProgress()
   private readonly secondsOf: (lesson: Lesson) => number

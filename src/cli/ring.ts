@@ -1,4 +1,4 @@
-// `ringspun ring` shows which nodes hold which partitions, `ringspun nodes` the state of the nodes.
+// `ringspun ring` shows which nodes hold which partitions. `ringspun nodes` shows the state of the nodes.
 
 import type { NodeStatus, RingReport } from '../client/api-reports.js'
 import { type Option, optionLines, readArguments } from './arguments.js'

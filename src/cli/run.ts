@@ -1,5 +1,6 @@
-// Runs the command that the arguments name. An error is printed in one sentence with its remedy, and gives an exit code of
-// sysexits: 64 wrong usage, 69 not available, 74 disk, 75 directory open elsewhere, 78 settings that do not fit the data.
+// Runs the command that the arguments name. An error is printed as one sentence followed by its remedy, and
+// sets an exit code from sysexits.h: 64 for invalid usage, 69 for an unavailable service, 74 for a disk
+// error, 75 for a directory that another process has open, and 78 for settings that do not match the data.
 
 import { closest } from '../base/closest.js'
 import { type ErrorCode, RingspunError } from '../base/errors.js'
@@ -76,7 +77,7 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
 
 export async function run(args: readonly string[]): Promise<void> {
   const [name, ...rest] = args
-  // The reader of the output may end first, as in `| head`.
+  // The reader may close the pipe early, as `| head` does.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
   try {
     process.exitCode = await dispatch(name, rest)

@@ -1,6 +1,7 @@
-// Sends one command to a running server by the Redis protocol, and returns the parsed reply.
+// Sends one command to a running server over the Redis protocol, and returns the parsed reply.
 //
-// Invariant: a password comes from a file or the environment, where other users of the machine cannot see it, and is in no message.
+// Invariant: a password comes from a file or the environment, where other users of the machine cannot see it,
+// and it never appears in an error message.
 
 import { errorTable, isErrorCode, RingspunError } from '../base/errors.js'
 import { type ClientTls, type Destination, dial, failureOf, placeOf } from '../server/dial.js'
@@ -33,7 +34,7 @@ export const serverOptions: readonly Option[] = [
 ]
 
 export interface Server extends Destination {
-  /** '': none. */
+  /** An empty string means that there is no password. */
   readonly password: string
 }
 
@@ -65,22 +66,22 @@ function tlsOf(given: Arguments): ClientTls | undefined {
 }
 
 const replyBytesMax = 16 * 1024 * 1024
-/** A comparison of all replicas takes long before the first byte of its reply. */
+/** The timeout is long because a comparison of all replicas sends nothing until it has finished. */
 const idleMsMax = 600_000
-/** The reply to AUTH of a server without a password. It goes on to answer. */
+/** The reply to AUTH from a server that has no password. Such a server still runs the next command. */
 const noPassword = /^ERR AUTH <password> called without any password/
 
-/** Resolves with the report of the server, which has the shape that belongs to the command. */
+/** Resolves with the server's JSON report, after checking that it has the shape expected for the command. */
 export function sendCommand(server: Server, words: readonly string[]): Promise<unknown> {
   return send(server, words, (reply) => parseReport(words[0] ?? '', reply))
 }
 
-/** For a command that is answered with OK. */
+/** Sends a command whose expected reply is OK. */
 export async function sendOrder(server: Server, words: readonly string[]): Promise<void> {
   await send(server, words, (reply) => (reply === 'OK' ? reply : undefined))
 }
 
-/** `read` returns undefined for a reply that ringspun does not give. */
+/** `read` must return undefined for a reply that a ringspun server would not send. */
 async function send(
   server: Server,
   words: readonly string[],
@@ -121,7 +122,7 @@ async function send(
       try {
         reader.push(chunk)
       } catch {
-        // The bytes are not a reply of the Redis protocol.
+        // The server sent bytes that are not valid in the Redis protocol.
         fail(unexpectedReply)
       }
     })
@@ -131,7 +132,10 @@ async function send(
   })
 }
 
-/** The error of a reply `-PREFIX code: reason (remedy)`. Other servers, such as Redis, send other texts. */
+/**
+ * Converts an error reply of the form `-PREFIX code: reason (remedy)` to an error. Other servers, such as
+ * Redis, use other formats.
+ */
 export function errorOf(text: string): RingspunError {
   const [, code = '', reason = ''] = /^[A-Z]+ ([a-z-]+): (.*)$/s.exec(text) ?? []
   if (/^(NOAUTH|WRONGPASS) /.test(text)) {

@@ -1,6 +1,8 @@
-// `ringspun serve`: runs a cluster in this process and serves it by the Redis protocol. Standard output has one line, when the
-// server is ready; the log goes to standard error. SIGTERM, SIGINT and SIGHUP close the cluster; a second signal ends the process
-// at once, which loses no more than a crash does.
+// `ringspun serve`: runs a cluster in this process and serves it over the Redis protocol. It prints one line
+// to standard output when it is ready, and logs to standard error.
+//
+// SIGTERM, SIGINT and SIGHUP shut the cluster down gracefully. A second signal exits immediately, which loses
+// no more data than a crash would.
 
 import { lstatSync, readFileSync, unlinkSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -164,7 +166,7 @@ function logTo(quiet: boolean): Log {
   }
 }
 
-/** Says what an address beyond this machine lacks. */
+/** Warns if the server is reachable from other machines but has no password or no TLS. */
 function warnOfStrangers(host: string, { passwords, tls }: Access, log: Log): void {
   if (isLoopback(host)) return
   const where = host === '' ? 'all addresses of this machine' : host
@@ -182,10 +184,10 @@ function warnOfStrangers(host: string, { passwords, tls }: Access, log: Log): vo
   }
 }
 
-/** How long clients are told that the data directory is gone. */
+/** How long the server keeps running after its data directory is lost, so that clients receive the error. */
 const refusingMs = 1_000
 
-/** How long the process waits at its end for its last lines to be read. */
+/** How long the process waits at exit for its remaining output to be read. */
 const unreadMsMax = 1_000
 
 async function serveUntilSignal(args: readonly string[]): Promise<number> {
@@ -193,10 +195,12 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const { log } = settings
   warnOfStrangers(host, access, log)
   if (socket !== undefined) await freeSocket(socket)
-  // Before the data directory is made, so that a port in use leaves no new directory behind.
+  // The ports are tested before the data directory is created, so that a port conflict leaves no new
+  // directory.
   await tryToListen(host, port, socket)
   if (http !== undefined) await tryToListen(http.host, http.port, undefined)
-  // Before the nodes start, so that an early signal closes them too.
+  // The handlers are installed before the nodes start, so that an early signal also shuts them down
+  // gracefully.
   const signal = whenSignalled()
   const served = await serveDirectory(settings)
   const { cluster } = served
@@ -241,7 +245,10 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   return 0
 }
 
-/** Closes these in turn and throws the error. What stays open would keep the process alive. */
+/**
+ * Returns an error handler that closes the resources in order and then rethrows. An open resource would keep
+ * the process alive.
+ */
 function failAfterClosing(...open: readonly { close(): Promise<void> }[]) {
   return async (error: unknown): Promise<never> => {
     for (const each of open) await each.close()
@@ -264,18 +271,21 @@ function whenSignalled(): Promise<string> {
     }
     process.on('SIGTERM', onSignal)
     process.on('SIGINT', onSignal)
-    // The terminal was closed.
+    // SIGHUP means that the terminal was closed.
     process.on('SIGHUP', onSignal)
   })
 }
 
 export const serve = { run: serveUntilSignal, help }
 
-// Removes the Unix socket that a killed server has left behind: no server can listen there until the file is gone.
+// A killed server leaves its Unix socket behind, and no server can listen on that path until it is removed.
 //
-// Invariant: the socket of a running server, and a file that is no socket, are never removed.
+// Invariant: neither the socket of a running server nor a file that is not a socket is ever removed.
 
-/** Resolves when `path` is free. Another process may take it before this one listens; listening then fails. */
+/**
+ * Removes a stale socket, and resolves when `path` is free. If another process takes the path before this one
+ * listens, listening fails.
+ */
 export async function freeSocket(path: string): Promise<void> {
   const found = lstatSync(path, { throwIfNoEntry: false })
   if (found === undefined) return
@@ -295,15 +305,16 @@ function isAnswered(path: string): Promise<boolean> {
       socket.destroy()
       resolve(true)
     })
-    // ECONNREFUSED: no process listens. Other errors, such as no permission, come up again when this server listens.
+    // ECONNREFUSED means that no process is listening. Any other error, such as a missing permission, is
+    // treated as a socket in use.
     socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'ECONNREFUSED'))
   })
 }
 
-// The number of connections that the limit of open files allows. Each connection is an open file, and the nodes of the same
-// process need files too: without them they end.
+// The open file limit caps the number of connections. Each connection uses a file descriptor, and the nodes
+// in this process crash if no descriptors are left for them.
 
-/** The limit of open files; undefined where it is unknown. */
+/** Returns the open file limit, or undefined if it is unknown. */
 function openFilesMax(): number | undefined {
   try {
     const line = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))
@@ -313,7 +324,7 @@ function openFilesMax(): number | undefined {
   }
 }
 
-/** Half of the limit; undefined when that is no less than `usual`. */
+/** Returns half of the open file limit, or undefined if that allows at least `usual` connections. */
 function fewerConnections(usual: number, files = openFilesMax()): number | undefined {
   return files === undefined || files / 2 >= usual ? undefined : Math.max(1, Math.floor(files / 2))
 }

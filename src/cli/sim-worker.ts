@@ -1,4 +1,4 @@
-// Runs some seeds of `ringspun sim` on a worker thread, and returns their results as plain data.
+// Runs a range of seeds for `ringspun sim` on a worker thread, and returns the results as plain data.
 
 import { hostsPlanOf } from '../lab/sim/hosts/plan.js'
 import { runHosts } from '../lab/sim/hosts/run-hosts.js'
@@ -8,7 +8,7 @@ import { runPlan } from '../lab/sim/run.js'
 export interface SeedsTask {
   readonly from: number
   readonly to: number
-  /** Undefined: one cluster, without a home. */
+  /** The number of hosts. Undefined means a single cluster without a home. */
   readonly hosts: number | undefined
   readonly nodes: number | undefined
   readonly copies: number | undefined
@@ -41,7 +41,7 @@ export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
   return results
 }
 
-/** All microtasks run before it. */
+/** Resolves after all pending microtasks have run. */
 export const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 async function runSeedsOfHosts(task: SeedsTask & { readonly hosts: number }): Promise<SeedResult[]> {

@@ -1,5 +1,6 @@
-// `ringspun sim`: runs simulated clusters, a seed each, on several threads, and reports broken guarantees. One command repeats a
-// failed seed, with a trace or with the smallest plan that still fails.
+// `ringspun sim`: runs one simulated cluster per seed, on several threads, and reports violated guarantees. A
+// failed seed can be reproduced with a single command, optionally with a trace or shrunk to the smallest plan
+// that still fails.
 
 import { Piscina } from 'piscina'
 import { hostsPlanOf } from '../lab/sim/hosts/plan.js'
@@ -126,7 +127,7 @@ function showShrunk(task: SeedsTask, isTraced: boolean): number {
   return 1
 }
 
-/** Seeds of one task. */
+/** The number of seeds in one worker task. */
 const chunk = 5
 
 async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<number> {
@@ -164,7 +165,7 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
   return report.failures.length === 0 ? 0 : 1
 }
 
-/** A progress bar, on a terminal only. */
+/** A progress bar, which is shown only on a terminal. */
 class Progress {
   private readonly total: number
   private readonly isShown = canShowProgress()

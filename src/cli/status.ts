@@ -1,5 +1,5 @@
-// `ringspun status`: state and rates of the nodes of a running server. It sends RS.STATUS twice, one second apart, so that the
-// rates are those of now, not of the whole uptime.
+// `ringspun status`: shows the state and throughput of the nodes of a running server. It sends RS.STATUS
+// twice, one second apart, to get current rates rather than averages over the uptime.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import type { QueuesStatus } from '../adapters/bullmq-status.js'
@@ -46,7 +46,7 @@ interface Queues {
   readonly queuesIncomplete?: string | undefined
 }
 
-/** A server of an earlier version does not know the command, and its status is shown without queues. */
+/** An older server does not know RS.QUEUES, so its status is shown without queues. */
 async function readQueues(server: ReturnType<typeof serverOf>): Promise<Queues> {
   try {
     const { queues, incomplete } = (await sendCommand(server, ['RS.QUEUES'])) as QueuesStatus
@@ -83,7 +83,9 @@ function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
   ]
 }
 
-/** Where the cluster shares buckets with other hosts: what the home lacks, and what this host may lack. */
+/**
+ * Describes replication between hosts: the keys that are not yet uploaded, and how far this host is behind.
+ */
 function homeLines({
   connected,
   owedKeys,

@@ -1,4 +1,5 @@
-// `ringspun top`: the figures of the live page in a terminal, until q or Ctrl+C. Where the output is no terminal, it shows them once.
+// `ringspun top`: shows the dashboard's metrics in a terminal until the user presses q or Ctrl+C. If the
+// output is not a terminal, it prints them once.
 //
 // Invariant: the terminal is restored when the command exits.
 
@@ -27,13 +28,13 @@ Examples:
 type Figures = Sample & { readonly title: string }
 
 const sampleMs = 1_000
-/** q, Ctrl+C, Escape. */
+/** The key codes of q, Ctrl+C and Escape. */
 const endKeys = [0x71, 0x03, 0x1b]
 
 async function showTop(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
   const server = serverOf(given)
-  // Says what is wrong with the address or the password as all commands do.
+  // This reports a wrong address or password in the same words as every other command.
   await sendCommand(server, ['RS.NODES'])
   const pipe = await Pipe.open({ ...server, username: '', database: 0, connections: 1 })
   try {
@@ -73,7 +74,7 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   enterFullScreen()
   try {
     while (!ended.signal.aborted) {
-      // The application may begin again: the connection does too.
+      // An error does not end the loop, because the connection is reopened if the application restarts.
       const lines = await read(pipe).then(linesOf, (error: Error) => [
         `${server.dir ?? server.host}: ${error.message}`,
       ])

@@ -1,5 +1,5 @@
-// What `ringspun tune` prints: the recommended setting in plain words and as a line of code, what was predicted and measured, and the
-// other settings.
+// Formats the output of `ringspun tune`: the recommended setting in words and as a line of code, the
+// predictions and measurements, and the alternative settings.
 
 import type { Millis } from '../base/units.js'
 import {
@@ -17,9 +17,9 @@ import { table } from './table.js'
 
 interface Disk {
   readonly dir: string
-  /** It is no disk, but memory. */
+  /** Whether the directory is on an in-memory file system. */
   readonly isInMemory: boolean
-  /** Processes that ran or waited on average in the minute before the measurement. */
+  /** The system's one-minute load average before the measurement. */
   readonly load?: number | undefined
 }
 
@@ -166,7 +166,7 @@ function writesTable(rows: readonly MatrixRow[], at: number): string[] {
   return table(['w', 'dw', 'p50', 'p99.9', 'nodes down', ...quorums], cells)
 }
 
-/** Puts from which a p99.9 is more than the slowest of them. */
+/** With fewer puts than this, the p99.9 says little more than the slowest put does. */
 const putsMin = 2_000
 
 function notes(
@@ -206,7 +206,7 @@ function since(afterMs: Millis): string {
   return afterMs === 0 ? 'right after' : `${time(afterMs)} after`
 }
 
-/** Three digits at most, and a blank before the unit. */
+/** Formats a time with at most three significant digits. `blank` goes before the unit. */
 function time(ms: Millis, blank = ' '): string {
   if (ms >= 1000) return `${Number((ms / 1000).toPrecision(3))}${blank}s`
   return `${Number(ms.toPrecision(ms >= 100 ? 3 : 2))}${blank}ms`

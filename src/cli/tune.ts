@@ -1,5 +1,5 @@
-// `ringspun tune`: recommends n, r, w and dw for the wishes of an application, measured on this machine. It measures a cluster of its
-// own, in a directory that it makes and deletes, and touches no other data.
+// `ringspun tune`: recommends n, r, w and dw for an application's targets, based on measurements on this
+// machine. It measures its own cluster in a temporary directory, and touches no other data.
 
 import { existsSync } from 'node:fs'
 import { mkdtemp, rm, stat, statfs } from 'node:fs/promises'
@@ -103,7 +103,7 @@ async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-/** A new directory in `parent`, which must not be that of a cluster. */
+/** Creates a temporary directory in `parent`, which must not be a cluster's data directory. */
 async function makeDirectory(parent: string): Promise<string> {
   const found = await stat(parent).catch(() => undefined)
   if (found?.isDirectory() !== true)
@@ -121,7 +121,7 @@ async function removeDirectory(dir: string): Promise<void> {
   await rm(dir, { recursive: true, force: true, maxRetries: 10 })
 }
 
-/** On a signal the directory is deleted, and the process ends. */
+/** Installs signal handlers that delete the directory and exit. */
 function whenSignalled(dir: string): { forget(): void } {
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
   const end = () => void removeDirectory(dir).finally(() => process.exit(130))
@@ -133,7 +133,7 @@ function whenSignalled(dir: string): { forget(): void } {
   }
 }
 
-/** Types of Linux's file systems tmpfs and ramfs. */
+/** The file system types of tmpfs and ramfs on Linux. */
 const memoryFileSystems: readonly number[] = [0x01021994, 0x858458f6]
 
 async function liesInMemory(dir: string): Promise<boolean> {
@@ -141,7 +141,7 @@ async function liesInMemory(dir: string): Promise<boolean> {
   return process.platform === 'linux' && memoryFileSystems.includes(type)
 }
 
-/** On a terminal only. */
+/** A progress bar, which is shown only on a terminal. */
 function progressLine(seconds: number): { show(done: number): void; end(): void } {
   return {
     show: (done) => {
@@ -154,7 +154,8 @@ function progressLine(seconds: number): { show(done: number): void; end(): void 
 
 export const tune = { run, help }
 
-// Reads times and shares as people type them: `5ms`, `0.005s`, `5 ms`, `0.1%@10ms`.
+// The following functions parse times and percentages as people type them: `5ms`, `0.005s`, `5 ms`,
+// `0.1%@10ms`.
 
 const msOf: Readonly<Record<string, number>> = { us: 0.001, µs: 0.001, μs: 0.001, ms: 1, s: 1000 }
 const number = /(\d+(?:\.\d+)?|\.\d+)/.source
@@ -162,7 +163,7 @@ const time = new RegExp(`^${number}\\s*(us|µs|μs|ms|s)$`)
 const share = new RegExp(`^${number}\\s*%(?:\\s*(?:@|after|at)\\s*(.+))?$`)
 const timeMsMax: Millis = 60_000
 
-/** Joins the words of these options' values: a shell splits `--p99.9 5 ms`. */
+/** Rejoins the values of the named options, because a shell splits `--p99.9 5 ms` into separate words. */
 export function joinValues(args: readonly string[], names: readonly string[]): readonly string[] {
   const joined: string[] = []
   let name = ''
@@ -190,7 +191,7 @@ export function timeOption(name: string, text: string): Millis {
   return ms
 }
 
-/** A share of reads, from 0 to 1, and the time after the acknowledgement; without one, the instant of the acknowledgement. */
+/** Parses a fraction of reads, from 0 to 1, and a time after the acknowledgement. The time defaults to 0. */
 export function staleOption(text: string): { readonly share: number; readonly afterMs: Millis } {
   const [, percent, after] = share.exec(text.trim()) ?? []
   const afterMs = after === undefined ? 0 : timeOf(after)
@@ -204,6 +205,6 @@ export function staleOption(text: string): { readonly share: number; readonly af
 
 function timeOf(text: string): Millis | undefined {
   const [, value, unit] = time.exec(text.trim()) ?? []
-  // Without the digits that a product of binary fractions adds: 0.0051s is 5.1 ms.
+  // Rounding removes the floating-point error of the product, so that 0.0051s is exactly 5.1 ms.
   return unit === undefined ? undefined : Number((Number(value) * (msOf[unit] as number)).toPrecision(12))
 }

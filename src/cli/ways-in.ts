@@ -1,5 +1,5 @@
-// How backup, export and import reach the data: through a running server, or through a data directory,
-// whether or not another process has it open.
+// Connects backup, export and import to the data, either through a running server or through a data
+// directory. The directory may or may not be open in another process.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -149,7 +149,7 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   if (stored === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
   const isClosed = await isUnattended(dir)
   if (!isClosed) refuseClosedOptions(given)
-  // An application has the directory open for itself alone.
+  // An application has opened the directory without `shared`.
   if (!isClosed && existsSync(aloneFolderOf(dir))) {
     try {
       return await openServer(holder)
@@ -182,7 +182,10 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   }
 }
 
-/** The lock would not do: the holder of the previous command may still be shutting down. */
+/**
+ * Whether no process is serving the directory. Testing the lock would not work, because the holder process of
+ * the previous command may still be shutting down.
+ */
 async function isUnattended(dir: string): Promise<boolean> {
   try {
     const socket = await connectToOperator(dir)
