@@ -1,7 +1,9 @@
-// The carrier brings what this host writes to the home of its buckets, and what the home has to this host. One for each host.
+// The replicator uploads this host's writes to the home of its buckets, and merges the home's entries into
+// this host. Each host runs one.
 //
-// Invariant: no user's request fails or waits because the home is away, unless it asks for the home (`carried`, `refresh`). What the home
-// lacks stays owed, also over the death of the process. docs/internals/homes.md says why it is built so.
+// Invariant: no request fails or waits because the home is unreachable, unless the request explicitly needs
+// the home (`carried`, `refresh`). Whatever the home is missing stays pending, even if the process dies.
+// docs/internals/homes.md explains the design.
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -31,10 +33,12 @@ export interface CarrierStatus {
   readonly lastError: string | undefined
 }
 
-/** An error shows so long in the status. */
+/** How long an error stays visible in the status. */
 const errorMs: Millis = 60_000
 const closingLookMs: Millis = 10
-/** The nodes tell of a write some milliseconds after its answer, and later on a busy machine. */
+/**
+ * The nodes report a write a few milliseconds after acknowledging it, and later than that on a busy machine.
+ */
 const toldMsMax: Millis = 50
 
 type AllParts = ContactParts & { readonly walls: WallWindow; readonly contact: Contact }
@@ -49,7 +53,10 @@ export class Carrier {
     this.parts = newParts(options, (error) => this.failed(error))
   }
 
-  /** Needs the home only the first time. Rejects with `home-mismatch`, `home-invalid` or `unavailable`; then the carrier is closed. */
+  /**
+   * Starts replicating. The home must be reachable only on the first start. Rejects with `home-mismatch`,
+   * `home-invalid` or `unavailable`, and the replicator is then closed.
+   */
   async start(): Promise<HostRecord> {
     const { clock, local, record, owed, known, sending, walks, walls, progress, contact } = this.parts
     try {
@@ -62,7 +69,7 @@ export class Carrier {
           owed.owe(key, now, { stamp, due: Math.max(sending.nextRound(now), known.restsUntil(key)) })
         },
         (until) => {
-          // Of earlier writes this host has heard.
+          // Writes before `walls.least` have already been reported.
           if (until === undefined) walks.want(walls.least)
           else void walks.wantAfter(until, walls.least)
         },
@@ -80,7 +87,7 @@ export class Carrier {
     return progress.saved
   }
 
-  /** The data directory joins another home than before. */
+  /** Discards all state about the previous home, because the data directory is joining a different one. */
   private forgetHome(): void {
     const { known, hosts, hearing, progress } = this.parts
     known.clear()
@@ -94,7 +101,7 @@ export class Carrier {
 
   private resume(record: HostRecord | undefined): void {
     const { hearing, exchange, walks, clock } = this.parts
-    // After the clock was set back, stamps do not tell what is new.
+    // If the clock has moved backwards, timestamps cannot identify the new writes.
     if (record === undefined || record.through === 0 || clock.wall() < record.savedAt) {
       hearing.comparing = new Comparing(0)
       return
@@ -111,7 +118,7 @@ export class Carrier {
       await pauses.for(beatEveryMs)
       if (pauses.isOver) return
       walls.note(clock.wall())
-      // Before that, the home may have lost what this host knew of.
+      // Until the host has caught up, the home may turn out to have lost entries that the host knew of.
       if (contact.phase === 'caught-up') hearing.position.settle(clock.now())
       await progress.saveIfDue()
       const { homeTime } = contact
@@ -136,31 +143,39 @@ export class Carrier {
     this.lastError = { text, at: now }
   }
 
-  /** Resolves when the home has all that this host held at the call. Rejects only when the carrier is closed. */
+  /**
+   * Resolves once the home has everything that this host held for the key at the time of the call. Rejects
+   * only if the replicator is closed.
+   */
   carried(key: HomedKey): Promise<void> {
     const { owed, clock, pauses } = this.parts
     if (pauses.isOver) return Promise.reject(closedError())
     return new Promise((resolve, reject) => {
-      // The nodes tell the stamp.
+      // The nodes report the write's timestamp separately.
       const stamp = Number.POSITIVE_INFINITY
       owed.owe(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
     })
   }
 
-  /** Resolves when this host has what the home had at the call. Rejects when the home does not answer. */
+  /**
+   * Resolves once this host has what the home held for the key at the time of the call. Rejects if the home
+   * does not respond.
+   */
   async refresh(key: HomedKey): Promise<void> {
     await this.parts.contact.joined()
     return this.parts.exchange.refresh(key)
   }
 
   /**
-   * A bucket gets a home: its keys are owed. To be called before the bucket's property is on disk, so that a crash between the two loses
-   * nothing, and again when `walk` finds its keys.
+   * Makes the keys of a bucket pending because the bucket is being given a home. Call this before the
+   * bucket's property is on disk, so that a crash in between loses nothing, and again once `walk` can find
+   * the bucket's keys.
    */
   bucketJoined(): void {
     const { hearing, contact, exchange, progress } = this.parts
     const { comparing } = hearing
-    // What the bucket had before was never in the home, and was not deleted elsewhere.
+    // The bucket's existing keys were never in the home, so their absence does not mean that another host
+    // deleted them.
     exchange.renewSince = undefined
     if (comparing === undefined || comparing.stage === 'looking') {
       hearing.comparing = new Comparing(0)
@@ -183,7 +198,7 @@ export class Carrier {
       connected: contact.phase !== 'closed',
       owedKeys: owed.size,
       oldestOwedMs: owed.since === undefined ? 0 : now - owed.since,
-      // Beats come back within two seconds or so.
+      // A heartbeat normally returns within about two seconds.
       behindMs: behindMs < 3 * beatEveryMs ? 0 : behindMs,
       clockSkewMs: contact.clockSkewMs,
       lastError: isRecent
@@ -193,7 +208,7 @@ export class Carrier {
     }
   }
 
-  /** Carries what is owed, as far as time allows and the home answers. Closes the home. */
+  /** Uploads the pending keys for up to `msMax`, as long as the home responds, and then closes the home. */
   async close(msMax: Millis): Promise<void> {
     const { pauses, owed, sending, contact, progress, clock, home } = this.parts
     if (pauses.isOver) return
@@ -255,7 +270,8 @@ function closedError(): RingspunError {
 
 const shown = (key: HomedKey) => JSON.stringify(key.slice(0, 60).replace('\0', '/'))
 
-// What `Cluster.open({ home })` takes: a home, and how this host uses it. `jetstream(...)` of ringspun/jetstream returns such an object.
+// The type of the `home` option of `Cluster.open`: a home, and how this host uses it. `jetstream(...)` from
+// ringspun/jetstream returns such an object.
 
 /** The connection between a host and its home, as returned by `jetstream`. */
 export interface HomeSettings {

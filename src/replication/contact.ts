@@ -2,12 +2,13 @@
 // heartbeat a second. It starts again when the connection is lost, when the home was rolled back, or when
 // heartbeats stop arriving on the watch, because a watch can fail silently.
 //
-//     phase:  closed or opening                  open                 caught-up
-//             join --> meet --> open a watch --> beat each second --> own beat comes back --> beat each second
-//               ^      (judge)                                                                       |
-//               '------------------ pause <-- `check` throws, or `ending` is set <-------------------'
+//     phase:  closed or opening             open                    caught-up
+//             join --> handshake --> watch, heartbeats --> own heartbeat returns --> heartbeats
+//               ^                                                                        |
+//               '------------ pause <-- `check` throws, or `ending` is set <-------------'
 //
-// Owed keys are carried only while there is contact, and not while this host begins anew (walks.ts).
+// Pending keys are uploaded only while the session is open, and not while this host is resynchronizing after
+// a long absence (walks.ts).
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -25,20 +26,27 @@ import { Comparing, type Walks } from './walks.js'
 
 export const beatEveryMs: Millis = 1_000
 const silentMsMax: Millis = 5_000
-/** The answer to a beat was lost: the home refuses the next ones until the watch tells it. That takes long only while much is to be heard. */
+/**
+ * How many heartbeats the home may refuse in a row. If the response to a heartbeat is lost, the home refuses
+ * the following ones until the watch delivers its revision. That takes long only while the watch has a large
+ * backlog.
+ */
 const refusalsMax = 20
 const compareEveryMs: Millis = 604_800_000
-/** When a comparison has found more dead keys than fit in memory. */
+/** The shorter reconciliation interval that applies when there are more dead keys than fit in memory. */
 const compareSoonMs: Millis = 86_400_000
 const pauseMsMin: Millis = 50
-/** Short, because writes with `home: true` wait for the contact. */
+/** Kept short, because writes with `home: true` wait for the session. */
 const pauseMsMax: Millis = 2_000
-/** A contact that has lasted so long was no failure. */
+/** A session that has lasted this long resets the backoff. */
 const steadyMs: Millis = 30_000
-/** Another host by the same name shows itself so often. */
+/** How long to assume that another host has this host's name, after receiving its last heartbeat. */
 const twinMs: Millis = 60_000
 const skewMsMax: Millis = 1_000
-/** A host begins anew somewhat before the others forget without it. */
+/**
+ * A host resynchronizes after this fraction of `hostAwayMs`, shortly before the others start purging without
+ * it.
+ */
 const awayShare = 0.9
 const joinedLookMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
@@ -54,8 +62,8 @@ export interface ContactParts extends CarrierParts {
 }
 
 /**
- * opening: the home has answered just now, and the contact opens as long as nothing fails. caught-up: it is open, and this host has heard
- * all that the home had when the contact began.
+ * - opening: the home has just responded, and the session will open unless something fails.
+ * - caught-up: the session is open, and this host has received everything that the home had when it started.
  */
 type Phase = 'closed' | 'opening' | 'open' | 'caught-up'
 
@@ -63,21 +71,24 @@ export class Contact {
   phase: Phase = 'closed'
   /** This host's clock minus the home's. */
   clockSkewMs: Millis = 0
-  /** When the last beat was sent that came back: all that the home had then is heard. */
+  /**
+   * When the latest returned heartbeat was sent. This host has received everything that the home had at that
+   * time.
+   */
   heardUntil: Millis
   private readonly parts: ContactParts
-  /** Why this host must not take anything from the home. */
+  /** If set, the reason why this host must not accept anything from the home. */
   private refusal: Error | undefined = notJoined
   private begunAt: Millis = 0
   private toldAt: Millis = 0
-  /** When the watch has told an entry. */
+  /** When the watch last delivered an entry. */
   private entryAt: Millis = 0
-  /** Entries waited for room until then. */
+  /** The last time at which the receiver was seen applying backpressure. */
   private fullUntil: Millis = 0
   private refusals = 0
-  /** The home gives numbers again that it has given before. */
+  /** True if the home has reused a revision number. */
   private isSetBack = false
-  /** The phase that follows the open contact; undefined while that shall go on. */
+  /** The phase to enter when the open session ends, or undefined while it should continue. */
   private ending: 'closed' | 'opening' | undefined
   private twin: { readonly position: Revision; readonly heardAt: Millis } | undefined
 
@@ -90,13 +101,13 @@ export class Contact {
     return this.phase === 'open' || this.phase === 'caught-up'
   }
 
-  /** The home's clock now; undefined unless this host hears all. */
+  /** The current time on the home's clock. Undefined unless this host has caught up. */
   get homeTime(): Millis | undefined {
     const { clock, progress } = this.parts
     return this.phase === 'caught-up' ? progress.beatAt + clock.now() - this.heardUntil : undefined
   }
 
-  /** Goes on until the carrier is closed. Never rejects. */
+  /** Runs one session after another until the replicator is closed. Never rejects. */
   async keepUp(): Promise<void> {
     const { clock, pauses, random, failed } = this.parts
     for (let failures = 0; !pauses.isOver; failures++) {
@@ -106,7 +117,7 @@ export class Contact {
         failures = 0
       } catch (error) {
         this.phase = 'closed'
-        // The end of the carrier ends all calls.
+        // Closing the replicator makes all calls fail, which is not worth reporting.
         if (!pauses.isOver) failed(error)
         if (clock.now() - begunAt > steadyMs) failures = 0
       }
@@ -114,7 +125,9 @@ export class Contact {
     }
   }
 
-  /** Waits until the home has said that it is that of this host. Rejects when it does not say so, or is another. */
+  /**
+   * Waits until the home has confirmed its identity. Rejects if it does not respond, or is a different home.
+   */
   async joined(): Promise<void> {
     const { clock, pauses } = this.parts
     const until = clock.now() + answerMsMax
@@ -132,7 +145,7 @@ export class Contact {
     }
   }
 
-  /** The contact ends within a second, and another one begins. */
+  /** Ends the session within a second, and starts a new one. */
   beginAgain(): void {
     this.ending = this.isOpen ? 'opening' : 'closed'
   }
@@ -178,7 +191,7 @@ export class Contact {
     }
   }
 
-  /** What the meeting says about the time since the last contact. */
+  /** Decides from the handshake's result whether this host must reconcile or resynchronize. */
   private judge({ revision, at, isSetBack, isOldDirectory }: Met): void {
     const { hostAwayMs, log, progress, hearing, exchange, known } = this.parts
     const awayMs = progress.beatAt === 0 ? 0 : at - progress.beatAt
@@ -200,7 +213,7 @@ export class Contact {
     } else if (this.isCompareDue(at)) {
       hearing.comparing ??= new Comparing(never)
     }
-    // Since the last beat, which it still has, the home may have lost entries, and given their numbers to others.
+    // The home still has the last heartbeat, but may have lost later entries and reused their revisions.
     if (hearing.position.settled > progress.beat) hearing.position = new Position(progress.beat)
     const { comparing } = hearing
     if (comparing !== undefined) comparing.told = Math.min(comparing.told, progress.beat)
@@ -226,13 +239,14 @@ export class Contact {
     return at - progress.comparedAt >= (forgetting.isOverfull ? compareSoonMs : compareEveryMs)
   }
 
-  /** Throws when the contact is lost. */
+  /** Throws if the session has been lost. */
   private check(): void {
     const { clock, hearing } = this.parts
     const now = clock.now()
     if (this.isSetBack) throw new Error('the home was rolled back')
     if (hearing.isFull) this.fullUntil = now
-    // Beats of other hosts may still be told when the home refuses those of this host. Entries come before a later beat, and may be many.
+    // The watch may still deliver other hosts' heartbeats while the home refuses this host's, so those do not
+    // count. Entries do count, because many of them may be queued ahead of the next heartbeat.
     const heardAt = this.phase === 'caught-up' ? Math.max(this.heardUntil, this.entryAt) : this.toldAt
     if (now - Math.max(heardAt, this.fullUntil) > silentMsMax)
       throw new Error('the watch on the home has stopped delivering changes')
@@ -246,14 +260,16 @@ export class Contact {
     const { clock, life, progress } = this.parts
     const { directory, saved, through } = progress
     const now = clock.now()
-    // While two hosts have one name, its beats tell the position of the later one.
+    // While two hosts share a name, the heartbeats report the position of the host that is further behind.
     const others = this.twin !== undefined && now - this.twin.heardAt < twinMs ? this.twin.position : never
     const position = Math.min(saved.position, others)
     const beat: Beat = { directory, life, sent: now, position, through, isAfterLoss }
     return JSON.stringify(beat)
   }
 
-  /** Never rejects. A beat that is refused, or has no answer, shows by the watch. */
+  /**
+   * Sends a heartbeat, and never rejects. If it is refused or its response is lost, the watch reveals that.
+   */
   private async beat(): Promise<void> {
     const { home, clock, known, progress, failed } = this.parts
     const { latest } = known
@@ -302,19 +318,22 @@ export class Contact {
     this.heardUntil = beat.sent
     this.measureSkew(clock.wall() - (clock.now() - beat.sent), at)
     if (beat.sent >= this.begunAt && this.phase === 'open') this.caughtUp()
-    // The host may just have found that the home lacks more.
+    // The host may have discovered since the heartbeat that the home is missing more.
     const through = Math.min(beat.through, progress.through)
     if (this.phase === 'caught-up') progress.proofs.add(Math.min(at, clock.wall()), through)
   }
 
-  /** Another host has beaten under this host's name since their meeting with the home. */
+  /** Reports that another host has sent a heartbeat under this host's name since the handshake. */
   private hearTwin({ position }: Beat): void {
     const { host, clock, failed } = this.parts
     this.twin = { position, heardAt: clock.now() }
     failed(new RingspunError('home-mismatch', `several hosts are named ${host}: give each its own name`))
   }
 
-  /** The home has stored a beat at `at`, between `sentAt` and now by the wall clock here. */
+  /**
+   * Estimates the clock skew. The home stored a heartbeat at `at` on its clock, which was between `sentAt`
+   * and now on the local wall clock.
+   */
   private measureSkew(sentAt: Millis, at: Millis): void {
     const { clock, log } = this.parts
     const skew = Math.max(0, sentAt - at) + Math.min(0, clock.wall() - at)
@@ -333,7 +352,7 @@ export class Contact {
   private caughtUp(): void {
     const { clock, hearing, known, owed } = this.parts
     this.phase = 'caught-up'
-    // The home has lost what it has not told again.
+    // The home has lost every known entry that the new watch did not deliver again.
     for (const key of hearing.untold.keys()) {
       known.delete(key)
       owed.owe(key, clock.now(), { stamp: 0, due: clock.now(), mustAsk: true })
@@ -343,7 +362,9 @@ export class Contact {
     if (comparing?.stage === 'hearing') void this.findUnnamed(comparing)
   }
 
-  /** The second half of a comparison. Never rejects. */
+  /**
+   * The second half of a reconciliation: finds the local keys that the home did not mention. Never rejects.
+   */
   private async findUnnamed(comparing: Comparing): Promise<void> {
     const { clock, pauses, hearing, exchange, walks, owed, known, progress, sending } = this.parts
     comparing.stage = 'looking'
@@ -352,7 +373,7 @@ export class Contact {
     await walks.visit(0, (key) => {
       if (hearing.comparing !== comparing || comparing.named.has(homeKeyOf(key))) return undefined
       if (renewSince !== undefined) return exchange.drop(key, renewSince)
-      // The home has lost what it had of this key before the beat.
+      // The home had this key before the heartbeat, and has lost it.
       if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
       return owed.owe(key, clock.now(), { stamp: 0, due: clock.now() })
     })

@@ -1,9 +1,10 @@
-// A key with its object as the home keeps it:
+// The format in which the home stores a key and its object:
 //
 //     u8 format, varint length, `bucket NUL key`, the object (core/versions/object-codec.ts)
 //
-// Hosts differ in their seeds, and in how many copies of a bucket they keep. So the object's checksum is seeded with a hash that all hosts
-// have, and its values say one copy, on disk. The receiving host sets its own mode.
+// Hosts have different hash seeds, and may keep different numbers of replicas of a bucket. The object's
+// checksum is therefore seeded with a hash that every host can compute, and its values are marked as having
+// one replica, on disk. The receiving host applies its own mode.
 
 import { hash } from 'node:crypto'
 import { Malformed, onlyMalformed, Reader, Writer } from '../base/bytes.js'
@@ -39,7 +40,7 @@ export function encodeEntry(key: HomedKey, object: StoredObject): Uint8Array {
   return scratch.copy()
 }
 
-/** Undefined for a damaged entry. */
+/** Decodes an entry. Returns undefined if it is corrupt. */
 export function readEntry(bytes: Uint8Array): KeyedObject | undefined {
   try {
     return decodeEntry(bytes)
@@ -56,13 +57,14 @@ function decodeEntry(bytes: Uint8Array): KeyedObject {
   const key = name.toString('latin1')
   if (key.indexOf('\0') <= 0) throw new Malformed('an entry without a bucket')
   const { clock, siblings } = decodeObject(reader.raw(reader.rest), crc32(name))
-  // Without its encoded form, whose checksum is that of the home.
+  // Drop the encoded form, because its checksum uses the home's seed.
   return { key, object: { clock, siblings } }
 }
 
 /**
- * Names the versions of an object: two objects with the same text have the same values. Clocks are left out: each writer cuts them, so
- * those of two hosts stay different.
+ * Returns a fingerprint of an object's versions: two objects with the same fingerprint have the same values.
+ * Version clocks are left out, because each writer prunes them independently and two hosts' clocks may never
+ * match.
  */
 export function versionsOf({ siblings }: StoredObject): string {
   return siblings.length === 1 ? versionOf(siblings[0] as Sibling) : siblings.map(versionOf).join(' ')
@@ -76,10 +78,12 @@ export function leastStamp({ siblings }: StoredObject): Stamp {
   return siblings.reduce((least, { stamp }) => Math.min(least, stamp), Number.POSITIVE_INFINITY)
 }
 
-// Up to which revision this host has heard from the home, and has it durably. A later life hears what comes after it.
+// Tracks the revision up to which this host has durably stored the home's entries. After a restart, the watch
+// resumes from there.
 //
-// An entry counts when it and all earlier ones are merged here, and `settleMs` have passed. The host does not merge its own entries again,
-// and the last copies of its writes reach the disk within a second or so.
+// An entry counts once it and all earlier entries have been merged, and `settleMs` has passed. The delay is
+// needed because the host does not merge its own entries again, and the last replicas of its own writes take
+// about a second to reach the disk.
 
 const settleMs: Millis = 10_000
 
@@ -90,10 +94,10 @@ interface Told {
 
 export class Position {
   settled: Revision
-  /** All entries up to this one are merged. */
+  /** All entries up to this revision have been merged. */
   private merged: Revision
   private readonly told: Told[] = []
-  /** What was merged at some time, the earliest first. */
+  /** Samples of `merged` with the time at which they were taken, oldest first. */
   private readonly marks: { readonly revision: Revision; readonly at: Millis }[] = []
 
   constructor(settled: Revision) {
@@ -101,7 +105,7 @@ export class Position {
     this.merged = settled
   }
 
-  /** An entry was told. Returns what to call when it is merged. */
+  /** Records that the watch delivered an entry. Returns a function to call once the entry is merged. */
   begin(revision: Revision): () => void {
     const told = { revision, isMerged: false }
     this.told.push(told)
@@ -121,7 +125,7 @@ export class Position {
     if (merged > 0) this.told.splice(0, merged)
   }
 
-  /** To be called about once a second. */
+  /** Advances `settled`. Call this about once a second. */
   settle(now: Millis): void {
     if (this.merged > (this.marks.at(-1)?.revision ?? this.settled))
       this.marks.push({ revision: this.merged, at: now })

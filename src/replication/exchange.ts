@@ -1,7 +1,8 @@
-// Takes one key to the home, or one entry from it.
+// Synchronizes a single key: uploads it to the home, or merges an entry from the home.
 //
-// THE RULE: a host that hears from the home less than it has owes the home the difference. A home may accept two puts for one revision, or
-// lose entries, and no put is lost for that: some host has it, and hears that the home lacks it.
+// THE RULE: whenever the home shows a host less than that host has, the host must upload the difference. A
+// home may accept two puts for one revision, or lose entries, and still no write is lost: some host has the
+// write, and will see that the home is missing it.
 
 import type { Millis } from '../base/units.js'
 import { conflictsOf } from '../core/versions/mode.js'
@@ -15,19 +16,30 @@ import { answered, answerMsMax, backOff, type CarrierClock, type Debt } from './
 import type { CarrierParts } from './parts.js'
 import { type Pacing, withoutForgotten } from './walks.js'
 
-/** again: the home has changed, and what it has now is known. ask: it is not known. full: other puts must end before this one. */
+/**
+ * The result of an upload attempt.
+ *
+ * - again: the home's entry has changed, and this host already knows the new one.
+ * - ask: the home's entry must be fetched first.
+ * - full: too many bytes are in flight, so other puts must finish first.
+ */
 type Outcome = 'carried' | 'again' | 'ask' | 'too-large' | 'full'
 
-/** Puts begin while less is under way. So the answers are in time on a line of 5 Mbit/s. */
+/**
+ * A put starts only while fewer bytes are in flight. This keeps responses within their timeout on a 5 Mbit/s
+ * link.
+ */
 const sentBytesMax = 2_097_152
-/** A merge takes longer only on a disk in trouble. */
+/** A merge takes longer than this only if the disk is failing. */
 const mergeMsMax: Millis = 5_000
-/** What one host brings back, the others need not. */
+/**
+ * The delay before restoring what the home is missing. If another host restores it first, this host need not.
+ */
 const othersFirstMs: Millis = 20
 const othersFirstRandomMs: Millis = 80
 
 export class Exchange {
-  /** Set while this host begins anew: see walks.ts. */
+  /** Set while this host is resynchronizing after a long absence (walks.ts). */
   renewSince: Stamp | undefined
   readonly ownPuts: OwnPuts
   private readonly parts: CarrierParts
@@ -40,7 +52,8 @@ export class Exchange {
   async carry(key: HomedKey, mustAsk: boolean): Promise<Outcome> {
     const { home, local, known } = this.parts
     if (mustAsk) await this.ask(key)
-    // Before the read: if an entry is merged after it, the home refuses the put.
+    // Look up the known entry before the read, so that the home refuses the put if a newer entry is merged in
+    // between.
     const before = known.get(key)
     const object = await local.read(key)
     if (object === undefined) return 'carried'
@@ -58,15 +71,16 @@ export class Exchange {
     )
     const now = known.get(key)
     if (answer === 'changed') return now === before ? 'ask' : 'again'
-    // A late answer: the watch has told a later entry, which may lack what this one has.
+    // Ignore a late response: the watch has delivered a newer entry, which may be missing these versions.
     if (answer > (now?.revision ?? 0))
       known.set(key, { name, revision: answer, versions, clock: object.clock })
     return 'carried'
   }
 
   /**
-   * Merges what the home has now. Its word counts, whatever was known: it may have been set back. Returns the least stamp that it lacks;
-   * Infinity if it has all.
+   * Fetches and merges the home's current entry. The response overrides the known entry, because the home may
+   * have been rolled back. Returns the lowest timestamp that the home may be missing, or Infinity if it has
+   * everything.
    */
   private async ask(key: HomedKey): Promise<Stamp> {
     const { home, clock, known } = this.parts
@@ -79,19 +93,20 @@ export class Exchange {
     const { revision } = entry
     const came = readEntry(entry.bytes)
     if (came?.key !== key) {
-      // Damaged there. The next put replaces it.
+      // The entry is corrupt in the home. The next put replaces it.
       known.set(key, { name, revision, versions: '', clock: [] })
       return 0
     }
     const versions = versionsOf(came.object)
     const merged = await this.merge(key, came.object)
-    // An earlier entry than was known: the answer is late, or the home was set back. The next put tells which.
+    // If the entry is older than the known one, either the response is late or the home was rolled back. The
+    // next put will reveal which.
     const isEarlier = revision < (known.get(key)?.revision ?? 0)
     known.set(key, { name, revision, versions: isEarlier ? '' : versions, clock: came.object.clock })
     return this.isOwed(versions, merged) ? leastStamp(merged) : Number.POSITIVE_INFINITY
   }
 
-  /** Resolves when this host has what the home had at the call. */
+  /** Resolves once this host has what the home held for the key at the time of the call. */
   async refresh(key: HomedKey): Promise<void> {
     const { owed, clock } = this.parts
     const stamp = await this.ask(key)
@@ -99,14 +114,15 @@ export class Exchange {
     if (stamp < Number.POSITIVE_INFINITY) owed.owe(key, now, { stamp, due: now + this.othersFirst() })
   }
 
-  /** Merges an entry that the watch has told. */
+  /** Merges an entry that the watch has delivered. */
   async hear(name: HomeKey, revision: Revision, { key, object }: KeyedObject): Promise<void> {
     const { clock, owed, known } = this.parts
     const versions = versionsOf(object)
     const before = known.get(key)
-    // It is told again.
+    // This entry was delivered before.
     if (before?.revision === revision && before.versions === versions) return
-    // The merge is told as a write of this host, maybe before it is durable. Until then the home would refuse a put.
+    // The nodes report the merge as a local write, possibly before it is durable. Postpone the upload,
+    // because the home would refuse a put until then.
     known.rest(key, clock.now() + mergeMsMax)
     const merged = await this.merge(key, object)
     if (revision > (known.get(key)?.revision ?? 0))
@@ -121,7 +137,7 @@ export class Exchange {
     return othersFirstMs + this.parts.random() * othersFirstRandomMs
   }
 
-  /** The rule. `came`: the versions that the home has. */
+  /** Applies the rule: true if the merged object differs from the versions that the home has. */
   private isOwed(came: string, merged: StoredObject): boolean {
     return versionsOf(merged) !== came
   }
@@ -134,7 +150,7 @@ export class Exchange {
     return rest === undefined ? merged : local.merge(key, rest)
   }
 
-  /** The home has nothing of this key, and this host begins anew. */
+  /** Drops the old versions of a key that the home does not have, during a resynchronization. */
   async drop(key: HomedKey, since: Stamp): Promise<void> {
     const { local, nextDot } = this.parts
     const held = await local.read(key)
@@ -144,25 +160,28 @@ export class Exchange {
 }
 
 /**
- * False: this host has forgotten a tombstone that the home still has, for hosts that have not heard of it, and has written the key since.
- * The new object must take over what the tombstone has seen. Where the last write wins, it wins over all that.
+ * Whether the object has seen everything in the home's entry. It has not if this host purged a tombstone and
+ * then wrote the key again, while the home still keeps the tombstone for hosts that have not received it. The
+ * new object must then inherit the tombstone's clock. With last-write-wins that is unnecessary, because the
+ * new write wins anyway.
  */
 function hasSeen(object: StoredObject, { clock }: KnownEntry): boolean {
   return conflictsOf(object) === 'last-write-wins' || covers(object.clock, clock)
 }
 
-// Carries the owed keys that are due, many at a time. After several failures in a row it rests, and goes on with one key: a home that is away
-// costs next to nothing, however much is owed.
+// The uploader sends the pending keys that are due, many at a time. After several consecutive failures it
+// backs off and then probes with a single key, so an unreachable home costs almost nothing, however large the
+// backlog.
 //
-// Keys for which no user waits are carried in rounds: one message takes all writes of a key since the last round, and reads, messages and
-// answers of many keys come together, which costs much less.
+// Keys that no caller is waiting for are uploaded in rounds. One message covers all writes to a key since the
+// previous round, and the reads, messages and responses of many keys are batched, which is much cheaper.
 //
-// The size of an object shows only when it is read. So the number of keys under way grows with each success, and shrinks when the line is
-// full.
+// An object's size is known only once it has been read. The number of keys in flight therefore grows with
+// each success, and shrinks when the link is saturated.
 
 /** Time between two rounds. */
 const roundEveryMs: Millis = 25
-/** After a quiet time the next round comes so soon. */
+/** The delay of the first round after an idle period. */
 const gatherMs: Millis = 2
 const underWayMax = 256
 const roomAtFirst = 16
@@ -170,7 +189,7 @@ const failuresMax = 8
 const changedMsMin: Millis = 2
 const failedMsMin: Millis = 100
 const pauseMsMax: Millis = 10_000
-/** An object that is too large may shrink by a write, which makes it due at once. */
+/** When to retry an oversized object. A write may shrink it, and makes it due immediately. */
 const tooLargeMs: Millis = 60_000
 
 interface SendingParts extends CarrierParts {
@@ -179,7 +198,7 @@ interface SendingParts extends CarrierParts {
 }
 
 export class Sending {
-  /** Keys whose objects the home does not take. */
+  /** The keys whose objects exceed the home's size limit. */
   readonly tooLarge = new Set<HomedKey>()
   private readonly parts: SendingParts
   private isOpen = false
@@ -202,20 +221,20 @@ export class Sending {
     this.pump()
   }
 
-  /** What is under way goes on. */
+  /** Stops starting uploads. Those in flight continue. */
   hold(): void {
     this.isOpen = false
     this.timer?.cancel()
     this.timerAt = Number.POSITIVE_INFINITY
   }
 
-  /** When a key is due that was written now, and for which no user waits. */
+  /** Returns the due time for a key that was just written and that no caller is waiting for. */
   nextRound(now: Millis): Millis {
     if (this.roundAt <= now) this.roundAt = Math.max(now + gatherMs, this.roundAt + roundEveryMs)
     return this.roundAt
   }
 
-  /** To be called when something has become owed. */
+  /** Call this when a key has become pending. */
   wake(): void {
     if ((this.parts.owed.nextDue ?? Number.POSITIVE_INFINITY) < this.timerAt) this.pump()
   }
@@ -239,7 +258,10 @@ export class Sending {
     return now < this.restsUntil ? 0 : 1
   }
 
-  /** What is due already goes on when something under way ends. */
+  /**
+   * Sets the timer for the next due key. A key that is already due needs none: it starts when an upload
+   * finishes.
+   */
   private wakeFor(now: Millis): void {
     const { owed, clock, pacing } = this.parts
     const rest = this.failures < failuresMax ? 0 : this.restsUntil
@@ -261,7 +283,7 @@ export class Sending {
       this.ended(debt, await exchange.carry(debt.key, debt.mustAsk))
     } catch (error) {
       const now = clock.now()
-      // Those that fail together count once.
+      // Uploads that fail together count as one failure.
       if (now >= this.restsUntil) this.failures++
       this.restsUntil = now + backOff(this.failures - failuresMax, failedMsMin, pauseMsMax, random)
       this.tryAgain(debt, backOff(debt.failures, failedMsMin, pauseMsMax, random))
@@ -294,21 +316,22 @@ export class Sending {
   private tryAgain(debt: Debt, ms: Millis): void {
     const { owed, clock } = this.parts
     owed.failed(debt, clock.now() + ms)
-    // A key for which a user waits is then carried before all others.
+    // If a caller is waiting for the key, its retry goes ahead of all other keys.
     if (debt.mark !== undefined && debt.mark.waiters.length > 0)
       clock.after(ms, () => owed.hasten(debt.key, 0))
   }
 }
 
-// The puts of this host, until the watch has told their entries. The host has these entries already, so it need not decode and merge them.
+// Remembers this host's puts until the watch delivers their entries. The host already has those entries, so
+// it need not decode and merge them.
 //
-// Invariants: each put has an answer, or fails `answerMsMax` later or so. An entry counts as that of a put only if it has the same bytes: the
-// home may have given the revision to another one.
+// Invariants: every put gets a response, or fails after about `answerMsMax`. An entry matches a put only if
+// the bytes are identical, because the home may have given the same revision to another entry.
 
 interface OwnPut {
   readonly key: HomedKey
   readonly bytes: Uint8Array
-  /** When its last value dies. */
+  /** When the object's last value is deleted or expires. */
   readonly diesAt: Millis
 }
 
@@ -316,24 +339,27 @@ interface Sent extends OwnPut {
   readonly name: HomeKey
   readonly at: Millis
   isOver: boolean
-  /** 0: not stored, as far as this host knows. */
+  /** 0 if the put has not been stored, as far as this host knows. */
   revision: Revision
   resolve(answer: Revision | 'changed'): void
   reject(error: unknown): void
 }
 
-/** One timer serves all puts. */
+/** How often to check for timeouts. One timer serves all puts. */
 const lookEveryMs: Millis = 500
-/** Of those that are stored, so many are kept, and no larger ones. Others are decoded like the entries of other hosts. */
+/**
+ * Limits on the number and size of acknowledged puts to remember. Other puts are decoded like the entries of
+ * other hosts.
+ */
 const keptMax = 2_048
 const keptBytesMax = 4_096
 
 export class OwnPuts {
-  /** Of the puts that have no answer. */
+  /** The total size of the puts that are awaiting a response. */
   bytesUnderWay = 0
   private readonly home: Pick<Home, 'put'>
   private readonly clock: CarrierClock
-  /** The oldest first. */
+  /** The remembered puts, oldest first. */
   private readonly sent = new Map<HomeKey, Sent>()
   private isLooking = false
 
@@ -342,7 +368,10 @@ export class OwnPuts {
     this.clock = clock
   }
 
-  /** As `Home.put`. If the watch tells the entry first, that is the answer: the home's own may be lost. */
+  /**
+   * Calls `Home.put`. If the watch delivers the entry first, that counts as the response, since the real one
+   * may be lost.
+   */
   put(name: HomeKey, { key, bytes, diesAt }: OwnPut, expected: Revision): Promise<Revision | 'changed'> {
     return new Promise((resolve, reject) => {
       const at = this.clock.now()
@@ -379,7 +408,7 @@ export class OwnPuts {
     this.bytesUnderWay -= sent.bytes.length
   }
 
-  /** There may be a later put of the key. */
+  /** Removes the put, unless a later put of the same key has replaced it. */
   private drop(sent: Sent): void {
     if (this.sent.get(sent.name) === sent) this.sent.delete(sent.name)
   }
@@ -398,19 +427,25 @@ export class OwnPuts {
     })
   }
 
-  /** The put to which an entry belongs that the watch tells. Undefined for entries of other hosts, and for what was told before. */
+  /**
+   * Returns the put that produced an entry from the watch. Returns undefined for other hosts' entries, and
+   * for entries that were delivered before.
+   */
   told(name: HomeKey, { revision, bytes }: HomeEntry): OwnPut | undefined {
     const sent = this.sent.get(name)
     if (sent === undefined) return undefined
     const isStored = sent.revision > 0
     const isOwn = (!isStored || sent.revision === revision) && Buffer.compare(sent.bytes, bytes) === 0
     if (isOwn) this.answered(sent, revision)
-    // The watch tells only the last entry of a key: one that was replaced is not told later.
+    // The watch delivers only the latest entry of a key, so a replaced entry will never arrive.
     if (isOwn || (isStored && revision > sent.revision)) this.sent.delete(name)
     return isOwn ? sent : undefined
   }
 
-  /** The home was set back, and may have lost what it has not told. */
+  /**
+   * Discards the finished puts after a rollback, in which the home may have lost entries that it had not yet
+   * delivered.
+   */
   clear(): void {
     for (const sent of this.sent.values()) if (sent.isOver) this.sent.delete(sent.name)
   }

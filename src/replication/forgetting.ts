@@ -1,8 +1,9 @@
-// Removes entries from the home whose values are all deleted or expired. If it did so too early, a host that has an older value, and has not
-// heard of the deletion, would bring the value back.
+// Purges dead entries from the home: those whose values are all deleted or expired. If an entry were purged
+// too early, a host that has an older value and has not received the deletion would resurrect that value.
 //
-// So an entry goes when every host has heard it, `forgetAfterMs` after it died, by this host's clock and by the home's. The hosts share the
-// work. What one of them leaves behind, a comparison finds.
+// An entry is therefore purged only once every host has received it, and it has been dead for `forgetAfterMs`
+// on both this host's clock and the home's. The hosts divide the work among themselves. A reconciliation
+// finds whatever one of them leaves behind.
 
 import type { Millis } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
@@ -12,20 +13,20 @@ import { answered } from './owed-keys.js'
 import type { CarrierParts } from './parts.js'
 
 const entriesMax = 131_072
-/** Entries that are looked at each second, and a hundredth of all. */
+/** Each second, this many entries are checked, plus one percent of all dead entries. */
 const looksMin = 200
 const underWayMax = 256
 
 interface Dead {
   readonly revision: Revision
-  /** When its last value dies, or has died. */
+  /** When the entry's last value was deleted or expires. */
   readonly diesAt: Millis
-  /** By the clock that only goes forward. */
+  /** When the entry was received, on the monotonic clock. */
   readonly heardAt: Millis
 }
 
 export class Forgetting {
-  /** More entries are dead than this host keeps in mind. */
+  /** True if there are more dead entries than this host can track. */
   isOverfull = false
   private readonly parts: CarrierParts
   private readonly dead = new Map<HomeKey, Dead>()
@@ -36,7 +37,7 @@ export class Forgetting {
     this.parts = parts
   }
 
-  /** `diesAt`: `deathOf` the object. */
+  /** Records an entry from the watch. `diesAt` is the result of `deathOf` for its object. */
   heard(key: HomeKey, revision: Revision, diesAt: Millis): void {
     this.dead.delete(key)
     if (diesAt === Number.POSITIVE_INFINITY) return
@@ -44,23 +45,29 @@ export class Forgetting {
     else this.dead.set(key, { revision, diesAt, heardAt: this.parts.clock.now() })
   }
 
-  /** The home begins to name all its entries, so dead ones that had no room are heard again. */
+  /**
+   * Called when the home starts to deliver all entries again, including the dead ones that did not fit
+   * before.
+   */
   hearAll(): void {
     this.isOverfull = false
   }
 
-  /** The home was set back. */
+  /** Discards all tracked entries, because the home was rolled back. */
   clear(): void {
     this.dead.clear()
     this.isOverfull = false
   }
 
-  /** To be called each second while this host hears all. `at`: the home's clock. */
+  /**
+   * Purges the entries that are due. Call this every second while the host is caught up. `at` is the time on
+   * the home's clock.
+   */
   look(at: Millis): void {
     const { hosts, host, clock, forgetAfterMs, hostAwayMs, travelMsMax } = this.parts
     const heardByAll = hosts.heardByAll(at, hostAwayMs)
     const diedBefore = Math.min(at, clock.wall()) - forgetAfterMs
-    // A copy from before the deletion may be under way for so long.
+    // A replica from before the deletion may still be in flight for this long.
     const heardBefore = clock.now() - travelMsMax
     for (let looks = looksMin + this.dead.size / 100; looks > 0; looks--) {
       this.rest ??= this.dead.entries()
@@ -83,13 +90,13 @@ export class Forgetting {
     try {
       await answered(clock, 'to forget a key', () => home.forget(key, revision))
     } catch {
-      // A comparison finds the entry again.
+      // The next reconciliation will find the entry again.
     }
     this.underWay--
   }
 }
 
-/** Infinity for an object with a value that stays. */
+/** Returns when the object's last value was deleted or expires, or Infinity if it has a permanent value. */
 export function deathOf({ siblings }: StoredObject): Millis {
   let last = 0
   for (const { deleted, stamp, expires } of siblings) {

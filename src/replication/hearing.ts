@@ -1,7 +1,8 @@
-// Merges what the watch tells, many entries at a time, and keeps the position.
+// The receiver merges the entries that the watch delivers, many at a time, and tracks this host's position.
 //
-// Invariant: an entry counts as heard when it is merged, or when it is damaged and says nothing. So does one that this host cannot hold: it
-// would hold up all others. The next comparison tries it again.
+// Invariant: the position passes an entry only once it has been merged, or can never be merged because it is
+// corrupt or this host cannot store it. Waiting for such an entry would block all later ones. The next
+// reconciliation tries it again.
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -26,7 +27,10 @@ interface HearingParts extends CarrierParts {
 export class Hearing {
   position: Position
   comparing: Comparing | undefined
-  /** Keys with entries that this host knew of before the watch began, and that the watch has not told, with their revisions. */
+  /**
+   * The keys whose entries this host knew before the watch started and that the watch has not yet delivered,
+   * with their revisions.
+   */
   untold: Map<HomedKey, Revision> = new Map()
   private readonly parts: HearingParts
   private merging = 0
@@ -38,12 +42,15 @@ export class Hearing {
     this.position = new Position(position)
   }
 
-  /** Entries wait for room. */
+  /** True if further entries must wait for merges to finish. */
   get isFull(): boolean {
     return this.merging >= mergingMax || this.mergingBytes >= mergingBytesMax
   }
 
-  /** Returns a promise when the watch should wait with the next entry. */
+  /**
+   * Handles an entry from the watch. Returns a promise if the watch should wait before delivering the next
+   * one.
+   */
   hear(name: HomeKey, entry: HomeEntry): Promise<void> | undefined {
     const merged = this.position.begin(entry.revision)
     const own = this.parts.exchange.ownPuts.told(name, entry)
@@ -55,22 +62,24 @@ export class Hearing {
     return this.untilRoom()
   }
 
-  /** `diesAt`: of the last value. */
+  /** Records a delivered entry. `diesAt` is when its last value is deleted or expires. */
   private note(name: HomeKey, revision: Revision, key: HomedKey, diesAt: Millis): void {
-    // An earlier entry: the home was set back, and has grown again since.
+    // An older revision than the known one means that the home was rolled back and has grown again since.
     if (revision >= (this.untold.get(key) ?? 0)) this.untold.delete(key)
     this.comparing?.hear(name, revision)
     this.parts.forgetting.heard(name, revision, diesAt)
   }
 
-  /** Undefined when there is room for the next entry. */
+  /**
+   * Returns a promise that resolves when there is room for the next entry, or undefined if there is room now.
+   */
   untilRoom(): Promise<void> | undefined {
     if (!this.isFull) return undefined
     this.room ??= promised()
     return this.room.made
   }
 
-  /** Never rejects. */
+  /** Merges an entry, retrying after transient errors. Never rejects. */
   private async merge(name: HomeKey, entry: HomeEntry, merged: () => void): Promise<void> {
     const { exchange, pauses, random, failed } = this.parts
     const came = readEntry(entry.bytes)

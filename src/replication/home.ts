@@ -1,7 +1,9 @@
-// The port to a home: an engine outside of ringspun that holds the record of buckets for several hosts. ringspun/jetstream is one.
+// The interface to a home: an external store that holds the shared copy of buckets for several hosts.
+// ringspun/jetstream implements it.
 //
-// A home may accept two puts for one revision, answer `get` with an earlier object, lose answers, fall silent, or be set back to
-// an earlier state. The carrier (carrier.ts) stands all of that, so an implementation can be small.
+// A home may accept two puts for one revision, return an outdated object from `get`, lose responses, stop
+// responding, or be rolled back to an earlier state. The replicator tolerates all of that, so an
+// implementation can be small.
 
 import type { ErrorCode } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -30,7 +32,7 @@ export type HomeNews =
       readonly host: string
       readonly text: string
       readonly revision: Revision
-      /** The home's clock when it stored the beat. */
+      /** The time on the home's clock at which it stored the heartbeat. */
       readonly at: number
       readonly pending: number
     }
@@ -84,12 +86,16 @@ export interface Home {
   close(): Promise<void>
 }
 
-// What the carrier needs of its own cluster. src/client/home/ provides it; the simulated world has its own.
+// The replicator's interface to its own cluster. src/client/home/ implements it, and the simulation has a
+// separate implementation.
 
-/** `bucket NUL key`, as a binary string, without the generation of a clear: the same on all hosts. */
+/** `bucket NUL key` as a binary string. It omits the bucket's generation, so it is the same on all hosts. */
 export type HomedKey = string
 
-/** With these, `merge` refuses an object that this host cannot hold: its bucket has no home here, say, or the nodes have too little memory. */
+/**
+ * The error codes with which `merge` refuses an object that this host cannot store, for example because the
+ * bucket has no home here or the nodes have too little memory.
+ */
 export const neverMerged: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'bucket-invalid',
   'key-empty',
@@ -100,33 +106,41 @@ export const neverMerged: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 export interface LocalCopies {
   /**
-   * Tells of each write to a bucket with a home, often several times. `read` finds it when it is told for the last time, or before. `stamp`: of
-   * the write. `missed`: some writes may not have been told; with `until`, neither may others before that resolves. What this host has from
-   * the home is told as well.
+   * Calls `wrote` for each write to a bucket with a home, often more than once, with the write's timestamp.
+   * `read` finds the write by the time of the last such call. Merges of the home's entries are reported as
+   * writes too.
+   *
+   * A call to `missed` means that some writes may not have been reported. If `until` is given, more writes
+   * may go unreported until it resolves.
    */
   follow(
     wrote: (key: HomedKey, stamp: Stamp) => void,
     missed: (until?: Promise<void>) => void,
   ): { close(): void }
 
-  /** What this host holds: the answers of r replicas, merged, with tombstones and expired values. */
+  /**
+   * Returns this host's object: the merged responses of r replicas, including tombstones and expired values.
+   */
   read(key: HomedKey): Promise<StoredObject | undefined>
 
   /**
-   * Merges the object with what this host holds. Resolves with the result when that is as durable as the bucket's writes are, and on disk
-   * unless the bucket is kept in memory. May be repeated after every error, in vain after those of `neverMerged`.
+   * Merges the object into this host's copy. Resolves with the result once it is as durable as the bucket's
+   * writes, and on disk unless the bucket is memory-only. It is safe to retry after any error, but pointless
+   * after those in `neverMerged`.
    */
   merge(key: HomedKey, object: StoredObject): Promise<StoredObject>
 
   /**
-   * The keys of buckets with a home that have a version with this stamp or a later one, tombstones included, each at least once. Throws when
-   * some of them could not be read for a minute.
+   * Yields, at least once each, the keys in buckets with a home that have a version or tombstone with a
+   * timestamp of `since` or later. Throws if some of them stay unreadable for a minute.
    */
   walk(since: Stamp): AsyncIterable<HomedKey>
 
-  /** True while requests of this host wait for their nodes: the carrier lets them go first. */
+  /** True while this host's requests are waiting for their nodes. The replicator then gives them priority. */
   areRequestsLate(): boolean
 
-  /** Tombstones and expired values of buckets with a home stay while their stamp is this one or later. */
+  /**
+   * Retains the tombstones and expired values in buckets with a home that have this timestamp or a later one.
+   */
   keepFrom(stamp: Stamp): void
 }

@@ -1,25 +1,30 @@
-// What the beats of all hosts tell: up to where each has heard. An entry may be forgotten when every host has heard it, except hosts that
-// were silent for `hostAwayMs`.
+// Tracks how far each host has consumed the home, according to its heartbeats. An entry may be purged once
+// every host has received it, ignoring hosts that have been offline for `hostAwayMs`.
 //
-// All times are the home's, so that hosts agree about them. Invariant: a host's position is at most what it has really heard.
+// All times are on the home's clock, so that the hosts agree on them. Invariant: a host's recorded position
+// never exceeds what it has actually received.
 
 import type { Millis } from '../base/units.js'
 import type { Stamp } from '../core/versions/object.js'
 import { clockStamp } from '../core/versions/stamp.js'
 import type { HomeKey, Revision } from './home.js'
 
-/** The text of a beat. */
+/** The content of a heartbeat. */
 export interface Beat {
-  /** Names the data directory. Two hosts by one name differ in it. */
+  /** Identifies the data directory, which distinguishes two hosts that have the same name. */
   readonly directory: string
-  /** Names one run of the carrier. */
+  /** Identifies one run of the replicator. */
   readonly life: string
-  /** When it was sent, by the clock of that life. */
+  /** When the heartbeat was sent, on the monotonic clock of that run. */
   readonly sent: Millis
   readonly position: Revision
-  /** When it was sent, the home had every version of this host with an earlier stamp. */
+  /**
+   * When the heartbeat was sent, the home had every version of this host with an earlier timestamp than this.
+   */
   readonly through: Stamp
-  /** The home had lost the last beat that this host knew, so it was set back. */
+  /**
+   * True if the home had lost the last heartbeat that this host knew, which means that it was rolled back.
+   */
   readonly isAfterLoss: boolean
 }
 
@@ -44,11 +49,11 @@ function countOf(value: unknown): number {
 export interface HostSeen {
   readonly host: string
   readonly position: Revision
-  /** The home's clock at the last beat. */
+  /** The time of the host's last heartbeat, on the home's clock. */
   readonly at: Millis
 }
 
-/** Hosts that beat within this time share the work. */
+/** Hosts that have sent a heartbeat within this time share the work of purging. */
 const presentMs: Millis = 60_000
 
 export class Hosts {
@@ -58,22 +63,28 @@ export class Hosts {
     for (const each of known) this.seen.set(each.host, each)
   }
 
-  /** `revision`: of the beat. A greater position was heard before the home was set back. */
+  /**
+   * Records a heartbeat with the given `revision`. A position beyond that revision predates a rollback of the
+   * home, and counts as 0.
+   */
   told(host: string, position: Revision, revision: Revision, at: Millis): void {
     this.seen.set(host, { host, position: position < revision ? position : 0, at })
   }
 
-  /** This is another home. */
+  /** Discards all hosts, when joining a different home. */
   clear(): void {
     this.seen.clear()
   }
 
-  /** The home was set back: what hosts had heard may be lost there, and its numbers are given again. */
+  /**
+   * Resets all positions after a rollback: the home may have lost what the hosts had received, and will reuse
+   * the revisions.
+   */
   doubt(): void {
     for (const [host, { at }] of this.seen) this.seen.set(host, { host, position: 0, at })
   }
 
-  /** Every host has heard all entries up to this one. */
+  /** Returns the revision up to which every host has received all entries. */
   heardByAll(at: Millis, hostAwayMs: Millis): Revision {
     let least = Number.POSITIVE_INFINITY
     for (const each of this.seen.values())
@@ -81,7 +92,7 @@ export class Hosts {
     return least === Number.POSITIVE_INFINITY ? 0 : least
   }
 
-  /** True for one of the hosts that are present. */
+  /** Whether `host` is responsible for purging the key. True for exactly one of the hosts that are online. */
   isTaskOf(host: string, key: HomeKey, at: Millis): boolean {
     const present = [...this.seen.values()]
       .filter((each) => at - each.at < presentMs)
@@ -90,29 +101,30 @@ export class Hosts {
     return present[(key.charCodeAt(0) + 31 * key.charCodeAt(1)) % present.length] === host
   }
 
-  /** Without those that have been silent for so long that they begin anew. */
+  /** Lists the hosts, except those that have been offline for so long that they must resynchronize. */
   list(at: Millis, hostAwayMs: Millis): readonly HostSeen[] {
     return [...this.seen.values()].filter((each) => at - each.at < hostAwayMs)
   }
 }
 
-// Since when the home has had the versions of this host. It says which tombstones the host keeps: a home that is restored from a backup needs
-// those again that it got since.
+// Tracks how long the home has had this host's versions. That determines which tombstones the host must keep,
+// because a home that is restored from a backup needs all the tombstones that it received after the backup.
 //
-// Invariant: a tombstone that this host has written stays until the home has had it for `forgetAfterMs`, also if the home got it long after
-// the deletion. Only what the home tells counts as time: while it is silent, no tombstone goes.
+// Invariant: a tombstone written by this host is kept until the home has had it for `forgetAfterMs`, even if
+// the home received it long after the deletion. Time advances only as the home reports it, so no tombstone is
+// purged while the home is unreachable.
 
-/** From this time until that of the next proof, the home had at least every version with an earlier stamp. */
+/** From `at` until the next proof, the home had at least every version with a timestamp before `through`. */
 export interface Proof {
   readonly at: Millis
   readonly through: Stamp
 }
 
-/** Within `forgetAfterMs`. Beats in between change the last proof. */
+/** The number of proofs per `forgetAfterMs`. Heartbeats in between update the last proof. */
 const proofsMax = 8
 
 export class Proofs {
-  /** The earliest first. */
+  /** The proofs, oldest first. */
   list: readonly Proof[]
   private readonly forgetAfterMs: Millis
   private toldAt: Millis = 0
@@ -122,11 +134,11 @@ export class Proofs {
     this.list = list
   }
 
-  /** The home tells that it is `at`, and has every version with an earlier stamp than `through`. */
+  /** Records that at time `at`, the home has every version with a timestamp before `through`. */
   add(at: Millis, through: Stamp): void {
     const { forgetAfterMs } = this
     this.toldAt = at
-    // After a clock was set back, earlier proofs count from now on.
+    // If a clock has moved backwards, proofs that now lie in the future count from the present.
     const list = this.list.map((proof) => ({ at: Math.min(proof.at, at), through: proof.through }))
     const last = list.at(-1)
     if (last === undefined || at - last.at >= forgetAfterMs / proofsMax) list.push({ at, through })
@@ -135,7 +147,7 @@ export class Proofs {
     this.list = list.slice(Math.max(0, first))
   }
 
-  /** Tombstones with this stamp or a later one stay. */
+  /** Tombstones with this timestamp or a later one must be kept. */
   get keepFrom(): Stamp {
     const stamp = clockStamp(Math.max(0, Math.floor(this.toldAt - this.forgetAfterMs)))
     return Math.min(stamp, ...this.list.map(({ through }) => through))

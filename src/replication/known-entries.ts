@@ -1,7 +1,8 @@
-// What the home has of the keys that were heard or carried last. The revision lets the next put replace just this entry; the versions tell
-// without a question whether the home has what this host has.
+// A cache of the home's entries for the most recently received or uploaded keys. The revision lets the next
+// put replace exactly that entry, and the versions show without a round trip whether the home is up to date.
 //
-// Invariant: an entry is noted when this host holds its versions, and not before. Otherwise a put could replace versions that it lacks.
+// Invariant: an entry is recorded only once this host holds its versions. Otherwise a put could overwrite
+// versions that this host is missing.
 
 import type { Millis } from '../base/units.js'
 import type { VersionVector } from '../core/versions/object.js'
@@ -10,20 +11,23 @@ import type { HomedKey, HomeKey, Revision } from './home.js'
 const entriesMax = 65_536
 
 export interface KnownEntry {
-  /** Of the key in the home. To find it again would take longer than all else here. */
+  /**
+   * The key's name in the home. It is cached because hashing the key again would cost more than everything
+   * else here.
+   */
   readonly name: HomeKey
   readonly revision: Revision
-  /** `versionsOf` its object. */
+  /** The result of `versionsOf` for the entry's object. */
   readonly versions: string
-  /** That of its object. */
+  /** The version clock of the entry's object. */
   readonly clock: VersionVector
 }
 
 export class KnownEntries {
-  /** The latest last. */
+  /** The entries, most recently set last. */
   private readonly entries = new Map<HomedKey, KnownEntry>()
   private readonly quiet = new Map<HomedKey, Millis>()
-  /** The greatest revision that the home has named. */
+  /** The highest revision that the home has reported. */
   latest: Revision = 0
 
   get(key: HomedKey): KnownEntry | undefined {
@@ -39,20 +43,20 @@ export class KnownEntries {
     this.entries.delete(key)
   }
 
-  /** The home was set back, and gives its numbers again. */
+  /** Discards all entries, because the home was rolled back and will reuse revisions. */
   clear(): void {
     this.entries.clear()
     this.latest = 0
   }
 
-  /** The keys whose entries are later than this. */
+  /** Returns the keys whose entries have a higher revision than this. */
   later(revision: Revision): Map<HomedKey, Revision> {
     const keys = new Map<HomedKey, Revision>()
     for (const [key, known] of this.entries) if (known.revision > revision) keys.set(key, known.revision)
     return keys
   }
 
-  /** The key was heard or carried, and its next carrying can wait. */
+  /** Postpones the next upload of a key that was just received or uploaded. */
   rest(key: HomedKey, until: Millis): void {
     keep(this.quiet, key, until)
   }
@@ -72,14 +76,17 @@ function keep<V>(map: Map<HomedKey, V>, key: HomedKey, value: V): void {
   }
 }
 
-// The keys that the home has named: 48 bits of each, 16 bytes or so. A key that it has not named passes for a named one once in 2^48 / size
-// cases.
+// A compact set of the keys that the home has mentioned. It stores 48 bits of each key, in about 16 bytes.
+// The false positive rate is size / 2^48.
 
 const tablesCount = 256
 const slotsMin = 16
 
 export class NamedKeys {
-  /** Open addressing with linear probing; 0 is empty. Many small tables, because a large one would stop the thread when it grows. */
+  /**
+   * Hash tables with open addressing and linear probing, in which 0 marks an empty slot. There are many small
+   * tables because resizing one large table would stall the thread.
+   */
   private readonly tables = Array.from({ length: tablesCount }, () => new Float64Array(slotsMin))
   private readonly counts = new Int32Array(tablesCount)
 
@@ -109,7 +116,7 @@ function placeOf(key: HomeKey): { at: number; number: number } {
   return { at: bytes[15] as number, number: bytes.readUIntBE(0, 6) + 1 }
 }
 
-/** Of this number, or the empty one where it belongs. */
+/** Returns the slot that holds this number, or the empty slot where it belongs. */
 function slotOf(table: Float64Array, number: number): number {
   let slot = number % table.length
   while (table[slot] !== 0 && table[slot] !== number) slot = (slot + 1) % table.length

@@ -21,11 +21,12 @@ const silentMsMax: Millis = 2_000
 
 export interface Met {
   readonly revision: Revision
-  /** The home's clock. */
+  /** The time of the heartbeat on the home's clock. */
   readonly at: Millis
   readonly isSetBack: boolean
   /**
-   * This host has told the home a later position than its record has: the data directory comes from a backup.
+   * True if this host once reported a later position to the home than its checkpoint now has, which means
+   * that the data directory was restored from a backup.
    */
   readonly isOldDirectory: boolean
 }
@@ -51,23 +52,23 @@ export async function meet(
       const { revision, at } = told
       return { revision, at, isSetBack: isLost || answer <= latest, isOldDirectory }
     }
-    // The answer to a later beat was lost, or the home has an earlier one.
+    // Either the response to a later heartbeat was lost, or the home has an earlier heartbeat.
     const last = (await nextBeat(parts, Math.max(0, expected - 1))) ?? (await nextBeat(parts, 0))
     expected = last?.revision ?? 0
     const told = last && parseBeat(last.text)
     if (last === undefined || told?.directory !== directory) continue
-    // The host has beaten elsewhere since: an earlier home is back, and lacks what another one has had
-    // meanwhile.
+    // The host has sent heartbeats elsewhere since then. A previous home is back, and is missing whatever the
+    // other home received in the meantime.
     if (last.at < beatAt) isAfterLoss = true
-    // A position beyond the beat itself is older than a set-back of the home.
+    // A position beyond the heartbeat's own revision predates a rollback of the home, and proves nothing.
     else if (told.position > position && told.position < expected) isOldDirectory = true
-    // An earlier meeting has found out, and did not come to its end.
+    // An earlier handshake detected the loss, but did not complete.
     if (told.isAfterLoss) isAfterLoss = true
   }
   throw new RingspunError('home-mismatch', `several hosts are named ${host}: give each its own name`)
 }
 
-/** The first beat of this host that the home has after this revision. */
+/** Returns this host's first heartbeat in the home after the given revision. */
 async function nextBeat(parts: CarrierParts, after: Revision): Promise<BeatNews | undefined> {
   const { home, clock, host } = parts
   let heardAt = clock.now()
@@ -98,7 +99,7 @@ async function nextBeat(parts: CarrierParts, after: Revision): Promise<BeatNews 
   return found
 }
 
-/** A watch that begins too late is closed, and tells nothing. */
+/** Opens a watch with a timeout. A watch that opens after the timeout is closed, and delivers nothing. */
 export async function openWatch(
   home: Home,
   clock: CarrierClock,
@@ -131,19 +132,23 @@ export async function openWatch(
   }
 }
 
-// Finds out whether a home is the one that a data directory belongs to.
+// Joining: checks whether a home is the one that the data directory belongs to.
 
-/** The first time a host needs its home. It waits so long for it. */
+/** How long a host waits for its home on the first start, when it cannot proceed without it. */
 const firstMsMax: Millis = 10_000
-/** A shorter try would end by its own deadline, and hide why the home does not answer. */
+/** A shorter attempt would fail with its own timeout, and hide the reason why the home is not responding. */
 const tryMsMin: Millis = 500
-/** Later it starts without, unless the home says within this time that it is another. */
+/**
+ * On later starts, the host proceeds without its home, unless the home identifies itself as a different one
+ * within this time.
+ */
 const againMsMax: Millis = 2_000
 const joinMsMax: Millis = 10_000
 /**
- * A home that knows no text may have lost it. Hosts that know it bring it back within this time: they notice
- * within a second, or two seconds after their server is back. A new text would make another home of this one,
- * which they refuse.
+ * How long to wait before giving an empty home a new descriptor. The home may merely have lost its
+ * descriptor, and the hosts that know it restore it within this time: they notice within a second, or two
+ * seconds after their server is back. A new descriptor would make it a different home, which those hosts
+ * would refuse.
  */
 const patienceMs: Millis = 3_000
 
@@ -157,14 +162,17 @@ async function identityOf(
   return parseHomeText(await answered(clock, 'a join', join, ms + patience))
 }
 
-/** A home that an application brings itself refuses by the code of any error. */
+/**
+ * Rethrows any error that has a ringspun error code as a `RingspunError`. This is how a custom home refuses a
+ * join.
+ */
 function refusedByHome(error: unknown): never {
   const { code = '', message } = Object(error) as Partial<RingspunError>
   if (error instanceof RingspunError || !isErrorCode(code)) throw error
   throw new RingspunError(code, `${message}`, {}, error)
 }
 
-/** Throws `home-mismatch` for another home than this. */
+/** Throws `home-mismatch` if the home does not have this identity. */
 export async function joinAgain(parts: CarrierParts, { set, secret }: Identity): Promise<void> {
   const found = await identityOf(parts, { set, secret }, joinMsMax)
   if (found.set !== set) throw mismatch('the data directory belongs to another home')
@@ -172,13 +180,13 @@ export async function joinAgain(parts: CarrierParts, { set, secret }: Identity):
 
 interface Joined {
   readonly identity: Identity
-  /** False: the host begins without its home. */
+  /** False if the host is starting without its home. */
   readonly hasAnswered: boolean
 }
 
 /**
- * Throws `home-mismatch`, `home-invalid`, and `unavailable` for a home that does not answer when it is
- * needed.
+ * Joins the home at startup. Throws `home-mismatch` or `home-invalid`, or `unavailable` if the home is
+ * required but does not respond.
  */
 export async function joinFirst(parts: CarrierParts, known: Identity | undefined): Promise<Joined> {
   if (known === undefined) return { identity: await meetFirst(parts), hasAnswered: true }
@@ -224,7 +232,10 @@ async function hasKeys(local: LocalCopies): Promise<boolean> {
   return false
 }
 
-/** A home without entries may tell nothing at all. */
+/**
+ * Whether the home has any entries. This needs a timeout, because the watch on an empty home may deliver
+ * nothing at all.
+ */
 async function hasEntries(home: Home, clock: CarrierClock): Promise<boolean> {
   let end = (_: boolean) => {}
   const found = new Promise<boolean>((resolve) => {

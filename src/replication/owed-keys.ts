@@ -1,16 +1,17 @@
-// The keys of which this host has something that the home may lack, and when each is to be carried.
+// The pending keys: those for which this host has versions that the home may be missing, and when each is due
+// for upload.
 //
-// Invariants: one carrying of a key is under way at a time. What is written meanwhile is owed anew. `leastStamp` is at most the stamp of
-// each version that is owed.
+// Invariants: at most one upload per key is in flight, and a write during an upload makes the key pending
+// again. No pending version has a timestamp below `leastStamp`.
 
 import { Heap } from '../base/heap.js'
 import type { Millis } from '../base/units.js'
 import type { Stamp } from '../core/versions/object.js'
 import type { HomedKey } from './home.js'
 
-/** Of further keys only the stamp is noted, and a walk finds them later (walks.ts). */
+/** Beyond this many keys, only the timestamp is recorded, and a walk finds the keys later (walks.ts). */
 export const owedKeysMax = 262_144
-/** Keys that became owed in the same span of time share one least stamp. */
+/** Keys that became pending within the same interval of this length share one lowest timestamp. */
 const groupMs: Millis = 10_000
 
 interface Waiter {
@@ -19,12 +20,12 @@ interface Waiter {
 }
 
 interface Owing {
-  /** The least stamp that the home may lack. */
+  /** The lowest timestamp that the home may be missing. */
   readonly stamp: Stamp
   readonly due: Millis
-  /** The home probably has an entry that is not known here. */
+  /** True if the home probably has an entry that this host does not know. */
   readonly mustAsk?: boolean
-  /** Is told when the home has all that this host holds now. */
+  /** Notified once the home has everything that this host now holds for the key. */
   readonly waiter?: Waiter
 }
 
@@ -33,7 +34,7 @@ interface Group {
   stamp: Stamp
 }
 
-/** Something that is owed since one moment. */
+/** The writes to a key that have been pending since one point in time. */
 interface Mark {
   readonly since: Millis
   due: Millis
@@ -43,11 +44,11 @@ interface Mark {
 export interface Debt {
   readonly key: HomedKey
   mustAsk: boolean
-  /** Tries that have failed since the last success. */
+  /** The number of failed attempts since the last success. */
   failures: number
-  /** Is being carried. */
+  /** The writes that are being uploaded. */
   taken: Mark | undefined
-  /** Is to be carried. */
+  /** The writes that are waiting for an upload. */
   mark: Mark | undefined
 }
 
@@ -58,7 +59,7 @@ interface Place {
 }
 
 export class OwedKeys {
-  /** The oldest first. */
+  /** The pending keys, oldest first. */
   private readonly debts = new Map<HomedKey, Debt>()
   private readonly groups = new Map<number, Group>()
   private readonly line = new Heap<Place>((a, b) => a.due < b.due || (a.due === b.due && a.number < b.number))
@@ -66,7 +67,10 @@ export class OwedKeys {
   private readonly whenOwed: () => void
   private readonly whenFull: (stamp: Stamp) => void
 
-  /** `whenFull`: there is no room for a further key, of which the home may lack versions from `stamp` on. */
+  /**
+   * `whenFull` is called when there is no room for another key. The home may be missing that key's versions
+   * from the given timestamp on.
+   */
   constructor(whenOwed: () => void, whenFull: (stamp: Stamp) => void) {
     this.whenOwed = whenOwed
     this.whenFull = whenFull
@@ -76,13 +80,13 @@ export class OwedKeys {
     return this.debts.size
   }
 
-  /** When the oldest debt was made. */
+  /** When the oldest key became pending. */
   get since(): Millis | undefined {
     for (const { taken, mark } of this.debts.values()) return (taken ?? mark)?.since
     return undefined
   }
 
-  /** Infinity when nothing is owed. */
+  /** A lower bound on the timestamps of all pending versions, or Infinity if nothing is pending. */
   get leastStamp(): Stamp {
     let least = Number.POSITIVE_INFINITY
     for (const { stamp } of this.groups.values()) least = Math.min(least, stamp)
@@ -117,7 +121,7 @@ export class OwedKeys {
     this.whenOwed()
   }
 
-  /** What is owed of the key, if anything, is due at this time at the latest. */
+  /** If the key is pending, makes it due no later than `due`. */
   hasten(key: HomedKey, due: Millis): void {
     const debt = this.debts.get(key)
     if (debt?.mark === undefined || debt.mark.due <= due) return
@@ -137,7 +141,7 @@ export class OwedKeys {
     group.stamp = Math.min(group.stamp, stamp)
   }
 
-  /** Returns the least stamp that the mark may stand for. */
+  /** Removes the mark from its group. Returns the lowest timestamp that the mark may represent. */
   private leave(mark: Mark): Stamp {
     const group = this.groups.get(groupOf(mark)) as Group
     if (--group.keys === 0) this.groups.delete(groupOf(mark))
@@ -148,14 +152,14 @@ export class OwedKeys {
     this.line.push({ due, number: ++this.lastNumber, debt })
   }
 
-  /** The next debt that is due. It is under way until `paid`, `failed` or `putBack` is called. */
+  /** Returns the next key that is due. It is in flight until `uploaded`, `failed` or `putBack` is called. */
   take(now: Millis): Debt | undefined {
     for (;;) {
       const place = this.line.peek()
       if (place === undefined || place.due > now) return undefined
       this.line.pop()
       const { debt, due } = place
-      // The debt is under way, was paid, or has another place in the line.
+      // Skip a stale queue entry: the key is in flight, has been uploaded, or was rescheduled.
       if (debt.taken !== undefined || debt.mark?.due !== due) continue
       debt.taken = debt.mark
       debt.mark = undefined
@@ -163,7 +167,10 @@ export class OwedKeys {
     }
   }
 
-  /** The home has what this host held when the debt was taken. What is owed since then waits until `notBefore`. */
+  /**
+   * Records that the home has everything that this host held when the key was taken. Later writes wait until
+   * `notBefore`.
+   */
   paid(debt: Debt, notBefore: Millis): void {
     const { key, taken, mark } = debt
     if (taken === undefined) return
@@ -185,7 +192,7 @@ export class OwedKeys {
     this.putBack(debt, due)
   }
 
-  /** The debt was not carried. Without `due` it is due as before. */
+  /** Requeues a key that was not uploaded. Without `due`, it keeps its previous due time. */
   putBack(debt: Debt, due?: Millis): void {
     const { taken, mark } = debt
     if (taken === undefined) return
@@ -201,7 +208,7 @@ export class OwedKeys {
     this.queue(debt, taken)
   }
 
-  /** Nothing more will be carried. */
+  /** Rejects all waiters, because nothing more will be uploaded. */
   abandon(error: Error): void {
     for (const { taken, mark } of this.debts.values())
       for (const waiter of [...(taken?.waiters ?? []), ...(mark?.waiters ?? [])]) waiter.reject(error)
@@ -212,26 +219,29 @@ function groupOf({ since }: Mark): number {
   return Math.floor(since / groupMs)
 }
 
-// How the carrier waits: for answers that may never come, and between tries.
+// The replicator's clock, timeouts and backoff.
 
 export interface CarrierClock {
-  /** Only goes forward. */
+  /** The monotonic clock. */
   now(): Millis
-  /** Can be set, by any time and in both directions. */
+  /** The wall clock, which can jump by any amount in either direction. */
   wall(): Millis
   /** The timer does not keep the process running. */
   after(ms: Millis, run: () => void): { cancel(): void }
 }
 
-/** Doubles with each failure, up to `msMax`. A part is random, so that hosts that fail together do not try again together. */
+/**
+ * Returns a delay that doubles with each failure, up to `msMax`. It has jitter, so that hosts that fail
+ * together do not retry together.
+ */
 export function backOff(failures: number, msMin: Millis, msMax: Millis, random: () => number): Millis {
   return Math.min(msMax, msMin * 2 ** Math.min(failures, 30)) * (0.5 + random() / 2)
 }
 
-/** How long the home may take for an answer. */
+/** How long the home may take to respond. */
 export const answerMsMax: Millis = 5_000
 
-/** Rejects when there is no answer in time. A later answer has no effect. */
+/** Rejects if the call does not complete in time. A late response is ignored. */
 export function answered<T>(
   clock: CarrierClock,
   what: string,
@@ -255,7 +265,7 @@ export function answered<T>(
   })
 }
 
-/** Pauses that all end at once when the carrier is closed. */
+/** Sleeps that all end immediately when the replicator is closed. */
 export class Pauses {
   isOver = false
   private readonly clock: CarrierClock

@@ -1,9 +1,15 @@
-// What all parts of a carrier share. A part that needs other parts names them in its own type, so the arrows run one way.
+// The state that all components of a replicator share. A component that needs other components declares them
+// in its own type, which keeps the dependencies acyclic.
 //
-//     nodes --follow--> owed --> sending --> exchange --put--> home --watch--> contact --> hearing --> exchange --merge--> nodes
-//              walks ---^                      known            ^--- forgetting <--------------'
+//     nodes --follow--> pending --> uploader --> sync --put--> home
+//                          ^                                     |
+//                        walks                                 watch
+//                                                                v
+//     nodes <--merge-- sync <-------- receiver <------------- session
+//                                        '--> purger --forget--> home
 //
-// `contact` opens and holds `sending`. `progress` reads the others, and keeps the record on disk.
+// `sync` caches the home's entries in `known`. `session` starts and pauses `uploader`. `progress` reads the
+// other components, and writes the checkpoint to disk.
 
 import type { Millis } from '../base/units.js'
 import type { Dot } from '../core/versions/object.js'
@@ -18,15 +24,23 @@ export interface CarrierOptions {
   readonly local: LocalCopies
   /** The name of this host: 1 to 32 characters of A-Z a-z 0-9 _ -. */
   readonly host: string
-  /** What `keep` was given last. Undefined: this data directory has never had a home. */
+  /**
+   * The checkpoint that was last passed to `keep`, or undefined if this data directory has never had a home.
+   */
   readonly record: HostRecord | undefined
-  /** Puts the record on disk, in place of the last one. Throws, or rejects, when the disk fails. At most once a second, but for rare changes. */
+  /**
+   * Replaces the checkpoint on disk. Throws or rejects if the disk fails. It is called at most once a second,
+   * except for rare events.
+   */
   readonly keep: (record: HostRecord) => void | Promise<void>
   readonly clock: CarrierClock
-  /** From 0 to 1. The secret that signs contexts comes from it, so it must be hard to guess. */
+  /**
+   * Returns a number from 0 to 1. It must be unpredictable, because the secret that signs contexts is derived
+   * from it.
+   */
   readonly random: () => number
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
-  /** The longest time between the making of a write and the moment when the carrier hears of it. */
+  /** The maximum time between the creation of a write and its report to the replicator. */
   readonly travelMsMax: Millis
   readonly forgetAfterMs: Millis
   readonly hostAwayMs: Millis
@@ -34,11 +48,11 @@ export interface CarrierOptions {
 }
 
 export interface CarrierParts extends CarrierOptions {
-  /** Names this run of the carrier. */
+  /** Identifies this run of the replicator. */
   readonly life: string
-  /** New events of this host. */
+  /** Returns a new event of this host. */
   readonly nextDot: () => Dot
-  /** Notes an error for the log and the status. */
+  /** Records an error for the log and the status. */
   readonly failed: (error: unknown) => void
   readonly pauses: Pauses
   readonly known: KnownEntries

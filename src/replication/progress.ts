@@ -1,6 +1,7 @@
-// How far this host is with its home, and the record of it on disk.
+// Tracks this host's replication progress, and checkpoints it to disk.
 //
-// Invariants: what the record says is true whenever the process dies. Beats tell no later position than the record has.
+// Invariants: the checkpoint is accurate whenever the process dies. Heartbeats never report a later position
+// than the checkpoint has.
 
 import type { Millis } from '../base/units.js'
 import type { Stamp } from '../core/versions/object.js'
@@ -13,7 +14,7 @@ import type { CarrierParts } from './parts.js'
 import type { HostRecord, Identity } from './record.js'
 import type { Walks } from './walks.js'
 
-/** While nothing is written or heard. */
+/** The checkpoint interval while nothing is being written or received. */
 const saveEveryMs: Millis = 30_000
 
 interface ProgressParts extends CarrierParts {
@@ -27,18 +28,19 @@ export class Progress {
   identity: Identity
   readonly directory: string
   beat: Revision
-  /** The home's clock at the last beat. */
+  /** The time of the last heartbeat, on the home's clock. */
   beatAt: Millis
   comparedAt: Millis
   /**
-   * What `through` was before the last beat that came back. As long as the home has that beat, it has all that was stored before it. Of
-   * later entries it may lose some, while this host is away.
+   * The value of `through` when the latest returned heartbeat was sent. As long as the home has that
+   * heartbeat, it has everything that was stored before it. It may lose later entries while this host is
+   * offline.
    */
   proven: Stamp
   readonly proofs: Proofs
-  /** What is on disk. */
+  /** The checkpoint that is on disk. */
   saved: HostRecord
-  /** Something was written or heard since the last record. */
+  /** True if something was written or received since the last checkpoint. */
   isNews = false
   private savedAt: Millis = Number.NEGATIVE_INFINITY
   private isOver = false
@@ -57,8 +59,8 @@ export class Progress {
   }
 
   /**
-   * The home has every version of this host with an earlier stamp. It becomes less when the clock is set back, or the home: so it is reckoned
-   * anew each time.
+   * The home has every version of this host with a timestamp before this one. It is recomputed on every call,
+   * because it decreases when the clock moves backwards or the home is rolled back.
    */
   get through(): Stamp {
     const { walls, owed, walks, hearing } = this.parts
@@ -86,12 +88,12 @@ export class Progress {
     }
   }
 
-  /** To be called at most once a second. */
+  /** Writes a checkpoint if one is due. Call this at most once a second. */
   async saveIfDue(): Promise<void> {
     if (this.isNews || this.parts.clock.now() - this.savedAt >= saveEveryMs) await this.save()
   }
 
-  /** Tries again a second later when the disk fails. */
+  /** Writes a checkpoint. If the disk fails, the next `saveIfDue` retries a second later. */
   async save(): Promise<void> {
     if (this.isOver) return
     try {
@@ -102,7 +104,7 @@ export class Progress {
     }
   }
 
-  /** Writes the last record. After it another process may have the data directory open. */
+  /** Writes the final checkpoint. After that, another process may open the data directory. */
   async end(): Promise<void> {
     const saved = this.save()
     this.isOver = true
@@ -118,11 +120,12 @@ export class Progress {
   }
 }
 
-// Bounds the stamps of writes that are under way: no such write has an earlier stamp than `least`.
+// A lower bound on the timestamps of writes in flight: none of them is earlier than `least`.
 //
-// A write takes its stamp from the wall clock when it is made, and the carrier hears of it `travelMsMax` later at most. So the least
-// reading within that time counts, also after the clock was set. Readings are counted and not timed: while the thread stands still, it
-// takes none, and hears of no writes.
+// A write takes its timestamp from the wall clock when it is created, and reaches the replicator at most
+// `travelMsMax` later. The bound is therefore the lowest clock reading within that window, which also holds
+// if the clock has jumped. The window is measured in readings rather than in time, because a stalled thread
+// neither takes readings nor learns of writes.
 
 export class WallWindow {
   private readonly readings: Millis[]
@@ -133,7 +136,7 @@ export class WallWindow {
     this.readingsMax = Math.ceil(travelMsMax / readEveryMs) + 2
   }
 
-  /** To be called every `readEveryMs`, and not more often. */
+  /** Records a reading. Call this every `readEveryMs`, and no more often. */
   note(wall: Millis): void {
     this.readings.push(wall)
     if (this.readings.length > this.readingsMax) this.readings.shift()

@@ -1,5 +1,6 @@
-// The two records of a home. The home has a text that describes it, written once by its first host. Each host has a file that says how far it
-// is: what it has heard from the home, and what the home has from it.
+// The two persistent records of replication. The home has a descriptor, which its first host writes once.
+// Each host has a checkpoint file, which records what the host has received from the home and what it has
+// uploaded.
 
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
@@ -11,30 +12,33 @@ import type { HostSeen, Proof } from './hosts.js'
 const format = 1
 const partsMax = 1
 
-/** The same on all hosts of a home. */
+/** The identity of a home, which is the same on all its hosts. */
 export interface Identity {
-  /** Names the home. */
+  /** The home's unique ID. */
   readonly set: string
-  /** Signs contexts. */
+  /** The secret that signs contexts. */
   readonly secret: readonly [number, number]
 }
 
 export interface HostRecord extends Identity {
-  /** This host has every entry up to this one, durably. */
+  /** This host has durably stored every entry up to this revision. */
   readonly position: Revision
-  /** The home has every version of this host with an earlier stamp. */
+  /** The home has every version of this host with a timestamp before this one. */
   readonly through: Stamp
-  /** The last beat that is known. */
+  /** The revision of the last known heartbeat. */
   readonly beat: Revision
-  /** The home's clock at that beat. 0: there was none. */
+  /** The time of that heartbeat on the home's clock, or 0 if there has been none. */
   readonly beatAt: Millis
-  /** The wall clock. */
+  /** When the checkpoint was written, on the local wall clock. */
   readonly savedAt: Millis
-  /** Names the data directory. */
+  /** The data directory's unique ID. */
   readonly directory: string
-  /** The home's clock when this host had last compared all keys. 0: never. */
+  /** When this host last reconciled all keys, on the home's clock, or 0 if it never has. */
   readonly comparedAt: Millis
-  /** The host begins anew (walks.ts): versions with an earlier stamp go unless the home has them. */
+  /**
+   * Set while the host is resynchronizing (walks.ts). Versions with an earlier timestamp are dropped unless
+   * the home has them.
+   */
   readonly renewSince?: Stamp | undefined
   readonly hosts: readonly HostSeen[]
   readonly proofs: readonly Proof[]
@@ -56,7 +60,7 @@ export function homeText({ set, secret }: Identity): string {
   return JSON.stringify({ format, parts: 1, set, secret })
 }
 
-/** Throws `home-invalid`. */
+/** Parses a home's descriptor. Throws `home-invalid`. */
 export function parseHomeText(text: string): Identity {
   const found = objectOf(text)
   const { set, secret } = found
@@ -76,7 +80,7 @@ export function hostText(record: HostRecord): string {
   return JSON.stringify({ format, ...record, sum: sumOf(record) }, undefined, 2)
 }
 
-/** Throws `data-dir-invalid`. */
+/** Parses a host's checkpoint. Throws `data-dir-invalid`. */
 export function parseHostText(text: string): HostRecord {
   const { format: made, sum, ...record } = objectOf(text)
   if (isHostRecord(record) && made === format && sum === sumOf(record)) return record

@@ -1,4 +1,5 @@
-// Finds owed keys that the carrier has not been told of, by their stamps: after a start, and when events were missed.
+// Scans the local keys by timestamp, to find pending keys that were never reported to the replicator. This is
+// needed after a start, and after events were missed.
 
 import type { Incarnation, Millis } from '../base/units.js'
 import { byDot, latestOf } from '../core/versions/merge.js'
@@ -19,21 +20,26 @@ export class Walks {
   private readonly parts: CarrierParts
   private wanted = never
   private running = never
-  /** The least stamp of each walk that cannot begin yet. */
+  /** The starting timestamps of the walks that cannot start yet. */
   private readonly later = new Set<{ readonly since: Stamp }>()
 
   constructor(parts: CarrierParts) {
     this.parts = parts
   }
 
-  /** Keys with such a stamp or a later one may be owed although `OwedKeys` does not have them. Infinity: there are none. */
+  /**
+   * Keys with this timestamp or a later one may be pending even though `PendingKeys` does not list them.
+   * Infinity if there are no such keys.
+   */
   get since(): Stamp {
     let least = Math.min(this.wanted, this.running)
     for (const { since } of this.later) least = Math.min(least, since)
     return least
   }
 
-  /** Keys may become owed unseen until `begin` resolves. Then a walk finds them. */
+  /**
+   * Schedules a walk for when `begin` resolves. Until then, keys may become pending without being reported.
+   */
   async wantAfter(begin: Promise<void>, since: Stamp): Promise<void> {
     const walk = { since }
     this.later.add(walk)
@@ -62,7 +68,10 @@ export class Walks {
     owed.owe(key, clock.now(), { stamp, due: clock.now(), mustAsk: known.get(key) === undefined })
   }
 
-  /** Visits all keys with such a stamp or a later one, as there is room for debts. Begins again after an error. */
+  /**
+   * Visits every key with a timestamp of `since` or later, pausing while too many keys are pending. Starts
+   * over after an error.
+   */
   async visit(since: Stamp, each: (key: HomedKey) => void | Promise<void>): Promise<void> {
     const { local, owed, pauses, random, failed } = this.parts
     for (let failures = 0; !pauses.isOver; failures++) {
@@ -81,20 +90,30 @@ export class Walks {
   }
 }
 
-// A comparison of this host with its home: the host hears all entries from the first one on. What the home has not named then, and this host
-// has, is owed.
+// The state of a reconciliation with the home. The host receives all entries from the beginning, and every
+// local key that the home did not mention then becomes pending.
 //
-// It is made after the first meeting, when the home was set back, when a bucket got a home, and once a week.
+// A reconciliation runs after the first handshake, when the home was rolled back, when a bucket is given a
+// home, and once a week.
 
 export class Comparing {
   readonly named = new NamedKeys()
-  /** The home may lack versions from this stamp on. Infinity: it has all that is not owed. */
+  /**
+   * The home may be missing versions from this timestamp on. Infinity if it is missing only the pending keys.
+   */
   since: Stamp
-  /** A later watch goes on from here. */
+  /** The revision from which a later watch resumes. */
   told: Revision = 0
-  /** waiting: for a watch from the first entry on. hearing: the home names its keys. looking: this host looks for keys that were not named. */
+  /**
+   * - waiting: no watch from the beginning has been opened yet.
+   * - hearing: the home is delivering its entries.
+   * - looking: this host is scanning for keys that the home did not mention.
+   */
   stage: 'waiting' | 'hearing' | 'looking' = 'waiting'
-  /** A bucket has got its home since the hearing began. Its entries that were told before must be told again. */
+  /**
+   * True if a bucket was given a home after the delivery started. Its entries that were already delivered
+   * must be delivered again.
+   */
   isOutdated = false
 
   constructor(since: Stamp) {
@@ -108,15 +127,16 @@ export class Comparing {
   }
 }
 
-// A host that was away for so long that the others have forgotten deleted keys without it begins anew. It drops each version that the home
-// does not have, unless it may still owe it to the home: such a version was deleted elsewhere.
+// Resynchronization. If a host was offline for so long that the others have purged deleted keys without it,
+// it drops every version that the home does not have, unless that version may still be pending. Such a
+// version must have been deleted elsewhere.
 //
-// Versions are dropped as if this host had deleted them, so that all its replicas agree. `since`: the home had every version of this host
-// with an earlier stamp.
+// Versions are dropped as if this host had deleted them, so that all its replicas agree. `since` is the
+// timestamp before which the home had every version of this host.
 
 /**
- * What to merge with `held` so that it loses what was deleted elsewhere; undefined if there is nothing to lose. `came`: what the home has.
- * `dot`: an event of this host that no version has.
+ * Returns the object to merge with `held` in order to drop what was deleted elsewhere, or undefined if there
+ * is nothing to drop. `remote` is the home's object, and `dot` returns an unused event of this host.
  */
 export function withoutForgotten(
   held: StoredObject,
@@ -128,14 +148,18 @@ export function withoutForgotten(
     sibling.stamp >= since || came?.siblings.some((each) => byDot(each, sibling) === 0)
   const kept = held.siblings.filter(isKept)
   if (kept.length === held.siblings.length) return undefined
-  // The clock covers the others.
+  // The clock covers the dropped siblings.
   if (kept.length > 0) return { clock: held.clock, siblings: kept }
-  // The home has an older version than this host: it has lost one, and this host brings it back.
+  // If the home has an older version than this host, it has lost the newer one, and this host will restore
+  // it.
   if (came !== undefined || held.siblings.every(({ deleted }) => deleted)) return undefined
   return deletedNow(held, dot())
 }
 
-/** Later than the versions that are held, and earlier than any that another host writes now. */
+/**
+ * Returns a tombstone that is later than the held versions, but earlier than anything that another host
+ * writes now.
+ */
 function deletedNow(held: StoredObject, dot: Dot): StoredObject {
   const latest = latestOf(held)
   const stamp = latest.stamp + 1
@@ -144,21 +168,22 @@ function deletedNow(held: StoredObject, dot: Dot): StoredObject {
   return { clock: advance(held.clock, dot, stampSeconds(stamp)), siblings: [tombstone] }
 }
 
-/** Counts events of one run of the carrier. */
+/** Returns a generator of events for one run of the replicator. */
 export function dotsOf(random: () => number): () => Dot {
   const actor: Incarnation = 1 + Math.floor(random() * (Number.MAX_SAFE_INTEGER - 1))
   let counter = 0
   return () => ({ actor, counter: ++counter })
 }
 
-// How many keys the carrier may take to the home while requests of this host are late: the requests go first.
+// Throttles uploads while this host's requests are delayed, so that the requests take priority.
 //
-// Invariant: no key waits longer than `waitMsMax` for that, so that the other hosts hear of it soon, whatever this one does.
+// Invariant: throttling delays no key for longer than `waitMsMax`, so other hosts receive it soon however
+// busy this host is.
 
-/** A key that was due so long ago is carried in any case. */
+/** A key that has been due for this long is uploaded regardless of the limit. */
 const waitMsMax: Millis = 2_000
 const windowMs: Millis = 25
-/** Keys in a window: the least, and the most before there is no limit. */
+/** The range of the limit, in keys per window. Once the limit has grown past the maximum, it is lifted. */
 const keysMin = 100
 const keysMax = 400
 const growth = 1.1
@@ -173,7 +198,7 @@ export class Pacing {
     this.areRequestsLate = areRequestsLate
   }
 
-  /** Whether another key may be carried, that was due at `due`. */
+  /** Whether a key that became due at `due` may be uploaded now. */
   allows(due: Millis, now: Millis): boolean {
     if (now >= this.windowEnds) this.adjust(now)
     return this.taken < this.limit || due <= now - waitMsMax
@@ -183,7 +208,7 @@ export class Pacing {
     this.taken++
   }
 
-  /** When there is room again for a key that was due at `due`. */
+  /** Returns when a key that became due at `due` may next be uploaded. */
   nextAt(due: Millis): Millis {
     return Math.min(this.windowEnds, due + waitMsMax)
   }

@@ -1,4 +1,4 @@
-// Log lines about clients that misbehave, limited in number, so that one client cannot fill the log.
+// Logs warnings about misbehaving clients, with a rate limit so that one client cannot flood the log.
 //
 // Invariant: a warning is one line of printable text, whatever the client has sent.
 
@@ -16,7 +16,10 @@ export class ClientWarnings {
     this.log = log
   }
 
-  /** Logs up to `linesMax` lines a minute. The next minute begins with the number of those that were dropped. */
+  /**
+   * Logs up to `linesMax` lines a minute. The first warning of the next minute also reports how many were
+   * dropped.
+   */
   warn(text: string): void {
     const now = Date.now()
     if (now >= this.windowEnds) {
