@@ -3,7 +3,7 @@
 import type { BucketProperties } from '../api.js'
 import { isCacheBucket } from '../keys.js'
 
-/** One copy in memory: an entry that is lost is loaded again. */
+/** A cache keeps a single replica in memory, because a lost entry can be loaded again. */
 export const cacheProperties = {
   conflicts: 'last-write-wins',
   n: 1,
@@ -14,8 +14,8 @@ export const cacheProperties = {
 } as const
 
 /**
- * True for a cache that has no properties but `cacheProperties`. They follow from the name of the bucket, so
- * the data directory does not list it, and opening it writes no file.
+ * Returns true for a cache bucket whose properties are all implied by `cacheProperties`. The bucket's name is
+ * then enough to derive them, so the data directory does not list the bucket, and opening it writes no file.
  */
 export function isPlainCache(name: string, given: Partial<BucketProperties>): boolean {
   const implied: Readonly<Record<string, unknown>> = cacheProperties

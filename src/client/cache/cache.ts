@@ -1,6 +1,8 @@
-// A cache, as the application uses it: answers from shared memory, and otherwise has the key loaded (key-load.ts).
+// The cache object that applications use. It serves hits from shared memory, and starts or joins a load on a
+// miss (key-load.ts).
 //
-// Invariant: all functions judge an entry by `Entry.stateAt`, so they agree on what it is worth.
+// Invariant: every method classifies an entry with `Entry.stateAt`, so all of them agree on whether it is
+// usable.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -38,19 +40,19 @@ import { checkGetOptions, checkTags, setShape } from './options.js'
 import type { LoadRequest } from './outcome.js'
 import { type TierChanges, tierWrite } from './tier-link.js'
 
-/** A cache of the application. `open` makes it use the present nodes. */
+/** A cache that can be reopened. `open` binds it to the current nodes. */
 export interface ReopenedCache {
   readonly open: () => void
 }
 
-/** A cluster, or an attached one. */
+/** The cluster that a cache belongs to, either opened or attached. */
 export interface CacheHost {
   readonly core: ClusterCore
-  /** Whether a bucket was used, in this process or an earlier one. */
+  /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   hasBucket(name: string): boolean
   /** Opens a bucket by its stored name. */
   storedBucket<T>(name: string, options: BucketOptions<T>): ClusterBucket<T>
-  /** Where other nodes can follow, it remembers the cache, and opens it there. */
+  /** Registers the cache to be reopened when another process takes over the nodes, if that can happen. */
   cacheOpened?(cache: ReopenedCache): void
 }
 
@@ -60,7 +62,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   readonly name: string
   /** Set by `open`. */
   declare context: CacheContext<T>
-  /** Opens the cache at the present nodes: at first, and whenever others have followed. */
+  /** Binds the cache to the current nodes. Called initially, and whenever another process takes over. */
   readonly open: () => void
   private readonly host: CacheHost
   private readonly core: ClusterCore
@@ -70,7 +72,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     this.core = host.core
     this.name = name
     this.open = () => {
-      // When it cannot be opened at these nodes, it goes on without values of the last ones.
+      // If reopening fails, the cache must not keep serving values that it decoded from the previous nodes.
       if (this.context !== undefined) this.context = { ...this.context, decoded: undefined }
       open(this)
     }
@@ -91,7 +93,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     })
   }
 
-  /** For `console.log`: the rest is long, and holds the secret of the cluster. */
+  /** A summary for `console.log`. The full object is large, and contains the cluster's secret. */
   [printed](): object {
     const { name, context, core } = this
     const { keys } = context
@@ -152,7 +154,10 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return this.valueOf(await this.context.entries.read(key))
   }
 
-  /** `foundBy`: the key, if `Entries.find` has just found the entry. */
+  /**
+   * Counts the read and returns the value, if usable. Pass the key as `foundBy` if `Entries.find` has just
+   * returned the entry.
+   */
   private valueOf(entry: Entry | undefined, foundBy?: KeyInput): T | undefined {
     const { counts, entries } = this.context
     const state = this.stateOf(entry, cacheWall())
@@ -161,7 +166,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return (foundBy === undefined ? entries.valueOf(entry) : this.foundValue(foundBy, entry, state)) as T
   }
 
-  /** The value of an entry that `Entries.find` has just found. */
+  /** Returns the value of an entry that `Entries.find` has just returned. */
   private foundValue(key: KeyInput, entry: Entry, state: EntryState): T {
     const { entries, wholes } = this.context
     return (state === 'fresh' ? entries.freshValueOf(key, entry, wholes) : entries.valueOf(entry)) as T
@@ -219,7 +224,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const space = this.context.keys
       const batch = new LoadBatch(load, keys.length)
       const calls = Array.from(keys, (key, index) => {
-        // A wrong key is refused here, before anything is loaded.
+        // An invalid key is refused here, before anything is loaded.
         const { key: stored } = space.identify(space.storedKey(key))
         return {
           stored,
@@ -239,11 +244,14 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       throw new RingspunError('option-invalid', `the loader must be a function, got ${describe(load)}`)
     }
     checkGetOptions(options)
-    // Also when the key has a value: otherwise the first miss would fail, long after the tests.
+    // Check for a missing tier on hits too. Otherwise the mistake would only show at the first miss, possibly
+    // in production.
     if (this.context.settings.hasTier && options.mode !== 'bypass') this.context.tier()
   }
 
-  /** Answers a call by messages, or by a load. */
+  /**
+   * The slow path: reads the entry, with messages if necessary, and loads the key if the entry is not usable.
+   */
   private async answer(call: Call<T>): Promise<T> {
     const { counts, entries, settings } = this.context
     const { caches } = this.core
@@ -252,7 +260,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     if (caches.areCopies && mode === 'load') await caches.sync()
     let startNumber = caches.invalidations.last
     const entry = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
-    // Only the answer has told this thread what was invalidated before the call.
+    // With copied tables, this thread only learns of earlier invalidations when the read's response arrives.
     if (caches.areCopies) startNumber = caches.invalidations.last
     const state = this.stateOf(entry, cacheWall())
     if (entry === undefined || state === 'gone') return this.waitForLoad(call, startNumber, false)
@@ -263,7 +271,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return entries.valueOf(entry) as T
   }
 
-  /** Loads a key in the background, unless this thread does so already. */
+  /** Loads a key in the background, unless this thread is already loading it. */
   private refresh(call: Omit<Call<T>, 'answered'>, { createdAt }: Timed): void {
     const request = this.requestOf(call, createdAt)
     if (this.context.loads.get(request.text)?.isCurrent !== true) this.begin(request, undefined)
@@ -288,7 +296,10 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return load
   }
 
-  /** `hasFallback`: the key has an entry in grace. */
+  /**
+   * Starts or joins a load and returns its value. `hasFallback` is true if the key has an entry within
+   * `grace`.
+   */
   private async waitForLoad(call: Call<T>, startNumber: number, hasFallback: boolean): Promise<T> {
     const { invalidations } = this.core.caches
     const { counts, entries, settings, wholes } = this.context
@@ -307,7 +318,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const load = isKnown ? known : this.begin(request, count)
       let outcome = hasFallback ? await load.wait(signal, settings.patience) : undefined
       if (hasFallback && (outcome === undefined || outcome.type === 'failed')) {
-        // Read again: it may have been removed or replaced since the call began.
+        // Read the entry again, because it may have been removed or replaced since the call started.
         const entry = await untilAborted(entries.read(call.stored), signal)
         if (entry !== undefined && this.stateOf(entry, cacheWall()) !== 'gone')
           return entries.valueOf(entry) as T
@@ -315,22 +326,25 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       outcome ??= await load.wait(signal)
       if (outcome.type === 'failed') throw outcome.error
       if (isKnown && outcome.type === 'entry' && outcome.isFound === true) {
-        // The load has found this before the call began, and it may have been deleted in between.
+        // The load may have found this entry before the call started, and the key may have been deleted in
+        // between.
         const found = await untilAborted(entries.read(call.stored), signal)
         if (found !== undefined && this.stateOf(found, cacheWall()) === 'fresh')
           return entries.valueOf(found) as T
         continue
       }
       const { entry } = outcome
-      // Invalidated since the load began, and maybe before this call: then the value is too old for it.
+      // If the entry was invalidated after its load started, and possibly before this call, it is too old to
+      // return.
       const isTooOld = startNumber > entry.number && entry.isVoid(invalidations, wholes)
       if (!isTooOld) return outcome.type === 'value' ? outcome.value : (entries.valueOf(entry) as T)
     }
   }
 
   /**
-   * A change that has met other nodes is made there once more: loads of other processes may have begun before it arrived, and must not be
-   * stored.
+   * Applies a change, and applies it again if another process took over the nodes in the meantime. Other
+   * processes may have started loads on the new nodes before the change arrived, and their results must not
+   * be stored.
    */
   private async change<R>(make: (context: CacheContext<T>) => Promise<R>): Promise<R> {
     const { context } = this
@@ -368,7 +382,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         await leases.forbidStoring(leaseKey)
         if (tier !== undefined) {
           await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))
-          // What was loaded meanwhile may come from the tier.
+          // A load that started in the meantime may have read the old value from the tier.
           await leases.forbidStoring(leaseKey)
         }
         await context.entries.set(stored, entry)
@@ -419,7 +433,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return traced('cache', this, 'clear', run)
   }
 
-  /** `names`: of the tags; undefined for all entries. */
+  /** Invalidates the slots here and in the tier. `names` are the tag names, or undefined for all entries. */
   private async invalidateSlots(
     context: CacheContext<T>,
     slots: readonly number[],
@@ -434,16 +448,16 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     invalidations.raise(slots, how, cacheWall())
     if (tier !== undefined) {
       await tier.invalidate(names ?? (prefix === '' ? undefined : [prefix]), how)
-      // What was loaded meanwhile may come from the tier.
+      // A load that started in the meantime may have read an old value from the tier.
       invalidations.raise(slots, how, cacheWall())
     }
     await tables.sync()
-    // Before the numbers are kept, since they are rows of the same bucket.
+    // Drop the entries before persisting the invalidation numbers, which are rows of the same bucket.
     if (names === undefined && prefix === '' && how === 'gone') await context.entries.dropAll()
     await context.numbers()?.keep(slots)
   }
 
-  /** Another host has changed the value, or the tier has lost it. `text`: the stored key. */
+  /** Called when another host has changed a value, or the tier has lost it. `text` is the stored key. */
   async keyChanged(text: string, isMissing: boolean): Promise<void> {
     const { invalidations, leases } = this.core.caches
     try {
@@ -453,7 +467,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       if (!isMissing || this.stateOf(await entries.read(key), cacheWall()) === 'fresh')
         await entries.remove(key)
     } catch {
-      // The old value may still be read, so all are invalidated.
+      // The old value may still be readable, so invalidate the whole cache.
       invalidations.raise(this.context.wholes, 'stale', cacheWall())
     }
   }

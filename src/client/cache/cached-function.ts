@@ -1,4 +1,4 @@
-// Makes a function whose results a cache keeps, with one entry for each list of arguments.
+// Memoizes a function in a cache, with one entry per argument list.
 
 import { createHash } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
@@ -9,7 +9,7 @@ import { pack } from '../values/pack.js'
 import type { Cache, CachedFunction, CachedOptions } from './api.js'
 import { checkCachedOptions } from './options.js'
 
-/** Longer lists of arguments are hashed. */
+/** Argument lists whose encoding is longer than this are hashed. */
 const packedBytesMax = 256
 const argumentsBytesMax = 16 * 1024 * 1024
 
@@ -28,14 +28,14 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
   return Object.assign(cached, { delete: async (...args: A) => cache.delete(keyOf(args)) })
 }
 
-/** Anything else, such as undefined or a promise, would be one text for all arguments. */
+/** Refuses other results, such as undefined or a promise, which would give all arguments the same key. */
 function checkedKey(key: string | number | bigint): string | number | bigint {
   if (typeof key === 'string' || typeof key === 'bigint' || Number.isFinite(key)) return key
   const reason = `the key function of a cached function must return a string or a number, got ${describe(key)}`
   throw new RingspunError('option-invalid', reason, { option: 'key' })
 }
 
-/** Different for all arguments that the codec tells apart, undefined and null included. */
+/** Returns distinct keys for all arguments that the codec distinguishes, including undefined and null. */
 function keyOfArguments(...args: readonly unknown[]): string {
   const packed = pack(
     args.map((each) => (each === undefined ? [] : [sorted(each, 0)])),
@@ -45,9 +45,9 @@ function keyOfArguments(...args: readonly unknown[]): string {
   return Buffer.from(packed).toString('base64url')
 }
 
-/** The same data with the properties of its objects in alphabetical order. */
+/** Returns a copy of the data in which the properties of every object are sorted by name. */
 function sorted(value: unknown, depth: number): unknown {
-  // What is nested deeper is refused.
+  // `pack` refuses anything that is nested more deeply.
   if (depth > limits.nestingMax) return value
   if (Array.isArray(value)) return value.map((item) => sorted(item, depth + 1))
   if (!isPlainObject(value) || typeof value['toJSON'] === 'function') return value

@@ -1,4 +1,4 @@
-// The state with which a cache (cache.ts) answers a call.
+// The state that a cache (cache.ts) uses to serve a call.
 
 import type { KeyInput } from '../api.js'
 import type { CacheGetOptions, Loader } from './api.js'
@@ -6,20 +6,20 @@ import type { KeptNumbers } from './entries.js'
 import type { KeyLoad } from './key-load.js'
 import type { LoadContext } from './outcome.js'
 
-/** A call that shared memory could not answer. */
+/** A call that could not be served from shared memory. */
 export interface Call<T> {
   readonly stored: KeyInput
   readonly shown: string
   readonly loader: Loader<T>
   readonly options: CacheGetOptions
-  /** Called once, as soon as it is known how the call is answered. */
+  /** Called as soon as it is known whether the call is a hit, starts a load or joins one. */
   readonly answered: () => void
 }
 
 /** The parts of a cache that belong to the current nodes. */
 export interface CacheContext<T> extends LoadContext<T> {
-  /** The loads of this thread, by key. */
+  /** This thread's loads in flight, by key. */
   readonly loads: Map<string, KeyLoad<T>>
-  /** The invalidation numbers on disk, if the cache keeps any. */
+  /** Returns the persisted invalidation numbers, if the cache survives restarts. */
   numbers(): KeptNumbers | undefined
 }

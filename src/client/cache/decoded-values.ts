@@ -1,11 +1,15 @@
-// Values that a thread keeps decoded, so that a hit of a cache need not copy and decode them. All caches of the thread share one bound.
+// A per-thread cache of decoded values, which saves a hit from copying and decoding the entry. All caches of
+// a thread share one memory limit.
 //
-// Each value has a row of 64 bytes with all that a hit looks at, since what a hit costs is memory that is not in the processor's caches:
+// The cost of a hit is dominated by CPU cache misses, so everything that a hit reads about a value is packed
+// into one 64-byte record:
 //
-//     6 words: place of the entry in shared memory (placeWord); u32 view, u32 used; f64 created, f64 end of ttl, f64 load time; u32 plain
+//     6 words: location of the entry in shared memory (placeWord)
+//     u32 view, u32 used; f64 created, f64 end of ttl, f64 load time; u32 is primitive
 //
-// Invariants: a value that is kept never changes. `find` returns one only where a read of shared memory, begun at the same time, would find
-// the same entry, still fresh. `bytes` is the sum of all values, and at most `bytesMax`.
+// Invariants: a cached value never changes. `find` returns a value only if a read of shared memory that
+// started at the same time would find the same entry, still fresh. `bytes` is the total size of all values,
+// and never exceeds `bytesMax`.
 
 import type { Millis } from '../../base/units.js'
 import type { Generations } from '../../runtime/shared/generations.js'
@@ -18,9 +22,9 @@ import type { Requests } from '../requests/requests.js'
 import type { Entry } from './entry.js'
 
 const rowWords = 16
-/** The last view in which the value was valid. */
+/** The last view in which the value was validated. */
 const viewAt = placeWords
-/** Whether it was used since `evict` came by last. */
+/** The reference bit: whether the value has been used since the clock hand of `evict` last passed it. */
 const usedAt = placeWords + 1
 const plainAt = 14
 const rowDoubles = rowWords / 2
@@ -29,22 +33,25 @@ const expiresAt = 5
 const loadMsAt = 6
 
 const firstRows = 64
-/** One value may take this part of the memory. */
+/** A single value may use at most 1/`partMax` of the memory. */
 const partMax = 8
-/** So many marks of a byte remember the entries that were read once. They stay in the processor's caches. */
+/**
+ * The log2 of the size of the admission filter, whose one-byte fingerprints record the entries that were read
+ * once. It is small enough to stay in the CPU caches.
+ */
 const seenBits = 15
-/** A value takes about so much beside itself: its row, its details, its place in a map. */
+/** The approximate overhead per value: its record, its details and its map entry. */
 const bytesBeside = 320
-/** An object takes about so many times its encoded bytes. */
+/** The approximate heap size of a decoded object, as a multiple of its encoded size. */
 const objectShare = 3
 
-/** What one thread keeps of one cache. */
+/** The index of one cache's decoded values in this thread. */
 class CacheRows {
   readonly byKey = new Map<KeyInput, number>()
   readonly bucket: string
-  /** On the heap, about. */
+  /** The approximate heap size of the values. */
   bytes = 0
-  /** Of the bucket: counts its clears. */
+  /** The bucket's generation, which counts its clears. */
   generation = 0
 
   constructor(bucket: string) {
@@ -52,22 +59,24 @@ class CacheRows {
   }
 }
 
-/** What a hit seldom needs of a value. */
+/** The metadata of a value that a hit rarely needs. */
 interface Details {
   readonly cache: CacheRows
   readonly key: KeyInput
   readonly size: number
-  /** When it was read: of the shared reads, and of the bucket. */
+  /** The era of the shared reads and the generation of the bucket at the time the value was read. */
   readonly era: number
   readonly generation: number
-  /** Of the entry, with the slots of all invalidations that make it void. */
+  /** The entry's invalidation number, and all slots whose invalidation applies to the entry. */
   readonly number: number
   readonly slots: readonly number[]
 }
 
-/** What the caches of one thread use together. */
+/** The decoded values of all caches in one thread. */
 export class DecodedMemory {
-  /** By row, as are the next three. */
+  /**
+   * Indexed by record number, like `details`. `words` and `doubles` are two views of the records themselves.
+   */
   readonly values: unknown[] = []
   private readonly details: (Details | undefined)[] = []
   words = new Int32Array(0)
@@ -79,11 +88,14 @@ export class DecodedMemory {
   private readonly bytesMax: number
   private readonly caches = new Map<string, CacheRows>()
   private bytes = 0
-  /** The next row that may be evicted. */
+  /** The clock hand: the next record to consider for eviction. */
   private hand = 0
   private seen: Uint8Array | undefined
   private readonly place = new Int32Array(placeWords)
-  /** Another number whenever one of the next three has changed. What was valid in a view still is, unless its own entry has changed. */
+  /**
+   * Incremented whenever `era`, `clears` or `invalidated` changes. A value that was validated in the current
+   * view is still valid, unless its own entry has changed.
+   */
   private view = 1
   private era = 0
   private clears = 0
@@ -96,7 +108,7 @@ export class DecodedMemory {
     this.bytesMax = bytesMax
   }
 
-  /** Those of one cache, by its bucket. */
+  /** Returns the index of the cache that uses this bucket. */
   rowsOf(bucket: string): CacheRows {
     const rows = this.caches.get(bucket) ?? new CacheRows(bucket)
     this.caches.set(bucket, rows)
@@ -107,13 +119,13 @@ export class DecodedMemory {
     return this.words[row * rowWords + plainAt] === 1
   }
 
-  /** For one hit in four, as reads do. */
+  /** Marks the value and its entry as recently used. As with reads, only one hit in four does this. */
   countUse(row: number): void {
     this.words[row * rowWords + usedAt] = 1
     this.shared.countUse(this.words, row * rowWords)
   }
 
-  /** Whether a read of shared memory would find the entry of this value. */
+  /** Returns whether a read of shared memory would still find the entry that this value was decoded from. */
   isCurrent(row: number): boolean {
     const { words } = this
     const at = row * rowWords
@@ -152,7 +164,10 @@ export class DecodedMemory {
     return era === this.era
   }
 
-  /** Whether the bucket was cleared since: then its keys are others in shared memory. */
+  /**
+   * Returns whether the bucket was cleared after the value was read. A clear changes all of its internal
+   * keys.
+   */
   private wasCleared({ cache, generation }: Details): boolean {
     if (this.clears !== 0) cache.generation = this.generations.of(cache.bucket)
     return cache.generation !== generation
@@ -163,7 +178,10 @@ export class DecodedMemory {
     return false
   }
 
-  /** Whether the entry that this thread has just read from shared memory was read before, not long ago. Seldom wrong. */
+  /**
+   * Returns whether the entry that this thread has just read from shared memory was also read recently. The
+   * filter is probabilistic, but rarely wrong.
+   */
   wasSeen(): boolean {
     if (this.bytesMax === 0) return false
     this.seen ??= new Uint8Array(1 << seenBits)
@@ -176,7 +194,7 @@ export class DecodedMemory {
     return false
   }
 
-  /** Keeps the value of the entry that this thread has just read from shared memory. */
+  /** Caches the value of the entry that this thread has just read from shared memory. */
   keep(cache: CacheRows, key: string, entry: Entry, value: unknown, slots: readonly number[]): void {
     const { bytesMax } = this
     const old = cache.byKey.get(key)
@@ -189,7 +207,7 @@ export class DecodedMemory {
     if (at >= this.words.length) this.grow()
     const { words, doubles } = this
     this.shared.notePlace(words, at)
-    // It was valid when it was read, after this view began.
+    // The entry was valid when it was read, which was after this view started.
     words[at + viewAt] = this.view
     words[at + usedAt] = 0
     words[at + plainAt] = isPlain(value) ? 1 : 0
@@ -229,7 +247,10 @@ export class DecodedMemory {
     this.free.push(row)
   }
 
-  /** Passes over what was used since it came by last. */
+  /**
+   * Evicts one value with the clock algorithm, skipping values that were used since the hand last passed
+   * them.
+   */
   private evict(): void {
     for (;;) {
       const row = this.hand
@@ -242,23 +263,23 @@ export class DecodedMemory {
   }
 }
 
-/** What one object that `cluster.cache` has returned uses of them. */
+/** The access to the decoded values for one object returned by `cluster.cache`. */
 export class DecodedValues {
-  /** What `find` has found, until the next call; `at` is the time of that call. */
+  /** The result of the last `find`, valid until the next call. `at` is the time of that call. */
   value: unknown
   at: Millis = 0
   createdAt: Millis = 0
   expiresAt: Millis = 0
   loadMs: Millis = 0
   private hits = 0
-  /** Whether the key of the last `find` has a value here, current or not. */
+  /** Whether the key of the last `find` has a decoded value, even an outdated one. */
   private isKnown = false
   private readonly memory: DecodedMemory
   private readonly own: CacheRows
   private readonly requests: Requests
   private readonly areShared: boolean
 
-  /** `areShared`: callers may get objects, which are frozen. */
+  /** If `areShared` is true, callers may receive frozen objects as well as primitives. */
   constructor(memory: DecodedMemory, requests: Requests, bucket: string, areShared: boolean) {
     this.memory = memory
     this.own = memory.rowsOf(bucket)
@@ -266,12 +287,12 @@ export class DecodedValues {
     this.areShared = areShared
   }
 
-  /** On the heap, about. */
+  /** The approximate heap size of this cache's decoded values. */
   get bytes(): number {
     return this.own.bytes
   }
 
-  /** Whether the key has a fresh value here. False: its entry must be read. */
+  /** Returns whether the key has a fresh decoded value. If not, the caller must read the entry. */
   find(key: KeyInput): boolean {
     const { memory } = this
     const row = this.own.byKey.get(key)
@@ -291,14 +312,15 @@ export class DecodedValues {
   }
 
   /**
-   * Whether to keep the value of a fresh entry that this thread has just read from shared memory, because `find` had none. A new key is
-   * kept at its second read, so that values which are read once cost little and evict nothing.
+   * Returns whether to cache the value of a fresh entry that this thread has just read from shared memory
+   * after `find` missed. A new key is admitted on its second read, so values that are read only once cost
+   * little and evict nothing.
    */
   wants(key: KeyInput): key is string {
     return typeof key === 'string' && (this.isKnown || this.memory.wasSeen())
   }
 
-  /** `slots`: of all invalidations that make the entry void. */
+  /** Caches a value. `slots` are all slots whose invalidation applies to the entry. */
   keep(key: string, entry: Entry, value: unknown, slots: readonly number[]): void {
     this.memory.keep(this.own, key, entry, value, slots)
   }
@@ -308,7 +330,7 @@ function isPlain(value: unknown): boolean {
   return typeof value !== 'object' || value === null
 }
 
-/** Freezes a decoded value and all within. False: it has bytes or a Date, which cannot be frozen. */
+/** Deeply freezes a decoded value. Returns false if it contains bytes or a Date, which cannot be frozen. */
 export function freeze(value: unknown): boolean {
   if (isPlain(value)) return true
   if (ArrayBuffer.isView(value) || value instanceof Date) return false

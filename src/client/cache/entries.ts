@@ -1,7 +1,9 @@
-// Where a cache keeps its entries: in a bucket of its own, read from shared memory where that can answer. Loads whose value is not kept
-// there, and loads that have failed, leave an outcome in a second bucket, for the calls of other threads that wait.
+// Stores a cache's entries in a dedicated bucket, and reads them from shared memory whenever possible. A load
+// that fails, or whose value is not stored, writes its outcome to a second bucket for the calls that are
+// waiting in other threads.
 //
-// Invariant: a failure of the store is no failure of the cache. The key then counts as missing, and its value is not kept.
+// Invariant: a failure of the store is not a failure of the cache. The key then counts as missing, and its
+// value is not cached.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -21,10 +23,16 @@ import { Entry } from './entry.js'
 
 /** How long the cache waits for the store. */
 export const storeMsMax: Millis = 2_000
-/** How long an entry may take to be stored, behind the answer of its load. `set` and `delete` try as long. */
+/**
+ * The timeout for storing a loaded entry, which may continue after its callers have their value. `set` and
+ * `delete` retry for the same time.
+ */
 export const writeMsMax: Millis = 5_000
 const retryMs: Millis = 20
-/** So much longer the store keeps an entry, so that calls which have waited for it find it. */
+/**
+ * How much longer than its lifetime the store keeps an entry, so that the calls that waited for it still find
+ * it.
+ */
 const spareMs: Millis = 2_000
 
 type Bytes = ClusterBucket<Uint8Array>
@@ -40,7 +48,10 @@ export class Entries {
   private readonly areShared: boolean
   private readonly decoded: DecodedValues | undefined
 
-  /** `areShared`: calls get objects that are frozen. `decoded`: undefined where this thread keeps none. */
+  /**
+   * If `areShared` is true, calls receive frozen objects. `decoded` is undefined if this thread does not
+   * cache decoded values.
+   */
   constructor(
     core: ClusterCore,
     name: string,
@@ -60,21 +71,25 @@ export class Entries {
   }
 
   /**
-   * An entry from shared memory, until the next call. False: the key has none. Undefined: only `read` can tell. Throws for a wrong key,
-   * and when the cluster is closed.
+   * Looks up an entry in shared memory. The result is only valid until the next call. Returns false if the
+   * key has no entry, and undefined if only `read` can tell. Throws if the key is invalid or the cluster is
+   * closed.
    */
   find(key: KeyInput): Entry | false | undefined {
     return this.findIn(this.values, key)
   }
 
-  /** The value of an entry, for the application. */
+  /** Decodes the value of an entry for the application. */
   valueOf(entry: Entry): unknown {
     const { value } = entry
     if (this.areShared) freeze(value)
     return value
   }
 
-  /** The same for a fresh entry that `find` has just found. Its value is kept if it can never change. */
+  /**
+   * Like `valueOf`, for a fresh entry that `find` has just returned. An immutable value is also offered to
+   * the decoded values.
+   */
   freshValueOf(key: KeyInput, entry: Entry, wholes: readonly number[]): unknown {
     const { value } = entry
     const canKeep = this.areShared ? freeze(value) : typeof value !== 'object' || value === null
@@ -96,7 +111,7 @@ export class Entries {
     return this.isDeleted(key, found) ? false : found
   }
 
-  /** Whether the key was deleted while the store could not confirm it. */
+  /** Returns whether the key was deleted without confirmation from the store. */
   private isDeleted(key: KeyInput, { number }: Entry): boolean {
     const { invalidations } = this.core.caches
     return invalidations.hasKeys && invalidations.isVoid(this.slotOf(key), number)
@@ -106,7 +121,7 @@ export class Entries {
     return keySlot(this.prefix + keyText(key))
   }
 
-  /** An entry, by messages if need be. */
+  /** Reads an entry, with messages if necessary. */
   read(key: KeyInput): Promise<Entry | undefined> {
     return this.readIn(this.values, key)
   }
@@ -126,14 +141,14 @@ export class Entries {
     }
   }
 
-  /** False: the store has not taken the entry. */
+  /** Stores a loaded entry. Returns false if the store did not acknowledge it. */
   write(key: KeyInput, entry: Entry): Promise<boolean> {
     return put(this.values, key, entry, { ...atPrimary, timeout: writeMsMax })
   }
 
   /**
-   * The same for a value that the application sets. Fails when the store does. Then the key has no value. Otherwise a crash does not
-   * bring back the value that it has replaced.
+   * Stores a value that the application has set. If the store fails, this fails too, and the key is left
+   * without a value. After it succeeds, a crash cannot bring back the replaced value.
    */
   async set(key: KeyInput, entry: Entry): Promise<void> {
     const options = { ...this.logged, ...expiryOf(entry) }
@@ -145,18 +160,20 @@ export class Entries {
     }
   }
 
-  /** A change that must outlive a crash waits for the log, if the cache has one. */
+  /**
+   * The options for a change that must survive a crash. It waits for the redo log, if the cache is persisted.
+   */
   private get logged(): PutOptions {
     return this.values.properties.durability === 'memory' ? atPrimary : { ...atPrimary, dw: 1 }
   }
 
-  /** Returns whether there was an entry. After a crash it is still gone. */
+  /** Removes an entry, and returns whether there was one. A crash cannot bring it back. */
   async remove(key: KeyInput): Promise<boolean> {
     try {
       return (await insist(() => this.values.delete(key, this.logged))).existed
     } catch (error) {
       onlyStoreFailures(error)
-      // The node still has the old value, which must not be read again.
+      // The node may still have the old value, which must not be read again.
       const slot = this.slotOf(key)
       this.core.caches.invalidations.raiseKey(slot, cacheWall())
       await this.core.caches.sync()
@@ -165,7 +182,7 @@ export class Entries {
     }
   }
 
-  /** Has the nodes drop all entries, which are void already. */
+  /** Tells the nodes to drop all entries, which have already been invalidated. */
   async dropAll(): Promise<void> {
     try {
       await this.core.beginGeneration(this.values.name)
@@ -174,7 +191,10 @@ export class Entries {
     }
   }
 
-  /** How the last load of a key has ended that failed, or whose value was not kept. `text`: the key, one byte a character. */
+  /**
+   * Reads the outcome of the key's last load that failed or whose value was not stored. `text` is the key,
+   * with one character per byte.
+   */
   readOutcome(text: string): Promise<Entry | undefined> {
     const key = this.outcomeKey(text)
     return key === undefined ? Promise.resolve(undefined) : this.readIn(this.outcomes, key)
@@ -195,7 +215,7 @@ export class Entries {
     }
   }
 
-  /** Undefined for a key that leaves no room for the prefix: its outcomes are not shared. */
+  /** Returns undefined if the key is too long to take the prefix. Its outcomes are then not shared. */
   private outcomeKey(text: string): Uint8Array | undefined {
     const key = Buffer.from(this.prefix + text, 'latin1')
     return key.length > limits.keyBytesMax ? undefined : key
@@ -203,12 +223,12 @@ export class Entries {
 }
 
 /**
- * Entries are written to the key's primary alone. With a hint on another node, a read could find an older value at the primary, or the
- * hint could bring a value back after its deletion.
+ * Entries are written only to the key's primary. With a hint on another node, a read could find an older
+ * value on the primary, or the hint could resurrect a deleted value.
  */
 const atPrimary = { pw: 1 }
 
-/** Tries again for some time: a node that has ended is back soon. */
+/** Retries a write for up to `writeMsMax`, because a node that has exited restarts quickly. */
 async function insist<R>(write: () => Promise<R>): Promise<R> {
   const until = now() + writeMsMax
   for (;;) {
@@ -245,12 +265,14 @@ function onlyStoreFailures(error: unknown): asserts error is RingspunError {
   if (!(error instanceof RingspunError) || error.code === 'closed') throw error
 }
 
-// The numbers of a cache's invalidations on disk, for `keep: 'restart'`. Without them, entries that were invalidated would be valid again
-// after a restart. They are rows of the cache's own bucket, one for each slot that was ever invalidated.
+// Persists a cache's invalidation numbers for `keep: 'restart'`. Without them, invalidated entries would
+// become valid again after a restart. They are rows of the cache's own bucket, one for each slot that has
+// ever been invalidated.
 //
-// Invariant: an invalidation is answered after its numbers are on disk. Until a thread has read them, it takes no entry from memory.
+// Invariant: an invalidation is acknowledged only after its numbers are on disk. A thread uses no entry from
+// shared memory until it has restored them.
 
-/** No key of the application begins like this (key-space.ts). */
+/** No application key starts with this prefix (key-space.ts). */
 const prefix = '\0\x01'
 
 export class KeptNumbers {
@@ -259,7 +281,7 @@ export class KeptNumbers {
   private readonly bucket: ClusterBucket<Uint8Array>
   private readonly invalidations: Invalidations
 
-  /** `wholes`: of the cache. When its numbers cannot be read, it begins empty. */
+  /** Calls `invalidateAll` if the numbers cannot be read, so that the cache starts empty. */
   constructor(bucket: ClusterBucket<Uint8Array>, invalidations: Invalidations, invalidateAll: () => void) {
     this.bucket = bucket
     this.invalidations = invalidations
@@ -277,9 +299,12 @@ export class KeptNumbers {
     }
   }
 
-  /** Another thread may raise the same slot at the same time: the last write must have the greatest numbers. */
+  /**
+   * Persists the numbers of these slots. Another thread may raise a slot concurrently, so the write is
+   * repeated until it matches the table.
+   */
   async keep(slots: readonly number[]): Promise<void> {
-    // A later option may have ended that the cache is kept.
+    // The cache may since have been reopened with `keep: 'process'`.
     if (this.bucket.properties.durability === 'memory') return
     await Promise.all(
       slots.map(async (slot) => {

@@ -1,19 +1,22 @@
-// An entry of a cache: a head, and behind it the encoded value. The head tells the state of the entry, before anything is decoded.
+// The format of a cache entry: a header, followed by the encoded value. The header is enough to determine the
+// entry's state, without decoding the value.
 //
-//     u8 kind, u8 encoding, u16 tags, f32 load time, f64 created, f64 end of ttl, f64 stale, f64 grace, f64 number;
-//     u32 slot of each tag; value
+//     u8 kind, u8 encoding, u16 tag count, f32 load time
+//     f64 created, f64 end of ttl, f64 stale, f64 grace, f64 invalidation number
+//     u32 slot of each tag
+//     value
 //
-// Invariant: an entry that is void (runtime/shared/invalidations.ts) is never fresh.
+// Invariant: an invalidated ("void") entry is never fresh. See runtime/shared/invalidations.ts.
 
 import { setBytes, viewOf } from '../../base/bytes.js'
 import type { Millis } from '../../base/units.js'
 import type { Invalidations } from '../../runtime/shared/invalidations.js'
 import { decodeBytes, type EncodedValue, encodings } from '../values/codec.js'
 
-/** 'gone': to be treated as if it were not there. */
+/** An entry that is 'gone' is treated as missing. */
 export type EntryState = 'fresh' | 'stale' | 'grace' | 'gone'
 
-/** What is stored: a value, or the error of a load that has failed. */
+/** An entry holds either a value or the error of a failed load. */
 export const kinds = { value: 1, failure: 2 } as const
 
 const tagsAt = 2
@@ -34,9 +37,9 @@ export interface Head {
   readonly ttl: Millis
   readonly stale: Millis
   readonly grace: Millis
-  /** Of the last invalidation before the load began. */
+  /** The number of the last invalidation before the load started. */
   readonly number: number
-  /** Slots of the entry's tags. */
+  /** The invalidation slots of the entry's tags. */
   readonly slots: readonly number[]
 }
 
@@ -46,11 +49,11 @@ export function headBytes(tags: number): number {
 
 export class Entry {
   bytes: Uint8Array
-  /** The same bytes. */
+  /** A view of `bytes`. */
   data: DataView
   start: number
   end: number
-  /** The end of `ttl`, or of the invalidation if that was earlier. Set by `stateAt`. */
+  /** The end of `ttl`, or the time of the invalidation if that was earlier. Set by `stateAt`. */
   expiresAt: Millis = 0
 
   constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
@@ -78,7 +81,7 @@ export class Entry {
     return new Entry(all)
   }
 
-  /** An entry with bytes of its own: the others may be reused. */
+  /** Returns an entry that owns its bytes. The buffer of the original may be reused. */
   copy(): Entry {
     return new Entry(Uint8Array.prototype.slice.call(this.bytes, this.start, this.end))
   }
@@ -91,7 +94,7 @@ export class Entry {
     return this.data.getFloat64(this.start + createdAt, true)
   }
 
-  /** How long its load took. */
+  /** How long the entry took to load. */
   get loadMs(): Millis {
     return this.data.getFloat32(this.start + loadMsAt, true)
   }
@@ -100,14 +103,17 @@ export class Entry {
     return this.data.getFloat64(this.start + numberAt, true)
   }
 
-  /** The last instant at which the entry is of use, unless it is invalidated. */
+  /** The last instant at which the entry is usable, unless it is invalidated first. */
   get endsAt(): Millis {
     const { data, start } = this
     const after = Math.max(data.getFloat64(start + staleAt, true), data.getFloat64(start + graceAt, true))
     return data.getFloat64(start + freshUntilAt, true) + after
   }
 
-  /** `wholes`: the slots of the cache and of the namespaces that have the key. */
+  /**
+   * Returns the entry's state at the given time. `scopeSlots` are the invalidation slots of the cache and of
+   * the namespaces that contain the key.
+   */
   stateAt(wall: Millis, invalidations: Invalidations, wholes: readonly number[]): EntryState {
     const { data, start } = this
     this.expiresAt = data.getFloat64(start + freshUntilAt, true)
@@ -119,7 +125,10 @@ export class Entry {
     return past < data.getFloat64(start + graceAt, true) ? 'grace' : 'gone'
   }
 
-  /** Whether the entry, or what it was loaded from, was invalidated since its load began. */
+  /**
+   * Returns whether one of the entry's tags, its namespaces or the whole cache was invalidated after its load
+   * started.
+   */
   isVoid(invalidations: Invalidations, wholes: readonly number[]): boolean {
     const { number } = this
     for (let i = 0; i < wholes.length; i++) if (invalidations.isVoid(wholes[i] as number, number)) return true
@@ -128,12 +137,12 @@ export class Entry {
     return false
   }
 
-  /** Their number. */
+  /** The number of tags. */
   private get tags(): number {
     return this.data.getUint16(this.start + tagsAt, true)
   }
 
-  /** Of its tags. */
+  /** The invalidation slots of the entry's tags. */
   get slots(): readonly number[] {
     return Array.from({ length: this.tags }, (_, index) => this.slot(index))
   }
@@ -142,7 +151,10 @@ export class Entry {
     return this.data.getInt32(this.start + slotsAt + index * bytesPerSlot, true)
   }
 
-  /** Moves `expiresAt` of a void entry to the time of its invalidation. False: the invalidation removed it. */
+  /**
+   * Moves `expiresAt` of an invalidated entry back to the time of the invalidation. Returns false if the
+   * invalidation removed the entry.
+   */
   private expire(wall: Millis, invalidations: Invalidations, wholes: readonly number[]): boolean {
     const { number, slots } = this
     this.expiresAt = Math.min(this.expiresAt, wall)
@@ -154,7 +166,7 @@ export class Entry {
     return true
   }
 
-  /** Decodes the value. It shares no memory with the entry. */
+  /** Decodes the value. The result shares no memory with the entry. */
   get value(): unknown {
     const { bytes, start, end } = this
     const from = start + slotsAt + this.tags * bytesPerSlot

@@ -1,8 +1,9 @@
-// One load of one key, for all calls of this thread that want the value. It takes the key's lease and calls the loader, or waits for the
-// load of another thread and reads what that has left. When that leaves nothing, because its thread has ended, it tries again.
+// A single-flight load of one key, shared by all calls in this thread that want the value. It either takes
+// the key's lease and calls the loader, or waits for the thread that holds the lease and reads its result. If
+// there is no result because that thread has exited, it tries again.
 //
-// Invariant: the number of the last invalidation is taken before the loader begins. So a value whose origin changed during the load is
-// void from the start.
+// Invariant: the number of the last invalidation is read before the loader starts. A value whose origin
+// changed during the load is therefore invalid from the start.
 
 import { onAbort } from '../../base/abort.js'
 import { RingspunError } from '../../base/errors.js'
@@ -21,12 +22,14 @@ import { keepOutcome, type LoadContext, type LoadRequest, type Outcome, outcomeO
 import type { OpenLoad } from './tables.js'
 import { tierWrite } from './tier-link.js'
 
-/** How the first call of a load was answered, as soon as that is known. */
+/**
+ * The statistic under which the call that started a load is counted. It is reported as soon as it is known.
+ */
 export type FirstAnswer = 'hits' | 'misses' | 'joined'
 
-/** Another thread may take a lease over this much after the load's timeout. */
+/** How long after the load's timeout another thread may take over the lease. */
 const overdueMs: Millis = 500
-/** How long calls wait until the value is stored. */
+/** The longest time that calls wait for the loaded value to be stored. */
 const keepMsMax: Millis = 200
 const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
 
@@ -36,18 +39,21 @@ export class KeyLoad<T> implements OpenLoad {
   private readonly request: LoadRequest<T>
   private readonly controller = new AbortController()
   private answerFirst: ((how: FirstAnswer) => void) | undefined
-  /** Calls that wait. */
+  /** The number of waiting calls. */
   private calls = 0
   private isBackground: boolean
   private lease: Lease | undefined
   private previous: Entry | undefined
-  /** The value of `previous`, once the loader has looked at it. */
+  /** The decoded value of `previous`, once the loader has accessed it. */
   private shown: { readonly value: unknown } | undefined
   private hasFailedBefore = false
-  /** The value is refreshed before it has expired: the tier has the same. */
+  /**
+   * True if the value is being refreshed before it expires. The tier then has the same value, which must not
+   * be reused.
+   */
   private isEarly = false
 
-  /** Without `answerFirst` it is a refresh in the background. */
+  /** Without the callback, the load is a background refresh. */
   constructor(context: LoadContext<T>, request: LoadRequest<T>, answerFirst?: (how: FirstAnswer) => void) {
     this.context = context
     this.request = request
@@ -60,7 +66,10 @@ export class KeyLoad<T> implements OpenLoad {
       .finally(() => loads.delete(this))
   }
 
-  /** False when the key was deleted, set or loaded meanwhile: a new call must not wait for this load. */
+  /**
+   * False if the load was cancelled, or the key has since been deleted, set or loaded. New calls must then
+   * not join this load.
+   */
   get isCurrent(): boolean {
     if (this.controller.signal.aborted) return false
     return this.lease === undefined || this.context.tables.leases.isValid(this.lease)
@@ -70,7 +79,9 @@ export class KeyLoad<T> implements OpenLoad {
     this.controller.abort(reason)
   }
 
-  /** Waits for the outcome, at most as long as `patienceMs`: then it returns undefined, and the load goes on in the background. */
+  /**
+   * Waits for the outcome. After `patienceMs`, it returns undefined and the load continues in the background.
+   */
   wait(signal: AbortSignal | undefined): Promise<Outcome<T>>
   wait(signal: AbortSignal | undefined, patienceMs: Millis): Promise<Outcome<T> | undefined>
   wait(
@@ -105,7 +116,7 @@ export class KeyLoad<T> implements OpenLoad {
     })
   }
 
-  /** No call of this thread waits any more. */
+  /** Called when no call in this thread is waiting any more. */
   private abandon(): void {
     const { lease } = this
     const isAwaited = lease?.isOwn === true && this.context.tables.leases.isAwaited(lease)
@@ -113,7 +124,7 @@ export class KeyLoad<T> implements OpenLoad {
     else void isAwaited.then((isIt) => this.abandonUnless(isIt))
   }
 
-  /** `isAwaited`: by another thread. */
+  /** Cancels the load unless it is still needed. `isAwaited` is true if another thread is waiting for it. */
   private abandonUnless(isAwaited: boolean): void {
     if (this.isBackground || isAwaited || this.calls > 0) return
     this.cancel(new RingspunError('aborted', 'all calls that waited for this loader were aborted'))
@@ -128,7 +139,7 @@ export class KeyLoad<T> implements OpenLoad {
       return this.load()
     }
     for (;;) {
-      // What the load leaves is later than this. Anything older may be from before a `delete`.
+      // The result of the other load will be newer than this. Anything older may predate a `delete`.
       const since = cacheWall()
       const taken = leases.take(request.leaseKey, settings.timeout + overdueMs)
       const lease = taken instanceof Promise ? await taken : taken
@@ -149,7 +160,10 @@ export class KeyLoad<T> implements OpenLoad {
     this.answerFirst = undefined
   }
 
-  /** Undefined `lease`: the table is full, and the value goes only to the calls of this thread. */
+  /**
+   * Loads the key as the holder of its lease. `lease` is undefined if the lease table is full, and the value
+   * then goes only to the calls in this thread.
+   */
   private async lead(lease: Lease | undefined): Promise<Outcome<T>> {
     const { leases } = this.context.tables
     const release = () => {
@@ -172,14 +186,20 @@ export class KeyLoad<T> implements OpenLoad {
     }
   }
 
-  /** The store mostly has the value at once. When it is slow, it gets the value behind the answer, and other calls wait for that. */
+  /**
+   * Stores the outcome, which is usually immediate. If the store is slow, this thread's calls return first,
+   * and the lease makes other calls wait for the write.
+   */
   private async keepAndRelease(lease: Lease, outcome: Outcome<T>, release: () => void): Promise<void> {
     const { context, request, hasFailedBefore } = this
     const kept = keepOutcome(context, request, lease, outcome, hasFailedBefore).then(release, release)
     await within(kept, { ms: keepMsMax })
   }
 
-  /** Another thread may have loaded the key before this one had the lease, or a load has just failed. */
+  /**
+   * Looks for a result that makes the load unnecessary. Another thread may have loaded the key before this
+   * one got the lease, or a load may have just failed.
+   */
   private async findKnown(): Promise<Outcome<T> | undefined> {
     const { entries, tables, wholes } = this.context
     const { key, text, newerThan, options } = this.request
@@ -215,7 +235,7 @@ export class KeyLoad<T> implements OpenLoad {
     } catch (error) {
       outcome = { type: 'failed', error }
     }
-    // The tier need not get it back.
+    // A value that came from the tier need not be written back to it.
     if (isInTier) return outcome.type === 'entry' ? { ...outcome, forTier: undefined } : outcome
     const ms = now() - begunAt
     counts.countLoad(ms, outcome.type === 'failed' ? outcome : undefined)
@@ -223,7 +243,7 @@ export class KeyLoad<T> implements OpenLoad {
     return outcome
   }
 
-  /** Reads the tier first, if there is one, and calls `foundInTier` when that has a value. */
+  /** Calls the loader, unless the tier has a value. In that case it calls `foundInTier`. */
   private callLoader(keep: Load<T>['keep'], foundInTier: () => void): Promise<T> {
     const { previous, request, controller, context, isEarly } = this
     const show = () => {
@@ -292,19 +312,22 @@ export class KeyLoad<T> implements OpenLoad {
     }
     if (kept.store === false) return { type: 'value', value, entry: Entry.of(head, noValue) }
     const encoded = encodeValue(value, settings.codec, valueBytesMax - headBytes(slots.length))
-    // A tier needs the names of all tags.
+    // A tier needs the names of all tags, and tags inherited from `previous` are known only by their slots.
     const forTier = unnamed.length > 0 ? undefined : tierWrite(value, head, [...tags, ...prefixes], true)
     return { type: 'entry', entry: Entry.of(head, encoded), forTier }
   }
 
-  /** A loader that returns `previous` need not know its tags: the origin has said "not modified", and nothing else. */
+  /**
+   * A loader that returns `previous` inherits its tags, because a "not modified" response from the origin
+   * does not repeat them.
+   */
   private slotsOfPrevious(value: T): readonly number[] {
     return this.shown?.value === value ? (this.previous?.slots ?? []) : []
   }
 }
 
 const shownMax = 60
-/** The longest delay of a timer. */
+/** The longest delay that a timer supports. */
 const timerMsMax: Millis = 0x7fff_ffff
 
 function spread(ttl: Millis, jitter: number): Millis {

@@ -1,7 +1,8 @@
-// The keys of a cache or of one of its namespaces, as its bucket stores them.
+// Maps the keys of a cache, or of one of its namespaces, to the keys that its bucket stores.
 //
-// Invariant: different keys stay different. Keys of a namespace begin with NUL and its name; another key that begins with NUL gets a
-// second NUL in front. Keys that begin with NUL and 1 are the cache's own (entries.ts).
+// Invariant: distinct keys stay distinct. The keys of a namespace start with NUL and its name, and an
+// application key that starts with NUL is escaped with a second NUL. Keys that start with the bytes 0 and 1
+// are internal to the cache (entries.ts).
 
 import { hashKey } from '../../core/ring/hash.js'
 import type { LeaseKey } from '../../runtime/threads/leases.js'
@@ -10,17 +11,17 @@ import type { Secret } from '../bucket/results.js'
 import { keyText } from '../keys.js'
 
 export interface StoredKey {
-  /** For the bucket. */
+  /** The key in the bucket. */
   readonly key: KeyInput
-  /** The same, one byte a character. */
+  /** The same key as a string, with one character per byte. */
   readonly text: string
   readonly leaseKey: LeaseKey
 }
 
 export class KeySpace {
-  /** ASCII. */
+  /** The key prefix of this namespace, in ASCII. It is empty for the cache itself. */
   readonly prefix: string
-  /** The prefixes of this namespace and of those around it. */
+  /** The prefixes of the enclosing namespaces and of this one. */
   readonly prefixes: readonly string[]
   private readonly cache: string
   private readonly secret: Secret
@@ -32,7 +33,7 @@ export class KeySpace {
     this.prefix = prefixes.at(-1) ?? ''
   }
 
-  /** Of the namespace and of those around it, for people: 'a/b'. */
+  /** The path of the namespace for display, such as 'a/b'. */
   get names(): string {
     return this.prefix.slice(1, -1).replaceAll('\0\0', '/')
   }
@@ -41,7 +42,7 @@ export class KeySpace {
     return new KeySpace(this.cache, this.secret, [...this.prefixes, `${this.prefix}\0${name}\0`])
   }
 
-  /** The key for the bucket. It shares no memory with the caller. */
+  /** Returns the key in the bucket. It shares no memory with the argument. */
   storedKey(key: KeyInput): KeyInput {
     return typeof key === 'string' && this.prefix === '' && key.charCodeAt(0) !== 0 ? key : this.prefixed(key)
   }
@@ -67,15 +68,15 @@ export class KeySpace {
   }
 }
 
-/** A key as loaders see it. */
+/** Returns a key in the form that loaders receive. */
 export function shownKey(key: KeyInput): string {
   return typeof key === 'string' ? key : Buffer.from(key).toString('latin1')
 }
 
-// Names of tags for the whole cache. A tag of a namespace has the namespace's prefix in front.
+// Cache-wide tag names. A namespace's tags are qualified with its prefix.
 //
-// Invariant: an entry has each of its tags under the names of all namespaces that it is in, and of the cache. So an invalidation reaches
-// the namespaces within, and no others.
+// Invariant: an entry carries each of its tags once for the cache and once for every namespace that contains
+// it. An invalidation therefore reaches nested namespaces, and no others.
 
 const separator = '\x01'
 
@@ -83,12 +84,12 @@ export function tagName(prefix: string, tag: string): string {
   return prefix === '' ? tag : prefix + separator + tag
 }
 
-/** `prefixes`: of all namespaces that the entry is in. */
+/** Returns all qualified names of the tags. `prefixes` are those of the namespaces that contain the entry. */
 export function tagNames(prefixes: readonly string[], tags: readonly string[]): string[] {
   return tags.flatMap((tag) => [tag, ...prefixes.map((prefix) => tagName(prefix, tag))])
 }
 
-/** True for the prefix itself: it stands for all entries of the namespace. */
+/** Returns true if the name is a bare prefix, which stands for all entries of its namespace. */
 export function isPrefix(name: string): boolean {
   return name.startsWith('\0') && !name.includes(separator)
 }

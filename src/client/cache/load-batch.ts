@@ -1,5 +1,6 @@
-// Has one call of a loader load many keys. Each key that is missing gets a load of its own, with a lease of its own; their loaders wait here
-// until it is known for every key whether it is loaded, and are then answered together.
+// Combines the loads of `getOrSetMany` into one call of its loader. Each missing key has its own load and its
+// own lease. Their loaders wait here until it is known which keys need loading, and are then resolved
+// together.
 
 import { types } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
@@ -17,7 +18,7 @@ interface Waiting<T> {
 
 export class LoadBatch<T> {
   private readonly loadMany: ManyLoader<T>
-  /** Keys of which it is not known yet whether this batch loads them. */
+  /** The number of keys for which it is not yet known whether this batch must load them. */
   private undecided: number
   private waiting: Waiting<T>[] = []
   private isDue = false
@@ -27,7 +28,7 @@ export class LoadBatch<T> {
     this.undecided = keys
   }
 
-  /** The loader of one key. */
+  /** Returns the loader for one key. */
   loaderOf(index: number): Loader<T> {
     return (load) =>
       new Promise((resolve, reject) => {
@@ -36,7 +37,10 @@ export class LoadBatch<T> {
       })
   }
 
-  /** A key has been answered, or its loader is about to be called. Calls after the first have no effect. */
+  /**
+   * Returns a callback that reports that one key has been served, or that its loader is about to be called.
+   * Only its first call has an effect.
+   */
   decider(): () => void {
     let isDecided = false
     return () => {
@@ -47,7 +51,10 @@ export class LoadBatch<T> {
     }
   }
 
-  /** At the end of the turn: keys that had to wait for another load may follow each other closely. */
+  /**
+   * Defers the load to the end of the event loop iteration, because keys that waited for another load may
+   * arrive in quick succession.
+   */
   private loadSoon(): void {
     if (this.undecided > 0 || this.isDue) return
     this.isDue = true
@@ -66,7 +73,7 @@ export class LoadBatch<T> {
     try {
       const keys = waiting.map(({ load }) => load.key)
       const values = inOrder(await this.loadMany(keys, { signal: signalOf(waiting), keep }), keys)
-      // The load of a key without a value fails.
+      // A key without a value resolves to undefined, which fails its load.
       for (const [index, { resolve }] of waiting.entries()) resolve(values[index] as T)
     } catch (error) {
       for (const { reject } of waiting) reject(error)
@@ -74,11 +81,11 @@ export class LoadBatch<T> {
   }
 }
 
-/** The loaded values in the order of the keys; undefined where a Map or object has none. */
+/** Returns the loaded values in the order of the keys, with undefined where a Map or object has no value. */
 function inOrder<T>(loaded: LoadedMany<T>, keys: readonly string[]): readonly (T | undefined)[] {
   if (Array.isArray(loaded) && loaded.length === keys.length) return loaded
   if (types.isMap(loaded)) {
-    // Ids of a database are often numbers, and keys are text.
+    // Database IDs are often numbers, whereas keys are strings.
     const byKey = new Map(
       Array.from(loaded as ReadonlyMap<unknown, T>, ([key, value]) => [String(key), value]),
     )
@@ -91,7 +98,7 @@ function inOrder<T>(loaded: LoadedMany<T>, keys: readonly string[]): readonly (T
   throw new RingspunError('loader-empty', reason)
 }
 
-/** Aborted when all loads of the batch are. */
+/** Returns a signal that is aborted once all loads of the batch have been aborted. */
 function signalOf(waiting: readonly { readonly load: { readonly signal: AbortSignal } }[]): AbortSignal {
   const controller = new AbortController()
   let left = waiting.length

@@ -1,4 +1,4 @@
-// Opens a cache: makes its buckets at the first use.
+// Opens a cache, and creates its buckets on first use.
 
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
@@ -23,7 +23,7 @@ import { TierLink } from './tier-link.js'
 
 const single = { ...cacheProperties, codec: 'bytes' } as const
 
-/** What `cluster.cache` returns, with a type or without. */
+/** The result of `cluster.cache`, with or without a type argument. */
 export type OpenedCache<T> = Cache<T> & UntypedCache
 
 export function openCache<T>(host: CacheHost, name: string, options: CacheOptions<T>): OpenedCache<T> {
@@ -36,7 +36,10 @@ export function openCache<T>(host: CacheHost, name: string, options: CacheOption
   ) as Cache<T> as OpenedCache<T>
 }
 
-/** The options of a cache are in shared memory alone, so that each holder of the nodes must be told. */
+/**
+ * Binds a cache to the current nodes. Its options exist only in shared memory, so they must be set again for
+ * each new holder process.
+ */
 function openAt<T>(
   host: CacheHost,
   name: string,
@@ -61,7 +64,7 @@ function openAt<T>(
     if (known === undefined && settings.keep === 'restart') known = numbersOf(core, name, values)
     return known
   }
-  // They are restored by the time of the first call.
+  // Start restoring the numbers, so that they are ready for the first call.
   numbers()
   const areShared = options.values === 'shared'
   const decoded = core.decoded && new DecodedValues(core.decoded, core.requests, bucket, areShared)
@@ -75,7 +78,8 @@ function openAt<T>(
     counts: new CacheCounts(tables, name),
     valueBytesMax: core.valueBytesMax,
     tier: () => {
-      // Every write asks for the tier first. After `close` it must reach neither the tier nor other loads.
+      // Every write asks for the tier first, so this check keeps a write after `close` from affecting the
+      // tier or other loads.
       core.requests.check(undefined)
       const link = tables.tiers.get(name) as TierLink<T> | undefined
       if (link !== undefined || !settings.hasTier) return link
@@ -92,19 +96,21 @@ function openAt<T>(
   const { invalidations } = tables
   tier.watch(cache, invalidations.processOf(randomBytes(8)))
   const [watched = 0] = cache.context.slotsOf(['\0watched'])
-  // Other hosts may have changed what has outlived the last process.
+  // Other hosts may have changed the entries that survived the restart while nothing was watching the tier.
   if (keep === 'restart' && invalidations.timeOf(watched) === 0) cache.lost()
   invalidations.raise([watched], 'stale', cacheWall())
 }
 
-/** Of a cache that an earlier process has opened, and this one has not yet. */
+/** Infers the `keep` setting of a cache that an earlier process opened, but this one has not opened yet. */
 function keepOfBucket(host: CacheHost, bucket: string): 'process' | 'restart' {
   return host.hasBucket(bucket) && host.core.propertiesOf(bucket).durability !== 'memory'
     ? 'restart'
     : 'process'
 }
 
-/** The numbers of each cache of this thread, for all objects that use it. */
+/**
+ * The persisted invalidation numbers of each cache in this thread, shared by all objects that use the cache.
+ */
 const numbersOfAll = new WeakMap<CacheTables, Map<string, KeptNumbers>>()
 
 function numbersOf({ caches }: ClusterCore, name: string, bucket: ClusterBucket<Uint8Array>): KeptNumbers {
@@ -119,7 +125,10 @@ function numbersOf({ caches }: ClusterCore, name: string, bucket: ClusterBucket<
   return numbers
 }
 
-/** A cache has one tier in each thread: that which was given last. */
+/**
+ * Returns the link to a tier. A cache has one tier per thread, and the most recently given tier replaces any
+ * other.
+ */
 function tierOf<T>({ caches }: ClusterCore, name: string, tier: Tier<T>): TierLink<T> {
   const known = caches.tiers.get(name) as TierLink<T> | undefined
   if (known?.isOf(tier)) return known

@@ -1,4 +1,4 @@
-// The shapes of the options of caches (../option-checks.ts).
+// Validates the options of caches, with the checks from ../option-checks.ts.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -66,7 +66,10 @@ const cachedShape: Shape<CachedOptions<never>> = {
   key: callable('a function that computes a key from the arguments'),
 }
 
-/** As `checkOptions`, but reads each option by its name: a loop over the shape would add two fifths to the time of a hit. */
+/**
+ * Like `checkOptions`, but reads each option by name, because a loop over the shape would make a hit 40%
+ * slower.
+ */
 export function checkGetOptions(options: CacheGetOptions): void {
   if (options === noOptions) return
   checkNames(options, getShape, 'getOrSet')

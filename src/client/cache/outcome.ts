@@ -1,7 +1,7 @@
-// How a load has ended, and what it leaves: its entry, or an outcome for the calls of other threads that wait. Calls and
-// loads are counted here.
+// Stores the result of a load: either a cache entry, or an outcome for the calls that are waiting in other
+// threads. This file also counts calls and loads.
 //
-// Invariant: a load whose key was deleted or set meanwhile leaves nothing.
+// Invariant: a load stores nothing if its key was deleted or set in the meantime.
 
 import { isErrorCode, RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -18,22 +18,25 @@ import type { CacheSettings } from './settings.js'
 import type { CacheTables } from './tables.js'
 import type { TierLink, TierWrite } from './tier-link.js'
 
-/** What loads use of their cache, to their end. */
+/** The parts of a cache that a load uses. The load keeps them until it finishes. */
 export interface LoadContext<T> {
   readonly name: string
   readonly settings: CacheSettings
   readonly tables: CacheTables
   readonly entries: Entries
-  /** Undefined where this thread keeps none. */
+  /** Undefined if this thread does not cache decoded values. */
   readonly decoded: DecodedValues | undefined
   readonly counts: CacheCounts
   readonly valueBytesMax: number
-  /** This thread's tier. Fails when only other threads have one: it would get nothing of what this thread changes. */
+  /**
+   * Returns this thread's tier. Throws if only other threads have one, because the tier would miss this
+   * thread's changes.
+   */
   tier(): TierLink<T> | undefined
-  /** Slots of the cache and of the namespaces that have the key. */
+  /** The invalidation slots of the cache and of the namespaces that contain the key. */
   readonly wholes: readonly number[]
   readonly keys: KeySpace
-  /** Slots of tags, by their names. */
+  /** Returns the invalidation slots for these tag names. */
   slotsOf(names: readonly string[]): readonly number[]
 }
 
@@ -42,13 +45,14 @@ export interface LoadRequest<T> extends StoredKey {
   readonly shown: string
   readonly loader: Loader<T>
   readonly options: CacheGetOptions
-  /** A fresh entry that is not newer than this does not end the load. */
+  /** A fresh entry only satisfies the load if it was created after this time. */
   readonly newerThan: Millis
 }
 
 /**
- * How a load has ended. `isFound`: it has found a fresh entry, and called no loader. `entry` of a value that is not kept has no value, and
- * tells only whether it is void.
+ * The result of a load. `isFound` means that the load found a fresh entry and did not call the loader. For a
+ * value that is not stored (type 'value'), `entry` has only a header, which is used to check for
+ * invalidations.
  */
 export type Outcome<T> =
   | {
@@ -60,17 +64,20 @@ export type Outcome<T> =
   | { readonly type: 'value'; readonly entry: Entry; readonly value: T }
   | { readonly type: 'failed'; readonly error: unknown }
 
-/** How long the outcome of a load is kept for calls that wait. */
+/** How long the outcome of a load is kept for waiting calls. */
 const outcomeMs: Millis = 3_000
 
-/** What another load has left. */
+/** Converts an entry that another load has stored to an outcome. */
 export function outcomeOf<T>(entry: Entry): Outcome<T> {
   return entry.isFailure
     ? { type: 'failed', error: decodeFailure(entry.value as string) }
     : { type: 'entry', entry }
 }
 
-/** Stores the value, or tells threads that wait how the load has ended. `hasFailedBefore`: an earlier load has left its error. */
+/**
+ * Stores the value, or otherwise publishes the outcome for waiting threads. `hasFailedBefore` is true if an
+ * earlier load has stored its error.
+ */
 export async function keepOutcome<T>(
   context: LoadContext<T>,
   { key, text }: LoadRequest<T>,
@@ -84,11 +91,11 @@ export async function keepOutcome<T>(
     const removed = hasFailedBefore ? entries.removeOutcome(text) : undefined
     const written = entries.write(key, outcome.entry)
     await Promise.all([written, removed, keepInTier(context, text, outcome)])
-    // The outcome has another key, and so mostly another node.
+    // The outcome has a different key, so it usually goes to a different node.
     if (!(await written) && (await leases.isAwaited(lease))) await entries.writeOutcome(text, outcome.entry)
     return
   }
-  // After a `delete`, other threads must not take this for the outcome of a later load.
+  // After a `delete`, other threads must not mistake this for the outcome of a later load.
   if (outcome.type === 'entry' || !leases.isValid(lease)) return
   const isAwaited = await leases.isAwaited(lease)
   if (outcome.type === 'value') {
@@ -100,7 +107,10 @@ export async function keepOutcome<T>(
   await entries.writeOutcome(text, failureOf(context, outcome.error))
 }
 
-/** A tier knows nothing of invalidations: it must not get a value that was invalidated during the load. */
+/**
+ * Writes a loaded value to the tier. The tier does not know the invalidation numbers, so it must not be left
+ * with a value that was invalidated during the load.
+ */
 async function keepInTier<T>(
   context: LoadContext<T>,
   text: string,
@@ -113,7 +123,10 @@ async function keepInTier<T>(
   if (isVoid()) await tier.removeVoid(text)
 }
 
-/** A value that is not kept, for the calls of other threads. They get an error when it has no bytes. */
+/**
+ * Encodes a value that is not cached, for the calls in other threads. They receive an error if it cannot be
+ * encoded.
+ */
 function sharedValue<T>(context: LoadContext<T>, value: T, { number }: Entry): Entry {
   const { settings, valueBytesMax } = context
   const times = { createdAt: cacheWall(), loadMs: 0, ttl: outcomeMs, stale: 0, grace: 0 }
@@ -141,7 +154,7 @@ function failureOf<T>({ settings, tables }: LoadContext<T>, error: unknown): Ent
   return Entry.of(head, encodeFailure(error))
 }
 
-// The error of a loader, for calls in other threads: a copy of its name, message and code.
+// Passes a loader's error to calls in other threads, as a copy of its name, message and code.
 
 const charactersMax = 10_000
 
@@ -155,7 +168,7 @@ function encodeFailure(error: unknown): EncodedValue {
   return { encoding: encodings.text, bytes: Buffer.from(JSON.stringify(plainOf(error))) }
 }
 
-/** An error may be any value, also one with getters that throw. */
+/** A loader can throw any value, including an object whose getters throw. */
 function plainOf(error: unknown): PlainError {
   try {
     if (typeof error !== 'object' || error === null) return { name: 'Error', message: String(error) }
@@ -176,12 +189,12 @@ function decodeFailure(text: string): Error {
   if (name === 'RingspunError' && typeof code === 'string' && isErrorCode(code))
     return new RingspunError(code, message)
   const error = new Error(message)
-  // As in the errors of Node: not listed among the fields.
+  // As in Node's own errors, `name` is not enumerable.
   Object.defineProperty(error, 'name', { value: name, configurable: true, writable: true })
   return code === undefined ? error : Object.assign(error, { code })
 }
 
-// Counts the calls and loads of one cache in this thread's row of shared memory.
+// Counts the calls and loads of one cache in this thread's entry of the shared counters.
 
 type Field = (typeof fieldsOf.cache)[number]
 
@@ -209,7 +222,7 @@ export class CacheCounts {
     this.values[this.at + places[field]]!++
   }
 
-  /** `failure`: the error of a load that has failed. */
+  /** Counts a loader call. `failure` holds the error if the load failed. */
   countLoad(ms: Millis, failure?: { readonly error: unknown }): void {
     this.count('loads')
     if (failure !== undefined) this.count('loadFailures')
@@ -218,7 +231,7 @@ export class CacheCounts {
     this.values[this.at + places.loadMs]! += ms
   }
 
-  /** Of all threads. */
+  /** The totals of all threads. */
   get stats(): Pick<CacheStats, Field> {
     const group = this.counters.groups('cache').find(({ name }) => name === this.name)
     const of = (field: Field) => group?.values[places[field]] ?? 0

@@ -1,5 +1,5 @@
-// The options of a cache that are in force: those that any thread has given last, and defaults for the others. `codec` and `values` alone belong
-// to the object that `cluster.cache` has returned.
+// The effective options of a cache: for each option, the value most recently given by any thread, or its
+// default. Only `codec` and `values` are specific to the object that `cluster.cache` returned.
 
 import type { Millis } from '../../base/units.js'
 import type { CacheField, CacheOptionsTable } from '../../runtime/shared/cache-options.js'
@@ -18,7 +18,7 @@ export class CacheSettings {
     this.codec = codec
   }
 
-  /** Takes the options that are named, for all threads. They were checked. */
+  /** Applies the given options for all threads. They must already have been validated. */
   take(options: CacheOptions<never>): void {
     for (const field of timeFields) {
       const value = options[field]
@@ -60,18 +60,18 @@ export class CacheSettings {
     return this.given('retryAfter') ?? 1_000
   }
 
-  /** Undefined: no thread of this process has opened the cache. */
+  /** Undefined if no thread of this process has opened the cache. */
   get keep(): 'process' | 'restart' | undefined {
     const given = this.given('keep')
     return given === undefined ? undefined : given === 2 ? 'restart' : 'process'
   }
 
-  /** Whether a thread has opened the cache with a tier. */
+  /** Whether any thread has opened the cache with a tier. */
   get hasTier(): boolean {
     return this.given('tier') !== undefined
   }
 
-  /** For `console.log`. */
+  /** The settings as a plain object, for `console.log`. */
   get plain(): object {
     const { ttl, stale, grace, jitter, patience, timeout, retryAfter, keep, codec } = this
     return { ttl, stale, grace, jitter, patience, timeout, retryAfter, keep, codec }

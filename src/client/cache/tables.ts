@@ -1,4 +1,5 @@
-// What the caches of one thread use of the cluster: shared tables, and the loads of this thread that are under way.
+// The state that all caches of one thread share: the cluster's shared tables, and this thread's loads in
+// flight.
 
 import type { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -13,21 +14,24 @@ import { type Lease, Leases } from '../../runtime/threads/leases.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
 
 export interface OpenLoad {
-  /** Ends the load with this error. */
+  /** Fails the load with this error. */
   cancel(reason: RingspunError): void
 }
 
 export class CacheTables {
-  /** Without the cluster's memory they answer later. */
+  /** Without shared memory, lease operations are asynchronous. */
   readonly leases: Leases | RelayedLeases
   readonly invalidations: Invalidations
   readonly counters: Counters
   readonly thread: NodeId
   readonly loads = new Set<OpenLoad>()
   readonly options: CacheOptionsTable
-  /** Leases of keys on which updates have met, and until when they take turns from the start (bucket/update.ts). */
+  /**
+   * The keys on which updates have conflicted, by lease key, each with the time until which updates queue for
+   * the lease before their first attempt (bucket/update.ts).
+   */
   readonly contested = new Map<string, Millis>()
-  /** The tier of each cache that has one in this thread. Closed with the caches. */
+  /** The tier of each cache that has one in this thread. The tiers are closed along with the caches. */
   readonly tiers = new Map<string, { close(): Promise<void> }>()
   private readonly relay: ClientRelay | undefined
   /** The tables that `forHandle` has returned, until they are released. They all share this set. */
@@ -48,30 +52,38 @@ export class CacheTables {
     this.options = relay?.cacheOptions ?? new CacheOptionsTable(shared.cacheOptions)
     this.counters = status.counters
     this.thread = thread
-    // Entries on disk have numbers of earlier processes, which counted more slowly than this.
+    // Entries on disk carry numbers from earlier processes. Their counters advanced more slowly than this
+    // clock, so new numbers are greater.
     this.invalidations.startAbove(cacheWall() * 1_000)
   }
 
   /**
-   * The nodes end, and others will follow them. These do not know the leases, so a `delete` or `set` there cannot forbid that a load of
-   * this thread is stored: none is.
+   * Called when the nodes are shutting down and another process will take over. The new nodes do not know the
+   * current leases, so a `delete` or `set` there could not stop a load in this thread from being stored. From
+   * here on, no load is stored.
    */
   nodesEnd(): void {
     this.areNodesEnding = true
   }
 
-  /** `beginStoring` of the lease. Call `Entries.write` at once when it is true. */
+  /**
+   * Takes the lease's permission to store the loaded value. If this returns true, call `Entries.write`
+   * immediately.
+   */
   async beginStoring(lease: Lease, msMax: Millis): Promise<boolean> {
     return (await this.leases.beginStoring(lease, msMax)) && !this.areNodesEnding
   }
 
-  /** The caches of this thread use other tables from now on. Loads that are under way go on, and wait for no other load. */
+  /**
+   * Called when this thread's caches switch to new tables. Loads in flight continue, but no longer wait for
+   * other loads.
+   */
   retire(): void {
     this.leases.close()
     for (const { tiers } of [this, ...this.ofHandles]) for (const tier of tiers.values()) void tier.close()
   }
 
-  /** The same tables for one of several handles of this thread, with loads and tiers of its own. */
+  /** Returns a view of these tables for one of this thread's handles, with its own loads and tiers. */
   forHandle(): CacheTables {
     const own: CacheTables = Object.create(this, { loads: { value: new Set() }, tiers: { value: new Map() } })
     this.ofHandles.add(own)
@@ -79,14 +91,17 @@ export class CacheTables {
   }
 
   /**
-   * True where the tables are copies of those of another process. They have every change from before a request when its answer
-   * arrives, or after `sync`.
+   * True if the tables are copies of tables in another process. When a response arrives, the copies include
+   * every change made before its request. `sync` also brings them up to date.
    */
   get areCopies(): boolean {
     return this.relay !== undefined
   }
 
-  /** Resolves when all processes know what this thread has invalidated. Undefined: they know it already. */
+  /**
+   * Resolves when all processes have seen this thread's invalidations. Returns undefined if they already
+   * have.
+   */
   sync(): Promise<void> | undefined {
     return this.relay?.sync()
   }
@@ -98,7 +113,7 @@ export class CacheTables {
     await Promise.all(Array.from(this.tiers.values(), (tier) => tier.close()))
   }
 
-  /** Like `release`, and also ends every wait of this thread for a lease. */
+  /** Like `release`, but also cancels all of this thread's waits for leases. */
   close(reason: RingspunError): Promise<void> {
     const released = this.release(reason)
     this.leases.close()

@@ -1,7 +1,8 @@
-// A cache's use of the tier behind it: the tier is read before the loader is called, and gets what the cache stores.
+// Connects a cache to its tier. The tier is read before the loader is called, and receives the values that
+// the cache stores.
 //
-// Invariant: a failure of the tier is no failure of the cache, except where the tier would keep a value that the application has
-// removed.
+// Invariant: a failure of the tier is not a failure of the cache, unless the tier would keep a value that the
+// application has replaced or removed.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -12,14 +13,14 @@ import { tierFailed } from '../diagnostics.js'
 import type { Load, Loader, Tier, TierEntry, TierSetOptions } from './api.js'
 import type { Head } from './entry.js'
 
-/** How long a load waits until the tier has its value. */
+/** The longest time that a load waits for its write to the tier. */
 const writeMsMax: Millis = 1_000
 
 export interface TierWrite<T> extends TierSetOptions {
   readonly value: T
 }
 
-/** What a cache does when other hosts have changed values. */
+/** The callbacks that notify a cache of changes made by other hosts. */
 export interface TierChanges {
   keyChanged(key: string, isMissing: boolean): Promise<void>
   tagsChanged(tags: readonly string[] | 'all', how: How): void
@@ -38,7 +39,7 @@ export function tierWrite<T>(
 export class TierLink<T> {
   private readonly cache: string
   private readonly tier: Tier<T>
-  /** Values that wait to be written, with `writes: { behind }`. */
+  /** The values that are waiting to be written, with `writes: { behind }`. */
   private readonly behind = new Map<string, TierWrite<T>>()
   private timer: NodeJS.Timeout | undefined
   private unwatch: (() => void) | undefined
@@ -70,15 +71,16 @@ export class TierLink<T> {
     )
   }
 
-  /** Writes all that waits, and ends the watch. */
+  /** Stops watching the tier, and flushes all buffered writes. */
   async close(): Promise<void> {
     this.unwatch?.()
     await this.flush()
   }
 
   /**
-   * Calls `found` and returns the tier's value, or calls the loader. A value that ends no later than `newerThan` does not count; the tier
-   * is read all the same, because it must know what the loaded value replaces.
+   * Returns the tier's value and calls `found`, or calls the loader on a miss. A value that expires at or
+   * before `newerThan` counts as a miss. The tier is read even then, because it must know which value the
+   * loaded one replaces.
    */
   async load(
     key: string,
@@ -93,14 +95,14 @@ export class TierLink<T> {
     return known.value
   }
 
-  /** The tier's value, for which it calls `load.keep`. */
+  /** Reads an entry from the tier, and passes its lifetime and tags to `load.keep`. */
   private async find(key: string, load: Load<T>, newerThan: Millis): Promise<TierEntry<T> | undefined> {
     try {
       const known = this.behind.get(key) ?? (await this.tier.get(key, load.signal))
       if (known === undefined || known === null || known.value === undefined) return undefined
       const { expiresAt = Number.POSITIVE_INFINITY, tags } = known
       const ttl = expiresAt - cacheWall()
-      // It may have expired on its way, or while it waited to be written.
+      // The value may have expired in transit, or while it was waiting to be written.
       if (expiresAt <= newerThan || ttl <= 0) return undefined
       const own = tags?.filter((tag) => !tag.startsWith('\0'))
       load.keep({ ttl: known.expiresAt === undefined ? undefined : ttl, tags: own })
@@ -111,13 +113,13 @@ export class TierLink<T> {
     }
   }
 
-  /** The value was loaded. Waits for the tier, but not long. */
+  /** Writes a loaded value. It waits for up to `writeMsMax`, and reports a failure instead of throwing. */
   async keep(key: string, write: TierWrite<T>): Promise<void> {
     const written = this.write(key, write).catch((error: unknown) => tierFailed(this.cache, 'set', error))
     await within(written, { ms: writeMsMax })
   }
 
-  /** The application has set the value. Fails when the tier does. */
+  /** Writes a value, or buffers it for write-behind. Fails if the tier does. */
   async write(key: string, write: TierWrite<T>): Promise<void> {
     const { writes = 'through', set } = this.tier
     if (set === undefined) return
@@ -129,7 +131,7 @@ export class TierLink<T> {
     this.timer ??= setTimeout(() => void this.flush(), writes.behind)
   }
 
-  /** Writes all that waits. */
+  /** Writes all buffered values. */
   async flush(): Promise<void> {
     clearTimeout(this.timer)
     this.timer = undefined
@@ -140,7 +142,7 @@ export class TierLink<T> {
       } catch (error) {
         tierFailed(this.cache, 'set', error)
       }
-      // Until then the tier may have an older value.
+      // The value stays in the buffer until it is written, because the tier may have an older one.
       if (this.behind.get(key) === write) this.behind.delete(key)
     })
     await Promise.all(writes)
@@ -151,7 +153,10 @@ export class TierLink<T> {
     await this.tier.delete?.(key)
   }
 
-  /** The same for a value that was invalidated while the tier got it. */
+  /**
+   * Removes a value that was invalidated while it was being written to the tier. Reports a failure instead of
+   * throwing.
+   */
   async removeVoid(key: string): Promise<void> {
     try {
       await this.remove(key)
@@ -160,7 +165,7 @@ export class TierLink<T> {
     }
   }
 
-  /** `tags`: undefined for all entries. */
+  /** Invalidates the entries with these tags, or all entries if `tags` is undefined. */
   async invalidate(tags: readonly string[] | undefined, how: How): Promise<void> {
     if (this.tier.invalidate === undefined) {
       const reason = `the tier of the cache ${this.cache} has no function invalidate, and would return old values`
