@@ -1,38 +1,43 @@
-// The active preference list of a key (Dynamo 4.6): its first n nodes, the primaries, and for each primary that is not
-// healthy a fallback, the next healthy node behind them. Every actor that chooses nodes for a key chooses them here.
+// Selects the nodes for a key. The active preference list (Dynamo 4.6) consists of the key's first n nodes,
+// the primaries, plus a fallback for each unhealthy primary. A fallback is the next healthy node after the
+// primaries. Every actor selects nodes through this file.
 //
-// Invariant: the result depends only on the list and on the states of the nodes that the calling actor knows.
+// Invariant: the result depends only on the preference list and on the calling actor's view of the node
+// states.
 
 import type { NodeId } from '../base/units.js'
 import type { Address } from '../core/protocol/address.js'
 import type { NodeView } from '../core/protocol/nodes.js'
 import { generationOf } from './actor.js'
 
-/** The nodes as an actor knows them, by number. */
+/** An actor's view of the nodes, indexed by node ID. */
 export interface KnownNodes {
   readonly self: Address
   readonly nodes: readonly (NodeView | undefined)[]
 }
 
-//              up    slow, suspected   full   any other
-// isHealthy    yes   no                no     no           but an actor's own node is healthy unless it is full
-// isReadable   yes   no                yes    no
-// takesWrites  yes   yes               no     no
-// isAlive      yes   yes               yes    no
+// The node states that each predicate accepts. An actor's own node always counts as healthy unless it is
+// full.
+//
+//                    up    slow, suspected   full   any other
+//     isHealthy      yes   no                no     no
+//     isReadable     yes   no                yes    no
+//     takesWrites    yes   yes               no     no
+//     isAlive        yes   yes               yes    no
 
-/** Answers at its usual pace and takes writes. */
+/** Whether the node responds at its usual speed and accepts writes. */
 export function isHealthy({ self, nodes }: KnownNodes, node: NodeId): boolean {
   const state = nodes[node]?.state
   return state === 'up' || (node === self.node && state !== 'full')
 }
 
-/** Answers reads at its usual pace. */
+/** Whether the node serves reads at its usual speed. */
 export function isReadable({ nodes }: KnownNodes, node: NodeId): boolean {
   const state = nodes[node]?.state
   return state === 'up' || state === 'full'
 }
 
-/** Lives, and its disk has room. */
+/** Whether the node is alive and has free disk space. */
 export function takesWrites({ nodes }: KnownNodes, node: NodeId): boolean {
   const state = nodes[node]?.state
   return state === 'up' || state === 'slow' || state === 'suspected'
@@ -42,12 +47,15 @@ export function isAlive(known: KnownNodes, node: NodeId): boolean {
   return takesWrites(known, node) || known.nodes[node]?.state === 'full'
 }
 
-/** The node has lost what it was asked in this generation. */
+/**
+ * Whether the node has died or restarted since it had this start count, and so has lost the requests sent to
+ * it.
+ */
 export function hasLost(known: KnownNodes, node: NodeId, generation: number): boolean {
   return !isAlive(known, node) || generationOf(known, node) !== generation
 }
 
-/** The first healthy node behind the primaries that is not excluded. */
+/** Returns the first healthy node after the primaries that is not excluded. */
 export function nextFallback(
   known: KnownNodes,
   list: readonly NodeId[],
@@ -62,14 +70,14 @@ export function nextFallback(
 }
 
 /**
- * The readable nodes behind the primaries: each may keep a hint for one of them. The fallback that took a write need not be the
- * first healthy one now.
+ * Returns all readable nodes after the primaries. Any of them may store a hint, because the fallback that
+ * accepted a write may no longer be the first healthy one.
  */
 export function readableFallbacks(known: KnownNodes, list: readonly NodeId[], n: number): readonly NodeId[] {
   return list.filter((node, index) => index >= n && isReadable(known, node))
 }
 
-/** How many primaries take a write. */
+/** Counts the primaries that would accept a write. */
 export function primariesReached(known: KnownNodes, list: readonly NodeId[], n: number): number {
   let reached = 0
   for (let index = 0; index < n && index < list.length; index++) {
@@ -79,7 +87,7 @@ export function primariesReached(known: KnownNodes, list: readonly NodeId[], n: 
   return reached
 }
 
-/** How many nodes of the active preference list take a write, 0 to n. */
+/** Counts the nodes of the active preference list that would accept a write, from 0 to n. */
 export function replicasReached(known: KnownNodes, list: readonly NodeId[], n: number): number {
   const wanted = Math.min(n, list.length)
   let reached = primariesReached(known, list, n)
@@ -90,8 +98,9 @@ export function replicasReached(known: KnownNodes, list: readonly NodeId[], n: n
 }
 
 /**
- * The node that coordinates a put, if one is left that was not tried: `preferred` if that is a healthy primary, else the first healthy
- * node of the active preference list.
+ * Selects the coordinator of a put among the nodes not yet tried: `preferred` if it is a healthy primary, and
+ * otherwise the first healthy node of the active preference list. The last resort is a slow or suspected
+ * primary.
  */
 export function coordinatorOf(
   known: KnownNodes,

@@ -1,10 +1,11 @@
-// The contract of an actor: plain state, and a handler that runs to completion. Time, randomness, storage and sending come from the
-// turn, so the same actor runs on a thread and in the simulated world.
+// Defines the actor interface. An actor is plain state plus a handler that runs to completion. It gets time,
+// randomness, storage and messaging from the turn, so the same actor runs on a real thread and in the
+// simulator.
 //
 //     gather --> read --> decide --> commit --> release
 //
-// Nothing else happens while a handler runs, so it may read, change and write a key without a lock. Its messages leave when the turn has
-// ended, before its writes are on disk; `sendDurable` waits for the disk.
+// Nothing else runs during a handler, so it can read, modify and write a key without a lock. Its messages are
+// sent at the end of the turn, before its writes reach the disk. Only `sendDurable` waits for the disk.
 
 import type { Incarnation, Key, Millis, NodeId, Partition, RequestId } from '../base/units.js'
 import type { Signature, VersionTree } from '../core/merkle/tree.js'
@@ -18,82 +19,99 @@ import type { Stamp, StoredObject } from '../core/versions/object.js'
 import type { Deciders } from './deciders.js'
 
 export interface Actor<State, M extends Message> {
-  /** Makes the state of a new life. It may set timers. */
+  /** Creates the state of a new incarnation. It may set timers. */
   start(self: Address, turn: Turn): State
   receive(state: State, envelope: Envelope<M>, turn: Turn): void
 }
 
-/** An actor that works on stored objects: vnode and hinted handoff. */
+/** An actor that works on stored objects: the vnode and hinted handoff. */
 export interface ObjectActor<State, M extends Message> extends Actor<State, M> {
-  /** The key whose object the host has in memory before it calls `receive`, if any. The message has the key's `hash`. */
+  /**
+   * Returns the key, if any, whose object the dispatcher must load before it calls `receive`. The message
+   * must carry the key's `hash`.
+   */
   reads(message: M): Key | undefined
 }
 
-/** For the messages that `reads` does not name. One with a key does not compile: the actor must decide. */
+/**
+ * The default case of `reads`. Passing a message that has a key is a compile error, which forces the actor to
+ * handle that message explicitly.
+ */
 export function readsNothing(_message: { readonly type: string; readonly key?: never }): undefined {
   return undefined
 }
 
-/** The result for a stored copy with a wrong checksum or a read error. The key may exist: this is not "not found". */
+/**
+ * The result of reading a stored copy that has a bad checksum or causes a read error. Unlike "not found", it
+ * means that the key may exist.
+ */
 export const unreadable = Symbol('unreadable')
 
-/** Branches that are rare in practice. The simulated world takes them often, and no promise may depend on it. */
+/**
+ * Branches that are rarely taken in production. The simulator takes them often, and every guarantee must
+ * still hold.
+ */
 export type RareBranch =
   /** A vnode refuses a put as if the node were overloaded. */
   | 'put-overloaded'
   /** A vnode refuses a copy as if the node were overloaded. */
   | 'copy-overloaded'
-  /** Hinted handoff refuses a hint that no quorum needs, as if its limits were reached. */
+  /** Hinted handoff refuses a hint that no quorum needs, as if it had reached its limits. */
   | 'hint-refused'
   /** Hinted handoff delivers one hint at a time. */
   | 'hint-alone'
-  /** A page of catching up, of handoff or of a sorted list has one row. */
+  /** A page read for catch-up, handoff or a sorted list holds a single row. */
   | 'page-of-one'
   /** A sync lists the leaves that differ in full, as if they had no recently written keys. */
   | 'recent-keys-unknown'
   /** A node unloads its sorted lists as if they exceeded their cache. */
   | 'lists-unloaded'
-  /** A replica answers that its copy is unreadable. */
+  /** A replica reports that its copy is unreadable. */
   | 'fetch-unreadable'
-  /** A reaper puts off a dead object although all nodes agree. */
+  /** A reaper postpones purging a dead object although all nodes agree. */
   | 'reap-later'
   /** A receiver reports that a transfer failed, although it did not. */
   | 'transfer-again'
-  /** A put that could go to all replicas directly gets a coordinator. */
+  /** A put that qualifies as a direct put goes through a coordinator. */
   | 'put-coordinated'
-  /** A gateway asks the replicas of an exact bucket by messages, although it could read their memory. */
+  /** A gateway queries the replicas of an exact bucket with messages, although it could read their memory. */
   | 'read-by-messages'
 
-/** What actors count for the operator. */
+/** The operator-visible counters that actors increment. */
 export type Counted = 'readRepairs' | 'hintsKept' | 'hintsDelivered' | 'transfers' | 'transferBytes'
 
 export interface Turn {
-  /** Monotonic time, the same during the whole turn: for deadlines and timers. */
+  /** Monotonic time, constant during the turn. Use it for deadlines and timers. */
   readonly now: Millis
-  /** Wall clock time of the same instant. It may jump: for expiry and stamps, never for order. */
+  /**
+   * The wall clock time at the same instant. It may jump, so use it for expiry and timestamps, never for
+   * ordering.
+   */
   readonly wall: Millis
-  /** Reads the monotonic clock again. It differs from `now` if the thread has hung during this turn. */
+  /**
+   * Reads the monotonic clock again. The result differs from `now` if the thread stalled during this turn.
+   */
   readClock(): Millis
-  /** Adds to a counter that the operator sees. No actor reads it. */
+  /** Increments an operator-visible counter. Actors never read these counters. */
   count(what: Counted, by?: number): void
   /**
-   * Tells the operator of a rare decision and its reason (runtime/shared/decisions.ts). A text that comes again within a second is counted,
-   * and its `detail` left out.
+   * Logs a rare decision and its reason for the operator (runtime/shared/decisions.ts). If the same text
+   * repeats within a second, the repetition is only counted and its `detail` is dropped.
    */
   note(text: string, detail?: string): void
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   random(): number
-  /** Always false outside of the simulated world. */
+  /** Whether to force the rare branch. Always false outside the simulator. */
   rarely(branch: RareBranch): boolean
   /**
-   * The message leaves at the end of this turn, when its writes are in memory alone: an answer that promises more goes by
-   * `sendDurable`. `deadline`: that of the client's request, or `travelEnd` for a message that
-   * carries a copy; 0 for none.
+   * Sends a message at the end of this turn, when the turn's writes are only in memory. Use `sendDurable` for
+   * a response that promises more. `deadline` is the deadline of the client's request, `travelEnd` for a
+   * message that carries a copy, or 0 for none.
    */
   send<K extends Kind>(to: Address<K>, message: Protocol[K], request?: RequestId, deadline?: Millis): void
   /**
-   * The message leaves when all writes of this turn so far have reached `level`. If that fails, `otherwise` leaves instead. With the
-   * level 'memory' it is the same as `send`.
+   * Sends a message once all writes made so far in this turn have reached `level`. If the commit fails,
+   * `otherwise` is sent instead. With the level 'memory', this is the same as `send`.
    */
   sendDurable<K extends Kind>(
     level: Level,
@@ -102,22 +120,28 @@ export interface Turn {
     otherwise: Protocol[K],
     request: RequestId,
   ): void
-  /** Sends an envelope on as it is: the answer goes to its first sender. */
+  /** Forwards an envelope unchanged, so that the response goes to the original sender. */
   forward<K extends Kind>(envelope: Envelope, to: Address<K>): void
-  /** A timer: sends the message after `delay`, mostly to the actor itself. */
+  /** Sets a timer that delivers the message after `delay`, usually to the actor itself. */
   after<K extends Kind>(delay: Millis, to: Address<K>, message: Protocol[K]): void
   /**
-   * The object as stored, or as this turn has written it. Only for the key that `reads` named. Its bytes are views of the object
-   * buffer and valid until the next put: an actor copies what it sends or keeps.
+   * Returns the stored object, including this turn's writes. It works only for the key that `reads` returned.
+   * The object's bytes are views of the object buffer and are valid until the next put, so an actor must copy
+   * whatever it sends or keeps.
    */
   get(key: Key, hash: number): StoredObject | undefined | typeof unreadable
-  /** Like `get`, but neither decoded nor verified. */
+  /** Like `get`, but returns the bytes without decoding or verifying them. */
   getEncoded(key: Key, hash: number): Uint8Array | undefined | typeof unreadable
-  /** Like `getEncoded`, but without a new view. Valid until the next put, get or locate. */
+  /**
+   * Like `getEncoded`, but does not allocate a view. The result is valid until the next put, get or locate.
+   */
   locate(key: Key, hash: number): Located | undefined | typeof unreadable
-  /** The next batch logs the object: within 20 ms with the level 'memory', sooner with others. */
+  /**
+   * Stores an object. The next batch logs it, within 20 ms for the level 'memory' and sooner for other
+   * levels.
+   */
   put(partition: Partition, key: Key, hash: number, object: StoredObject, level: Level): void
-  /** Stores encoded bytes as they are. The caller has verified the checksum. */
+  /** Stores encoded bytes unchanged. The caller must have verified the checksum. */
   putEncoded(
     partition: Partition,
     key: Key,
@@ -126,90 +150,119 @@ export interface Turn {
     level: Level,
     volatile: boolean,
   ): void
-  /** Removes the object from memory at once, and from the store with the next batch. `known`: its bytes, if `reads` did not name the key. */
+  /**
+   * Removes the object from memory immediately, and from the store with the next batch. If `reads` did not
+   * return the key, pass the object's bytes as `known`.
+   */
   delete(partition: Partition, key: Key, hash: number, known?: Uint8Array): void
   /**
-   * True for a key that was cleared with its whole bucket (base/internal-key.ts). The turn does not store it, and the host drops it in
-   * the background.
+   * Whether the key was removed by clearing its bucket (base/internal-key.ts). The turn does not store such a
+   * key, and the dispatcher deletes it in the background.
    */
   isCleared(key: Key): boolean
   /**
-   * True for a dead object, with this latest stamp, that the home of its bucket may lack. It must not be forgotten: the old value would
-   * come back from other hosts.
+   * Whether a dead object with this latest timestamp may not have reached its bucket's home yet. Such an
+   * object must not be purged, or other hosts would resurrect the old value.
    */
   isKept(key: Key, stamp: Stamp): boolean
-  /** Makes earlier writes durable soon: for a copy that the node already has. */
+  /** Schedules earlier writes to be made durable. Used when the node receives a copy that it already has. */
   persist(level: Level): void
-  /** Notes that this node has lost writes. The note survives the life, until the node has caught up. */
+  /** Records that this node has lost writes. The mark survives restarts until the node has caught up. */
   markIncomplete(): void
-  /** Which node decides about each partition. Other threads change it at any moment, also during the turn. */
+  /** The decider of each partition. Other threads may change it at any moment, even during the turn. */
   readonly deciders: Deciders
   /** The number of cores that the threads can use. */
   readonly cores: number
   /**
-   * Reads the encoded copy of each of the n primaries from shared memory, by slot. A primary without the key
-   * yields undefined, and equal neighbors yield the same array. Returns undefined if it takes messages.
+   * Reads the encoded copy of each of the n primaries from shared memory, indexed by slot. A primary without
+   * the key yields undefined, and equal neighbors yield the same array. Returns undefined if the read must
+   * use messages instead.
    */
   primaryCopies(key: Key, hash: number, n: number): readonly (Uint8Array | undefined)[] | undefined
-  /** True when a node that is not in `asked` may keep hints for `node`. */
+  /** Whether a node that is not in `asked` may store hints for `node`. */
   hasHintsBeside(node: NodeId, asked: readonly NodeId[]): boolean
-  /** The node has too many unflushed objects, or its disk is full: the actor refuses new work. */
+  /** Whether the node has too many unflushed objects or a full disk. If so, actors refuse new work. */
   readonly overloaded: boolean
   /** The largest encoded object that a client may write. */
   readonly objectBytesMax: number
-  /** The largest encoded object that the node can hold. A merge of concurrent writes is larger than each of them. */
+  /**
+   * The largest encoded object that the node can hold. Merging concurrent writes can produce an object larger
+   * than any of them.
+   */
   readonly mergedBytesMax: number
-  /** Reads a page of a partition or of hints. The host answers with `rows-read` and `wanted.request`. */
+  /**
+   * Reads a page of a partition or of hints. The dispatcher responds with `rows-read`, under the ID
+   * `wanted.request`.
+   */
   walk(wanted: RowsWanted): void
-  /** Lists keys and signatures of a partition. The host answers with `listing-read`. */
+  /** Lists the keys and signatures of a partition. The dispatcher responds with `listing-read`. */
   list(wanted: ListWanted): void
   /** The keys in these leaves of the partition's hash tree that this node has written or deleted recently. */
   recentKeys(partition: Partition, leaves: ReadonlySet<number>): readonly Key[]
-  /** No durable object of the partition was deleted, or expires, before this wall clock time. */
+  /** Returns a wall clock time before which no durable object of the partition was deleted or expires. */
   earliestDeath(partition: Partition): Millis
-  /** Reads a page of dead objects. The host answers with `rows-read` and `wanted.request`. */
+  /**
+   * Reads a page of dead objects. The dispatcher responds with `rows-read`, under the ID `wanted.request`.
+   */
   walkDead(wanted: DeadWanted): void
-  /** The hash tree over this node's objects of the partition with an n of at least `copiesMin`. Read-only. */
+  /**
+   * Returns the hash tree over this node's objects in the partition whose n is at least `copiesMin`. Do not
+   * modify it.
+   */
   tree(partition: Partition, copiesMin: number): VersionTree
   /** True when this node has an object of the partition with `copiesMin <= n <= copiesMax`. */
   holds(partition: Partition, copiesMin: number, copiesMax: number): boolean
-  /** The sum of this node's objects of a partition, for replicas of a bucket with this n (core/protocol/pages.ts). */
+  /**
+   * Sums this node's objects in a partition, for comparing the replicas of a bucket with this n
+   * (core/protocol/pages.ts).
+   */
   sum(partition: Partition, prefix: string, n: number, asOf: Millis): ReplicaSum
-  /** Corrects leaves of the hash trees that differ from a listing. Returns their number. */
+  /** Corrects the hash tree leaves that disagree with a listing, and returns how many there were. */
   correctLeaves(found: LeafSums): number
   /**
-   * The deadline of messages with a copy that was read or made in this turn: `now + travelMsMax`. An actor that sends the copy on
-   * from its state keeps the first deadline. So no message can bring back a version later than travelMsMax after the last store has
-   * deleted it.
+   * The deadline for messages that carry a copy read or created in this turn: `now + travelMsMax`. An actor
+   * that later resends the copy from its state must keep the original deadline. Thus no message can resurrect
+   * a version more than `travelMsMax` after the last store deleted it.
    */
   readonly travelEnd: Millis
   readonly travelMsMax: Millis
-  /** The least time for which tombstones and expired values are kept; 0: for ever. */
+  /** The minimum time for which tombstones and expired values are kept, or 0 to keep them forever. */
   readonly reapAfterMs: Millis
-  /** Mean pause between two syncs of anti-entropy; 0: it does not run by itself. */
+  /** The mean pause between anti-entropy syncs, or 0 if they do not run automatically. */
   readonly antiEntropyEveryMs: Millis
-  /** No client has written for a minute, and none asks now: what repeats without need should repeat seldom, so that an idle process uses no processor. */
+  /**
+   * Whether the cluster is idle: no client has written for a minute, and none is making a request. Optional
+   * periodic work should then slow down, so that an idle process uses no CPU.
+   */
   readonly isResting: boolean
-  /** Of this life of the node. With the partition it names a vnode in the versions that it makes. */
+  /**
+   * The node's incarnation number. Together with the partition, it identifies a vnode in the versions that
+   * the vnode creates.
+   */
   readonly incarnation: Incarnation
-  /** The epoch of the ring with which this life began, if that ring was changing; else 0. */
+  /**
+   * The epoch of the ring at the start of this incarnation if a ring change was in progress, and otherwise 0.
+   */
   readonly bornInChange: number
-  /** Earlier lives may have issued stamps up to this one: new stamps must be greater. */
+  /** Earlier incarnations may have issued timestamps up to this value, so new timestamps must be greater. */
   readonly stampFloor: Stamp
-  /** Set when this life began without some writes that the node had acknowledged: its vnodes must catch up. */
+  /**
+   * Set if this incarnation started without some writes that the node had acknowledged. Its vnodes must then
+   * catch up.
+   */
   readonly catchUp: CatchUp | undefined
 }
 
 export interface CatchUp {
-  /** Only writes with this stamp or a later one may be missing; 0: any. */
+  /** Only writes with this timestamp or a later one may be missing. With 0, any write may be missing. */
   readonly since: Stamp
-  /** The largest n of any bucket: only the first so many nodes of a preference list are replicas. */
+  /** The largest n of any bucket. Nodes beyond this position in a preference list are not replicas. */
   readonly copies: number
 }
 
 /**
- * `since` of a node that has lost a single copy. No write has this stamp. It marks the node as incomplete, and a comparison of
- * replicas finds the copy, so the node need not ask for everything.
+ * The value of `since` for a node that has lost a single copy. No write has this timestamp. It marks the node
+ * as incomplete, but the node need not fetch everything, because a comparison of replicas will find the copy.
  */
 export const lostCopy: Stamp = 1
 
@@ -217,30 +270,33 @@ export const lostCopy: Stamp = 1
 export interface LeafSums {
   readonly partition: Partition
   readonly copiesMin: number
-  /** Undefined: all leaves. */
+  /** The leaves that were listed, or undefined for all leaves. */
   readonly leaves: readonly number[] | undefined
-  /** Sums of signatures by `leaf * 16 + copies - 1`. */
+  /** The sums of the signatures, keyed by `leaf * 16 + copies - 1`. */
   readonly sums: ReadonlyMap<number, Signature>
-  /** When the listing began. Trees that have changed since are not corrected. */
+  /** When the listing started. Trees that have changed since then are not corrected. */
   readonly since: Millis
 }
 
 export interface ListWanted {
   readonly asker: Address<'vnode'>
   readonly request: RequestId
-  /** Only objects with an n of at least this. */
+  /** List only objects whose n is at least this value. */
   readonly copiesMin: number
-  /** Only keys in these leaves of the hash tree; undefined: all. */
+  /** List only keys in these leaves of the hash tree, or in all leaves if undefined. */
   readonly leaves: ReadonlySet<number> | undefined
-  /** Only these keys, with the remainders of the leaves (core/protocol/sync.ts); undefined for a full listing. */
+  /**
+   * List only these keys, plus the remainders of the leaves (core/protocol/sync.ts). Undefined requests a
+   * full listing.
+   */
   readonly keys: readonly Key[] | undefined
-  /** Only keys greater than this. */
+  /** List only keys greater than this one. */
   readonly after: string
   readonly limit: number
-  /** Verify checksums. */
+  /** Whether to verify checksums. */
   readonly deep: boolean
   readonly begunAt: Millis
-  /** When the requester gives up, and the host stops reading; 0 for never. */
+  /** When the requester gives up and the dispatcher stops reading, or 0 for never. */
   readonly deadline: Millis
 }
 
@@ -250,7 +306,7 @@ export interface DeadWanted {
   readonly partition: Partition
   /** The `next` of the previous page; '' for the first page. */
   readonly after: string
-  /** Only objects that were dead at this wall clock time. */
+  /** Read only objects that were dead at this wall clock time. */
   readonly diedBy: Millis
   /** Keys that the reaper is already working on. Their objects are not read. */
   readonly known: Pick<ReadonlySet<Key>, 'has'>
@@ -261,25 +317,33 @@ export interface DeadWanted {
 export interface RowsWanted {
   readonly asker: Address<'vnode'> | Address<'hinted-handoff'> | Address<'anti-entropy'>
   readonly partition: Partition
-  /** Hints for this node, of all partitions; 0: the objects of `partition`. */
+  /**
+   * The node whose hints to read, across all partitions. With 0, the objects of `partition` are read instead.
+   */
   readonly owner: NodeId
   readonly request: RequestId
   readonly prefix: string
-  /** Only keys greater than this. For hints: `next` of the page before, which is the name of a row. '': the first page. */
+  /**
+   * Read only keys greater than this one; '' for the first page. For hints, pass the previous page's `next`,
+   * which is a row name.
+   */
   readonly after: string
   readonly limit: number
-  /** When the first page was asked for. It stays the same for all pages of a walk. */
+  /** When the first page was requested. It is the same for all pages of a walk. */
   readonly begunAt: Millis
-  /** Only objects with a version of this stamp or later; 0: all. */
+  /**
+   * Read only objects that have a version with this timestamp or a later one. With 0, all objects are read.
+   */
   readonly since: Stamp
   /**
-   * client: a client waits for the page. It is read at once, and unflushed hints are flushed for it.
-   * shared-reads: clients cannot read shared memory until the page shows whether hints exist, or ranges wait for a list. It is
-   * read at once.
-   * background: everything else. It is read when requests leave time.
+   * How urgently the page is needed.
+   * - `client`: a client is waiting. The page is read immediately, and unflushed hints are flushed for it.
+   * - `shared-reads`: clients cannot read shared memory until the page shows whether hints exist, or range
+   *   queries are waiting for a list. The page is read immediately.
+   * - `background`: everything else. The page is read when requests leave time for it.
    */
   readonly priority: 'client' | 'shared-reads' | 'background'
-  /** For pages of clients; left out: 'versions', without a sum. */
+  /** The form of a page for a client. The default is 'versions', without a sum. */
   readonly form?: ListedForm
   readonly n?: number
   readonly asOf?: Millis
@@ -287,18 +351,24 @@ export interface RowsWanted {
   readonly deadline?: Millis
 }
 
-/** The first request number of a life. It differs from life to life, since answers to an earlier life may still arrive. */
+/**
+ * Returns the first request ID of an incarnation. Each incarnation starts at a different ID, because
+ * responses to an earlier one may still arrive.
+ */
 export function firstRequest({ incarnation }: Turn): RequestId {
   return incarnation % 0xffff_ffff
 }
 
-/** 1 to 2^32 - 1, then 1 again. By then no answer to the first requests is under way. */
+/**
+ * Returns the next request ID. IDs wrap from 2^32 - 1 to 1, by which time no response to the first requests
+ * is still in flight.
+ */
 export function nextRequest(state: { lastRequest: RequestId }): RequestId {
   state.lastRequest = state.lastRequest >= 0xffff_ffff ? 1 : state.lastRequest + 1
   return state.lastRequest
 }
 
-/** The generation of the node's life, as far as this actor knows; 0 for an unknown node. */
+/** Returns the node's start count as this actor knows it, or 0 for an unknown node. */
 export function generationOf(
   { nodes }: { readonly nodes: readonly (NodeView | undefined)[] },
   node: NodeId,
@@ -306,7 +376,10 @@ export function generationOf(
   return nodes[node]?.generation ?? 0
 }
 
-/** Error details: how many of these nodes refuse writes because their disks are full, if any. */
+/**
+ * Returns error details that say how many of these nodes refuse writes because their disks are full. The
+ * details are empty if none does.
+ */
 export function fullAmong(
   { nodes }: { readonly nodes: readonly (NodeView | undefined)[] },
   among: readonly NodeId[],

@@ -9,10 +9,16 @@
 import type { Millis, NodeId, Partition } from '../base/units.js'
 import type { Stamp } from '../core/versions/object.js'
 
-/** stamp * 128 + node: 53 and 7 bits. Node 0: no node decides. */
+/**
+ * The ownership word, `timestamp * 128 + node`, with 53 and 7 bits for the two parts. Node 0 means that there
+ * is no decider.
+ */
 export type DeciderWord = bigint
 
-/** In place of a node: none has decided since the cluster was opened. So no copy of an earlier decision is under way. */
+/**
+ * A sentinel node ID: the partition has had no decider since the cluster was opened, so no copy of an earlier
+ * decision is in flight.
+ */
 export const noneYet: NodeId = 127
 
 /** A term in which every exact write so far is durable on w primaries, or was replaced by one that is. */
@@ -26,7 +32,10 @@ export interface SettledTerm {
 
 export interface Deciders {
   read(partition: Partition): DeciderWord
-  /** Sets the word to `next` if it is still `seen`, in one step. False: another node was faster. */
+  /**
+   * Atomically sets the word to `next` if it still equals `seen` (compare-and-swap). Returns false if another
+   * node changed it first.
+   */
   replace(partition: Partition, seen: DeciderWord, next: DeciderWord): boolean
   /** Publishes the start of a term. The values only grow, so a former decider cannot lower them. */
   publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void

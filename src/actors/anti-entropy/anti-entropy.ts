@@ -1,7 +1,9 @@
-// Anti-entropy (Dynamo 4.7): has replicas compared all the time, one pair after the other. Each node compares the partitions of
-// which it is the first replica with every other replica of them. One sync runs at a time, with a pause after it, so that requests
-// do not get slower. Two equal replicas exchange two short messages; these still wake two threads, so the pause grows while no
-// difference is found.
+// Schedules anti-entropy (Dynamo 4.7), which continuously compares replicas, one pair at a time. For each
+// partition of which a node is the first replica, that node compares itself with every other replica.
+//
+// Only one sync runs at a time, followed by a pause, so that requests do not slow down. Two equal replicas
+// exchange just two short messages, but even these wake two threads, so the pause grows while no differences
+// are found.
 
 import { unreachable } from '../../base/assert.js'
 import { limits } from '../../base/limits.js'
@@ -15,13 +17,22 @@ import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
 import { copiesChanged, newRaising, raiseCopiesDue, restartRaising, rowsRead } from './raise-copies.js'
 import type { AntiEntropyState, Pair } from './state.js'
 
-/** After a handoff the claimant tells the giver to drop the partition. A giver that did not get this finds its leftovers itself. */
+/**
+ * How often to check for leftover partitions. After a handoff the claimant tells the source to drop the
+ * partition, but a source that misses the message has to find the leftovers itself.
+ */
 const leftoversEveryMs: Millis = 60_000
-/** The longest pause while replicas are equal. A round of 256 partitions on 3 nodes with n = 3 then takes about 3 minutes. */
+/**
+ * The longest pause while replicas are equal. A round of 256 partitions on 3 nodes with n = 3 then takes
+ * about 3 minutes.
+ */
 const equalPauseMsMax: Millis = 1_000
-/** While the cluster rests, after a whole round without a difference: no write can have been missed since. */
+/**
+ * The pause while the cluster is idle and a whole round has found no difference. No write can have been
+ * missed since that round.
+ */
 const restingPauseMs: Millis = 20_000
-/** Before urgent syncs while the node is overloaded, for example by a full disk. */
+/** The pause before an urgent sync while the node is overloaded, for example because its disk is full. */
 const overloadedPauseMs: Millis = 1_000
 
 export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage> = {
@@ -91,7 +102,7 @@ function ringChanged(state: AntiEntropyState, message: RingChanged, turn: Turn):
   arm(state, turn)
 }
 
-/** Sets the timer of the next sync, unless one is set or a sync is under way. */
+/** Sets the timer for the next sync, unless it is already set or a sync is in progress. */
 function arm(state: AntiEntropyState, turn: Turn): void {
   const isIdle = turn.antiEntropyEveryMs === 0 && state.urgent.length === 0
   if (state.isArmed || state.syncRequest !== 0 || isIdle) return
@@ -99,7 +110,7 @@ function arm(state: AntiEntropyState, turn: Turn): void {
   const equalPause = Math.min(turn.antiEntropyEveryMs * 4 ** Math.max(0, state.equalRounds), equalPauseMsMax)
   const restingPause = turn.isResting && state.equalRounds > 0 ? restingPauseMs : 0
   const mean = Math.max(turn.antiEntropyEveryMs, equalPause, restingPause)
-  // Random, so that nodes that started together do not stay in step.
+  // Jitter keeps nodes that started together from running in lockstep.
   const urgentPause = turn.overloaded ? overloadedPauseMs : 0
   const pause = state.urgent.length > 0 ? urgentPause : mean * (0.5 + turn.random())
   turn.after(pause, state.self, { type: 'anti-entropy-due' })
@@ -116,7 +127,9 @@ function antiEntropyDue(state: AntiEntropyState, turn: Turn): void {
   turn.send(vnodeAddress(state.self.node, partition), message, state.syncRequest)
 }
 
-/** The next pair whose peer is up. Undefined at the end of a round, and while the node is overloaded. */
+/**
+ * Returns the next pair whose peer is up, or undefined at the end of a round or while the node is overloaded.
+ */
 function nextPair(state: AntiEntropyState, turn: Turn): Pair | undefined {
   if (turn.overloaded) return undefined
   for (const list of [state.urgent, state.pairs]) {
@@ -130,8 +143,9 @@ function nextPair(state: AntiEntropyState, turn: Turn): Pair | undefined {
 }
 
 /**
- * The partitions of which this node is the first replica, with each other replica; or, for one `peer`, all partitions that both
- * hold. Positions beyond ring.copies count only where this node holds objects with so many copies.
+ * Pairs each partition of which this node is the first replica with every other replica. If `peer` is given,
+ * returns all partitions shared with that peer instead. Positions beyond `ring.copies` count only if this
+ * node holds objects with that many copies.
  */
 function pairsOf(state: AntiEntropyState, turn: Turn, peer: NodeId = 0): Pair[] {
   const { ring, self } = state
@@ -151,7 +165,7 @@ function pairsOf(state: AntiEntropyState, turn: Turn, peer: NodeId = 0): Pair[] 
   return pairs
 }
 
-/** Has vnodes return the objects of partitions of which this node is no replica any more. */
+/** Asks the vnodes to hand back the objects of partitions that this node no longer replicates. */
 function returnLeftovers(state: AntiEntropyState, turn: Turn): void {
   const { ring, self } = state
   state.leftoversDue = turn.now + leftoversEveryMs
@@ -165,7 +179,9 @@ function returnLeftovers(state: AntiEntropyState, turn: Turn): void {
   }
 }
 
-/** Compares nodes that lack writes as soon as they are up, before all other pairs. */
+/**
+ * Schedules syncs with the nodes that have missed writes as soon as they are up, ahead of all other pairs.
+ */
 function syncLacking(state: AntiEntropyState, turn: Turn): void {
   for (const node of state.lacking) {
     if (state.nodes[node]?.state !== 'up') continue
@@ -180,7 +196,8 @@ function synced(state: AntiEntropyState, envelope: Envelope, message: Synced, tu
   if (envelope.request !== state.syncRequest) return
   state.syncRequest = 0
   state.compared++
-  // Equal replicas exchange two messages, their roots. A sync may leave a part of the differences to the next round.
+  // Equal replicas exchange only their roots, in two messages. Any longer sync may have left some differences
+  // for the next round.
   if (message.failure !== undefined || message.report.messages > 2) state.equalRounds = -1
   state.total = addReports(state.total, { ...message.report, keys: [] })
   arm(state, turn)

@@ -1,9 +1,9 @@
-// Raises the number of copies of stored objects when the `n` of a bucket was raised. An object carries the n that it was written
-// with. Each node reads through its objects, page by page and only when requests leave time for it, and has the vnodes write the
-// new n. Replicas then differ, and anti-entropy brings the objects to their new nodes.
+// Raises the replica count of stored objects after a bucket's `n` has been increased. Each object carries the
+// n that it was written with. Every node scans its objects page by page at background priority, and asks the
+// vnodes to write the new n. The replicas then differ, so anti-entropy copies the objects to their new nodes.
 //
-// Progress is not stored: the hash trees tell which numbers of copies a partition holds, so a new life reads only partitions with
-// objects left to raise.
+// Progress is not persisted. The hash trees show which replica counts occur in a partition, so a new
+// incarnation scans only the partitions that still have objects to update.
 
 import { bucketOf, cacheBucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
@@ -19,10 +19,13 @@ import { nextRequest, type Turn } from '../actor.js'
 import { askPage, awaitsPage, hasEnded, newWalk, takePage } from '../page-walk.js'
 import type { AntiEntropyState, Raising } from './state.js'
 
-/** Pause between two pages, for the writes that a page causes. */
+/** The pause between pages, which leaves time for the writes that a page causes. */
 const pageEveryMs: Millis = 20
 const roundEveryMs: Millis = 1_000
-/** How long a put with the old n may still arrive after the change. An object that could not be read is tried as long, too. */
+/**
+ * How long after the change a put with the old n may still arrive. Unreadable objects are retried for the
+ * same time.
+ */
 const oldPutMsMax: Millis = 10_000
 
 export function newRaising(): Raising {
@@ -43,14 +46,15 @@ export function copiesChanged(
   turn: Turn,
 ): void {
   const { raising } = state
-  // Also at the first message of a life: the change may have come just before the last life ended.
+  // This also applies to an incarnation's first message, because n may have changed just before the previous
+  // incarnation stopped.
   raising.repeatUntil = turn.now + oldPutMsMax
   raising.defaultN = defaultN
   raising.nByBucket = new Map(nByBucket)
   restartRaising(state, turn)
 }
 
-/** Begins with the first partition again. */
+/** Restarts the scan at the first partition. */
 export function restartRaising(state: AntiEntropyState, turn: Turn): void {
   const { raising } = state
   raising.walk = newWalk('objects')
@@ -58,7 +62,7 @@ export function restartRaising(state: AntiEntropyState, turn: Turn): void {
   armRaising(state, 0, turn)
 }
 
-/** Sets the timer of `raise-copies-due`. An earlier timer stays. */
+/** Sets the `raise-copies-due` timer, unless it is already set to fire earlier. */
 function armRaising({ raising, self }: AntiEntropyState, pause: Millis, turn: Turn): void {
   const at = turn.now + pause
   if (raising.defaultN === undefined || (raising.timerAt ?? Number.POSITIVE_INFINITY) <= at) return
@@ -69,12 +73,13 @@ function armRaising({ raising, self }: AntiEntropyState, pause: Millis, turn: Tu
 export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
   const { ring, raising } = state
   const { roundDue, timerAt } = raising
-  // A timer that an earlier one has replaced.
+  // Ignore a timer that was superseded by an earlier one.
   if (timerAt === undefined || turn.now < timerAt) return
   raising.timerAt = undefined
-  // The host answers every page, however slow its disk is, and the answer sets the next timer.
+  // The dispatcher responds to every page request, however slow the disk is, and the response sets the next
+  // timer.
   if (raising.walk.request !== 0) return
-  // `ring-changed` restarts the search when the change is over.
+  // `ring-changed` restarts the scan when the ring change is over.
   if (ring === undefined || ring.change !== undefined) return
   if (turn.overloaded) return armRaising(state, roundEveryMs, turn)
   if (hasEnded(raising.walk)) {
@@ -84,7 +89,7 @@ export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
   askPage(raising.walk, state.self, nextRequest(state), turn, limits.repairRowsMax)
 }
 
-/** False when no partition can hold an object to raise. */
+/** Starts a round. Returns false if no partition can hold an object whose n is too small. */
 function beginRound(raising: Raising, ring: Ring, turn: Turn): boolean {
   raising.hasFound = false
   let nMax = raising.defaultN ?? 1
@@ -113,18 +118,18 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
     const copies = copiesOf(raising, key)
     if (modeOf(object).copies >= copies || turn.isCleared(key)) continue
     const hash = hashOf(ring, key)
-    // Anti-entropy replaces a damaged copy by a good one, which is raised then if need be.
+    // Anti-entropy replaces a corrupt copy with a good one, whose n is then raised if necessary.
     if (!hasValidChecksum(object, hash)) continue
     raising.hasFound = true
     turn.send(vnodeAddress(self.node, partition), { type: 'raise-copies', key, hash, copies })
   }
-  // Replicas differ now: they are compared without the longer pause.
+  // The replicas are about to differ, so reset the anti-entropy backoff.
   if (raising.hasFound) state.equalRounds = -1
   if (hasEnded(raising.walk)) endRound(state, turn)
   else armRaising(state, pageEveryMs, turn)
 }
 
-/** The n of the key's bucket. */
+/** Returns the n of the key's bucket. */
 function copiesOf({ defaultN = 1, nByBucket }: Raising, key: Key): number {
   return key.startsWith(cacheBucketPrefix) ? 1 : (nByBucket.get(bucketOf(key)) ?? defaultN)
 }

@@ -1,5 +1,5 @@
-// State of anti-entropy: which replicas are still to be compared, and how far raising the number of copies has come. All of it may
-// be lost at any time: a new life begins with the first partition again.
+// The state of the anti-entropy actor: the replicas still to be compared, and the progress of raising replica
+// counts. All of it can safely be lost, because a new incarnation starts again at the first partition.
 
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
@@ -8,7 +8,7 @@ import type { SyncReport } from '../../core/protocol/sync.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { PageWalk } from '../page-walk.js'
 
-/** This node's replica of a partition is compared with the peer's. */
+/** A comparison of this node's replica of a partition with the peer's replica. */
 export interface Pair {
   readonly partition: Partition
   readonly peer: NodeId
@@ -18,39 +18,42 @@ export interface AntiEntropyState {
   readonly self: Address<'anti-entropy'>
   ring: Ring | undefined
   nodes: readonly (NodeView | undefined)[]
-  /** The rest of this round. */
+  /** The pairs that remain in this round. */
   pairs: Pair[]
-  /** Compared before all others: the peer is known to lack writes. */
+  /** Pairs to compare before all others, because the peer is known to have missed writes. */
   urgent: Pair[]
-  /** Nodes that lack writes for which no hint was kept, until they are up again. */
+  /** Nodes that missed writes for which no hint was stored. They stay in the set until they are up again. */
   readonly lacking: Set<NodeId>
   lastRequest: RequestId
-  /** The sync under way; 0 for none. */
+  /** The request ID of the sync in progress, or 0 for none. */
   syncRequest: RequestId
   isArmed: boolean
-  /** Consecutive rounds without a difference; -1 when this round has found one. The pause grows with 4 ** equalRounds. */
+  /**
+   * The number of consecutive rounds without a difference, or -1 if this round has found one. The pause grows
+   * with `4 ** equalRounds`.
+   */
   equalRounds: number
-  /** When to look again for partitions that this node holds without being a replica. */
+  /** When to check again for partitions that this node holds without being a replica. */
   leftoversDue: Millis
-  /** Sum of the reports of all syncs. */
+  /** The sum of all sync reports. */
   total: SyncReport
-  /** Number of syncs that have ended. */
+  /** The number of finished syncs. */
   compared: number
   readonly raising: Raising
 }
 
-/** The search for objects that carry a smaller n than their bucket has (raise-copies.ts). */
+/** The state of the scan for objects whose n is smaller than their bucket's n (raise-copies.ts). */
 export interface Raising {
-  /** The n of every bucket that is not in `nByBucket`; undefined until this node is told. */
+  /** The n of every bucket that is not in `nByBucket`. Undefined until the first `copies-changed` arrives. */
   defaultN: number | undefined
   nByBucket: ReadonlyMap<string, number>
-  /** The rest of this round. */
+  /** The remainder of this round. */
   walk: PageWalk
-  /** This round has found such an object. */
+  /** Whether this round has found an object whose n is too small. */
   hasFound: boolean
   roundDue: Millis
-  /** A round that was due before this is followed by another. */
+  /** Any round that was due before this time is followed by another round. */
   repeatUntil: Millis
-  /** When the next `raise-copies-due` comes; undefined for never. */
+  /** When the next `raise-copies-due` fires, or undefined if no timer is set. */
   timerAt: Millis | undefined
 }

@@ -1,8 +1,9 @@
-// The claimant (Dynamo 4.9): moves partitions between nodes after a change of members, until the ring has the owners that the
-// members call for. A cluster has one. It makes the rings of a change, and runs its transfers.
+// The claimant (Dynamo 4.9) moves partitions between nodes after a membership change, until the ring matches
+// the membership. A cluster has one claimant. It creates the successive rings of a change and runs the
+// transfers.
 //
-// Invariant: a partition gets its next replicas only after each of them has reported that it holds all that its position needs,
-// and after the ring that says so is on disk.
+// Invariant: a partition switches to its new replicas only after each of them has reported that it holds all
+// the data for its position, and after the ring that records the switch is on disk.
 
 import { unreachable } from '../../base/assert.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
@@ -20,12 +21,15 @@ import { type Transfer, transfersOf } from '../../core/ring/transfers.js'
 import { isAlive } from '../active-preference.js'
 import { type Actor, generationOf, type Turn } from '../actor.js'
 
-// State of the claimant: the transfers of the ring change under way.
+// The progress of one transfer in the current ring change.
 
 export interface TransferState {
   readonly transfer: Transfer
   stage: 'waiting' | 'running' | 'done'
-  /** Generations of both nodes when the transfer started: a later life knows nothing of it. */
+  /**
+   * The start counts of both nodes when the transfer started. A restarted node knows nothing about the
+   * transfer.
+   */
   receiverGeneration: number
   giverGeneration: number
   begunAt: Millis
@@ -34,18 +38,18 @@ export interface TransferState {
   progressAt: Millis
   objects: number
   bytes: number
-  /** How often it was started. */
+  /** How many times the transfer has been started. */
   tries: number
-  /** Why it waits, for the operator. */
+  /** Why the transfer is waiting. Shown to the operator. */
   reason: string
 }
 
-/** A giver that must delete its copy of a partition. */
+/** A source node that must delete its copy of a partition. */
 export interface PendingDrop {
   readonly node: NodeId
   readonly partition: Partition
   readonly copies: number
-  /** The life that gave the partition. */
+  /** The start count of the incarnation that transferred the partition. */
   readonly generation: number
   readonly due: Millis
 }
@@ -54,11 +58,11 @@ export interface ClaimantState {
   readonly self: Address<'claimant'>
   ring: Ring | undefined
   nodes: readonly (NodeView | undefined)[]
-  /** By `transferKey`; empty when the ring does not change. */
+  /** Keyed by `transferKey`. Empty unless a ring change is in progress. */
   readonly transfers: Map<number, TransferState>
-  /** Partitions whose transfers are all done, but not in a ring yet. */
+  /** Partitions whose transfers are all done, but which no ring marks as moved yet. */
   arrived: Partition[]
-  /** The ring that the machine is writing to disk. No node hears of it before. */
+  /** The ring that the machine is writing to disk. No node learns of it until the write completes. */
   persisting: Ring | undefined
   drops: PendingDrop[]
   isArmed: boolean
@@ -70,7 +74,7 @@ function transferKey(partition: Partition, place: number): number {
   return partition * positionsMax + place
 }
 
-/** True when no transfer of the partition is left to do. */
+/** Whether all transfers of the partition are done. */
 function isPartitionDone({ transfers }: ClaimantState, partition: Partition): boolean {
   for (let place = 0; place < positionsMax; place++) {
     const each = transfers.get(transferKey(partition, place))
@@ -79,10 +83,10 @@ function isPartitionDone({ transfers }: ClaimantState, partition: Partition): bo
   return true
 }
 
-/** Time between two steps. Partitions that arrive between them share one new ring. */
+/** The interval between steps. All partitions that arrive within one interval share a new ring. */
 const stepEveryMs: Millis = 50
 
-/** Sets the timer of the next step, if there is anything left to do. */
+/** Sets the timer for the next step, if any work remains. */
 function arm(state: ClaimantState, turn: Turn): void {
   const isBusy = state.transfers.size > 0 || state.drops.length > 0 || state.persisting !== undefined
   if (state.isArmed || !isBusy) return
@@ -129,7 +133,7 @@ export const claimantActor: Actor<ClaimantState, ClaimantMessage> = {
 }
 
 function ringChanged(state: ClaimantState, message: RingChanged, turn: Turn): void {
-  // Later rings are its own.
+  // The claimant needs only the initial ring, because it creates all later ones.
   state.ring ??= message.ring
   resumeChange(state, turn)
 }
@@ -150,10 +154,11 @@ function claimDue(state: ClaimantState, turn: Turn): void {
   arm(state, turn)
 }
 
-// The rings of a change: the machine writes each to disk, and only then every node hears of it. The first ring of a change names the
-// next owners; later ones say which partitions have arrived; the last ends the change.
+// Publishing rings. The machine writes each ring to disk before any node is notified of it. The first ring of
+// a change names the new owners, later rings record which partitions have arrived, and the last one ends the
+// change.
 
-/** How long after a change a node may still send to a giver as a replica. */
+/** How long after a change other nodes may still treat a transfer's source as a replica. */
 const oldRingMsMax: Millis = 10_000
 
 function changeOwners(state: ClaimantState, message: ChangeOwners, turn: Turn): void {
@@ -187,12 +192,15 @@ function ringPersisted(state: ClaimantState, epoch: number, turn: Turn): void {
   else resumeChange(state, turn)
 }
 
-/** Also true for a suspected node: it may receive the ring, and is not sent it again when it answers. */
+/**
+ * Whether the node may receive messages. This includes a suspected node, because the ring is not resent when
+ * it responds again.
+ */
 function canHear(state: ClaimantState, node: NodeId): boolean {
   return isAlive(state, node) || state.nodes[node]?.state === 'starting'
 }
 
-/** Lists the transfers that the change still needs. Partitions without any have arrived. */
+/** Lists the transfers that the change still needs. A partition that needs none has arrived. */
 function resumeChange(state: ClaimantState, turn: Turn): void {
   const { ring } = state
   if (ring?.change === undefined || state.transfers.size > 0) return arm(state, turn)
@@ -220,7 +228,7 @@ function resumeChange(state: ClaimantState, turn: Turn): void {
   arm(state, turn)
 }
 
-/** Makes a ring in which the partitions that have arrived have their next replicas. */
+/** Persists a ring in which the arrived partitions have switched to their new replicas. */
 function persistArrived(state: ClaimantState, turn: Turn): void {
   const { ring, arrived } = state
   if (ring === undefined || arrived.length === 0 || state.persisting !== undefined) return
@@ -240,15 +248,15 @@ function endChange(state: ClaimantState, copies: number, turn: Turn): void {
   arm(state, turn)
 }
 
-// The transfers of a change: starts as many as the nodes can take, watches them, and has givers delete what they gave. A transfer
-// that waits says why.
+// Running transfers. The claimant starts as many as the nodes can handle, monitors them, and finally tells
+// the sources to delete the transferred data. Every waiting transfer records why it is waiting.
 
-/** Transfers in which one node takes part at the same time. */
+/** The maximum number of concurrent transfers that involve one node. */
 const transfersPerNodeMax = 2
-/** A transfer without progress for so long is started again. */
+/** A transfer that makes no progress for this long is restarted. */
 const silentMsMax: Millis = 30_000
 
-/** Lets transfers wait again that are stuck, or whose nodes have begun a new life. */
+/** Requeues transfers that have stalled or whose nodes have restarted. */
 function recheckTransfers(state: ClaimantState, turn: Turn): void {
   for (const each of state.transfers.values()) {
     if (each.stage === 'done') recheckDone(state, each)
@@ -260,8 +268,9 @@ function recheckTransfers(state: ClaimantState, turn: Turn): void {
 }
 
 /**
- * Until the ring says that the partition has arrived, a transfer that is done counts only for the two lives that took part. A new
- * life of the giver does not relay to the receiver, which would miss the writes that the giver acknowledges.
+ * Requeues a finished transfer if either node has restarted before the ring marked the partition as moved. A
+ * restarted source no longer relays to the receiver, which would therefore miss writes that the source
+ * acknowledges.
  */
 function recheckDone(state: ClaimantState, each: TransferState): void {
   const { giver, receiver, partition } = each.transfer
@@ -289,7 +298,7 @@ function startTransfers(state: ClaimantState, turn: Turn): void {
   }
 }
 
-/** '' when the transfer can start now. */
+/** Returns why the transfer has to wait, or '' if it can start. */
 function reasonToWait(
   state: ClaimantState,
   each: TransferState,
@@ -304,7 +313,7 @@ function reasonToWait(
   if (state.nodes[receiver]?.state !== 'up') return `node ${receiver}, the receiver, is not up`
   if (!isLost(state, giver) && state.nodes[giver]?.state !== 'up')
     return `node ${giver}, the source, is not up`
-  // As a former giver it still relays requests to its own receiver, which may be the giver of this transfer.
+  // A former source still relays requests to its own receiver, which may be the source of this transfer.
   const isFormerGiver = state.drops.some((drop) => drop.node === receiver && drop.partition === partition)
   if (isFormerGiver) return `node ${receiver} has not dropped its former copy of the partition yet`
   for (const node of [receiver, giver]) {
@@ -314,7 +323,7 @@ function reasonToWait(
   return ''
 }
 
-/** The node will not come back by itself. */
+/** Whether the node is gone and will not come back by itself. */
 function isLost(state: ClaimantState, node: NodeId): boolean {
   const now = state.nodes[node]?.state
   return now === undefined || now === 'failed' || now === 'draining'
@@ -353,9 +362,9 @@ function transferFailed(state: ClaimantState, envelope: Envelope, message: Trans
   if (each?.stage !== 'running' || envelope.from.node !== each.transfer.receiver) return
   each.stage = 'waiting'
   each.reason = `failed: ${message.code}`
-  // The receiver still deletes what it held before, and has not begun.
+  // The receiver is still deleting its old copy and has not started, so this attempt does not count.
   if (message.code === 'recovering' && each.objects === 0) each.tries--
-  // To the end of the map: transfers with other givers may do better.
+  // Move the transfer to the end of the map, because transfers from other sources may fare better.
   state.transfers.delete(key)
   state.transfers.set(key, each)
   arm(state, turn)
@@ -369,7 +378,10 @@ function transferProgress(state: ClaimantState, message: TransferProgress, turn:
   each.bytes = message.bytes
 }
 
-/** Has givers delete partitions that they gave, when no node sends to them as replicas any more. */
+/**
+ * Tells sources to delete the partitions that they transferred, once no node treats them as replicas any
+ * longer.
+ */
 function dropGiven(state: ClaimantState, turn: Turn): void {
   const due = state.drops.filter((drop) => drop.due <= turn.now)
   if (due.length === 0) return
@@ -377,7 +389,8 @@ function dropGiven(state: ClaimantState, turn: Turn): void {
   for (const { node, partition, copies, generation } of due) {
     const view = state.nodes[node]
     const isReachable = view?.state === 'up' || view?.state === 'slow' || view?.state === 'starting'
-    // A later life may hold writes that no receiver got: it returns them itself (vnode/handoff/leftovers.ts).
+    // A later incarnation may hold writes that no receiver got, so it hands back its data itself
+    // (vnode/handoff/leftovers.ts).
     if (isReachable && view.generation === generation)
       turn.send(vnodeAddress(node, partition), { type: 'drop-partition', copies })
   }

@@ -1,5 +1,5 @@
-// Sends a request to the node that decides about its partition, with what the gateway has read of the key. decided.ts chooses the
-// node, and handles its answer.
+// Sends a request to its partition's decider, together with the object that the gateway has read for the key.
+// decided.ts selects the decider and handles its response.
 
 import { crc32 } from '../../base/crc.js'
 import { vnodeAddress } from '../../core/protocol/address.js'
@@ -18,7 +18,7 @@ import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { open } from './open-requests.js'
 import type { Choice, GatewayState, PendingDecision, PendingRead } from './state.js'
 
-/** The replicas have answered: `object` is what they hold, encoded. */
+/** Continues a request once the replicas have responded. `object` is the encoded result of the read. */
 export function askDecider(
   state: GatewayState,
   pending: PendingRead,
@@ -28,22 +28,24 @@ export function askDecider(
   const { envelope, choice, travelEnd } = pending
   const { w = 0 } = envelope.message
   const isAgreed = object === undefined ? isNowhere(pending) : copiesIn(pending, object) >= w
-  // A read only begins with a ring.
+  // A read never starts without a ring.
   const ring = state.ring as Ring
   ask(state, ring, envelope, choice as Choice, { object, travelEnd, isAgreed }, turn)
 }
 
-/** How many primaries have answered with this object. */
+/** Counts the primaries that returned exactly this object. */
 function copiesIn({ answers }: PendingRead, object: Uint8Array): number {
   return answers.filter((answer) => answer !== undefined && Buffer.compare(answer, object) === 0).length
 }
 
-/** No primary has the key, or will get it from a hint. */
+/** Whether no primary has the key or will receive it from a hint. */
 function isNowhere({ tally, hasHints }: PendingRead): boolean {
   return !hasHints && countBits(tally.complete) === tally.n
 }
 
-/** `read`: undefined when the node shall only take the word. */
+/**
+ * Sends the request to the chosen decider. If `read` is undefined, the node only takes the ownership word.
+ */
 export function ask(
   state: GatewayState,
   ring: Ring,

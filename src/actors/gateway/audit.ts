@@ -1,5 +1,5 @@
-// `verify` and `repair` of a partition: its first live replica compares itself with each of the others. Two replicas that equal
-// a third are equal.
+// Implements `verify` and `repair` for a partition. The first live replica compares itself with each of the
+// others, which is enough because two replicas that equal a third are equal.
 
 import type { NodeId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
@@ -62,7 +62,7 @@ function answer(pending: PendingAudit, turn: Turn): void {
 }
 
 export const auditKind: RequestKind<PendingAudit> = {
-  /** Fails the request when the replica that compares has died: the client may ask again. */
+  /** Fails the request if the replica that runs the comparisons has died. The client may retry. */
   nodesChanged(state, request, pending, turn) {
     const [leader = 0] = pending.replicas
     if (!hasLost(state, leader, pending.generations[0] ?? 0)) return

@@ -1,10 +1,12 @@
-// A put with a coordinator: only a vnode of the key's preference list may make a version that depends on what is stored
-// (Dynamo 5). The gateway chooses it, sends it the put, and passes its answer to the client.
+// Routes a put through a coordinator. Only a vnode on the key's preference list may create a version that
+// depends on the stored object (Dynamo 5). The gateway selects that vnode, sends it the put, and relays its
+// response to the client.
 //
-// It goes to the replica that answered the client's last read first, or to the first healthy node. When that coordinator is silent
-// or dies, another gets the put too. These attempts have numbers, and a version of a later attempt replaces those of earlier ones:
-// the put makes one version (docs/internals/coordination.md). Puts with a condition come here only while no primary is up: a
-// fallback then decides alone.
+// The put goes to the replica that responded first to the client's last read, or else to the first healthy
+// node. If that coordinator hangs or dies, the put is also sent to another. The attempts are numbered, and a
+// later attempt's version supersedes those of earlier attempts, so the put still results in one version
+// (docs/internals/coordination.md). Conditional puts take this path only while no primary is up, in which
+// case a fallback decides alone.
 
 import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
 import type { Incarnation, NodeId, RequestId } from '../../base/units.js'
@@ -32,12 +34,18 @@ import { fullAmong, generationOf, nextRequest, type Turn } from '../actor.js'
 import { fail, isOver, open, type RequestKind } from './open-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
 
-/** Coordinators that are asked for one put. */
+/** The maximum number of coordinators tried for one put. */
 const coordinatorsMax = 5
 
-/** Puts that have two coordinators at a time: those of one silent node pass to the others within a few sweeps. */
+/**
+ * The maximum number of puts that have two coordinators at once. It lets the puts of one unresponsive node
+ * move to other nodes within a few sweeps.
+ */
 const joinedMax = 64
-/** The same while all nodes are slow for want of processors, where each attempt adds to their work. */
+/**
+ * The lower limit that applies while all nodes are slow for lack of CPU, when every extra attempt adds to
+ * their load.
+ */
 const joinedMaxOverloaded = 4
 
 /** What the gateway did for the put before it needed a coordinator. */
@@ -74,14 +82,17 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: Turn): void {
   else attempt(state, put, coordinator, turn)
 }
 
-/** Orders last-write-wins puts of this gateway, also within a millisecond and when the clock is set back. */
+/**
+ * Returns a timestamp that orders this gateway's last-write-wins puts, even within one millisecond or when
+ * the clock moves backwards.
+ */
 function stampOf(state: GatewayState, { conflicts, context }: Put, turn: Turn): Stamp {
   if (conflicts === 'siblings') return 0
   state.lastStamp = nextWriteStamp(undefined, context, state.lastStamp, turn.wall)
   return state.lastStamp
 }
 
-/** Undefined without a ring, or when every candidate was tried. */
+/** Returns the next coordinator, or undefined if there is no ring or every candidate has been tried. */
 function nextCoordinator(state: GatewayState, put: CoordinatedPut): NodeId | undefined {
   const { ring } = state
   const { message } = put.envelope
@@ -137,14 +148,17 @@ function nextAttempt(state: GatewayState, put: CoordinatedPut): Incarnation {
 }
 
 /**
- * Another coordinator may get the put too. Not where the version depends on what is stored: the second coordinator could decide
- * otherwise than the first.
+ * Whether the put may also be sent to another coordinator. It may not if its version depends on the stored
+ * object, because the two coordinators could decide differently.
  */
 function mayTryAgain(put: CoordinatedPut): boolean {
   return !needsRead(put.envelope.message) && put.tried.length < coordinatorsMax
 }
 
-/** Has another coordinator join each that is silent, for some puts at a time. `all`: the open requests. */
+/**
+ * Adds a second coordinator to puts whose coordinator is unresponsive, for a limited number of puts at a
+ * time. `all` holds the pending requests.
+ */
 export function askSecondCoordinators(
   state: GatewayState,
   all: readonly (readonly [RequestId, Pending])[],
@@ -164,7 +178,10 @@ function isSilent(pending: Pending, { now }: Turn): pending is PendingAttempt {
   return pending.type === 'attempt' && now >= pending.silentAt
 }
 
-/** True when healthy coordinators are late too. Beside a single silent node they are not. */
+/**
+ * Whether healthy coordinators are late as well, which indicates general overload rather than a single
+ * unresponsive node.
+ */
 function areHealthyLate(
   state: GatewayState,
   all: readonly (readonly [RequestId, Pending])[],
@@ -180,7 +197,10 @@ function areHealthyLate(
   return healthy * 8 > silent
 }
 
-/** The coordinator is silent. If it is not healthy, or has passed the put on, the next one gets it too; either may still answer. */
+/**
+ * Handles an unresponsive coordinator. If it is unhealthy or may have forwarded the put, the next coordinator
+ * gets the put too. Either of them may still respond.
+ */
 function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: Turn): void {
   const { put, coordinator } = pending
   if (pending.hasSecondCoordinator || !mayTryAgain(put)) return
@@ -193,7 +213,10 @@ function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: T
   attempt(state, put, next, turn)
 }
 
-/** A coordinator that is no primary any more passes the put on to one. The gateway does not know to which, nor whether that one has died. */
+/**
+ * Whether the coordinator is no longer a primary, and so may have forwarded the put to one. The gateway knows
+ * neither which primary that is nor whether it has died.
+ */
 function mayHavePassedOn(
   { ring }: GatewayState,
   { wasPrimary, coordinator, envelope }: PendingAttempt,
@@ -227,12 +250,12 @@ export const attemptKind: RequestKind<PendingAttempt> = {
 function closeAttempt(state: GatewayState, request: RequestId, { requests }: CoordinatedPut): void {
   state.pending.delete(request)
   requests.splice(requests.indexOf(request), 1)
-  // The attempt that is left needs another coordinator beside it again, if it stays silent.
+  // If the remaining attempt stays unresponsive, it needs a second coordinator again.
   const last = state.pending.get(requests.at(-1) ?? 0)
   if (last?.type === 'attempt') last.hasSecondCoordinator = false
 }
 
-/** The put is answered. Later answers of its coordinators are ignored. */
+/** Closes all attempts of a finished put, so that later responses from its coordinators are ignored. */
 function closeAttempts(state: GatewayState, { requests }: CoordinatedPut): void {
   for (const request of requests) state.pending.delete(request)
   requests.length = 0
@@ -244,10 +267,10 @@ export function putAnswered(state: GatewayState, envelope: Envelope, message: Pu
   const { put } = pending
   closeAttempts(state, put)
   if (put.attempt !== 0) state.putSeries.acknowledged(put.envelope.message.hash, put.attempt)
-  // Later puts of this gateway get greater stamps.
+  // Later puts from this gateway must get greater timestamps.
   if (put.stamp !== 0) state.lastStamp = Math.max(state.lastStamp, message.context.stamp)
   noteUnseen(state, put.envelope.message, envelope.from.node, turn)
-  // The coordinator does not count a version that the same put had stored before.
+  // The coordinator's `existed` ignores a version that this same put stored earlier.
   const existed = message.existed || put.direct?.existed === true
   const context = withAttempts(message.context, put, turn)
   const isUnchanged = existed === message.existed && context === message.context
@@ -258,14 +281,17 @@ export function putAnswered(state: GatewayState, envelope: Envelope, message: Pu
   )
 }
 
-/** The writer's next put must also replace versions of this put that other attempts make, now or later. */
+/**
+ * Extends the context so that the writer's next put also supersedes the versions that other attempts of this
+ * put have created or will create.
+ */
 function withAttempts(context: Context, { attempt: last, envelope }: CoordinatedPut, turn: Turn): Context {
   if (isFirstAttempt(last) || envelope.message.conflicts === 'last-write-wins') return context
   const own = attemptsBefore(last + 1, Math.floor(turn.wall / 1000))
   return { clock: join(context.clock, own), stamp: context.stamp }
 }
 
-/** Where the first replica was not the coordinator, it may not have the version yet. */
+/** Records that the first replica may not have the version yet, unless it was the coordinator. */
 export function noteUnseen(
   { ring, unseenWrites }: GatewayState,
   put: Put,
@@ -289,7 +315,10 @@ export function putFailed(state: GatewayState, envelope: Envelope, message: PutF
   else refuse(put, message.code, message.details, turn)
 }
 
-/** The coordinator refused without effect, for a reason of its own, or is dead: another node may accept the put. */
+/**
+ * Whether another node may accept the put, because this coordinator is dead or refused it for a local reason
+ * without writing anything.
+ */
 function concernsOneNode({ code, isUnseen }: PutFailed): boolean {
   return isUnseen || code === 'unreadable' || code === 'overloaded'
 }

@@ -32,15 +32,20 @@ import { fail, isOver, open, type RequestKind, sweepMs } from './open-requests.j
 import { readReplicas } from './read.js'
 import type { GatewayState, PendingDecision } from './state.js'
 
-/** Tries in a row. Then the next one waits for the sweep over open requests. */
+/**
+ * The number of consecutive immediate attempts. The attempt after that waits for the next sweep of pending
+ * requests.
+ */
 const triesAtOnce = 3
-/** A decider that recovers is asked again after 25 ms, and then after twice as long each time, up to this. */
+/** The maximum backoff for a recovering decider. The pause starts at 25 ms and doubles with each retry. */
 const recoveryPauseMsMax: Millis = 400
 
-/** With this many cores, a second decider runs in parallel with the first, the client and the disk's threads. */
+/**
+ * With this many cores, a second decider runs in parallel with the first, the client and the disk's threads.
+ */
 const spreadCoresMin = 4
 
-/** Begins a request, or begins it again. */
+/** Starts or restarts a request. */
 export function decide(
   state: GatewayState,
   ring: Ring,
@@ -65,7 +70,7 @@ export function decide(
   const choice = decider === undefined ? undefined : { decider, term: stampIn(word), tries }
   if (choice !== undefined && decider !== named) return ask(state, ring, envelope, choice, undefined, turn)
   if (choice !== undefined && isExact(message)) {
-    // A write of this thread that was aborted, or not awaited, may still be on its way to the decider.
+    // A write from this thread that was aborted or not awaited may still be on its way to the decider.
     const mayAnswer = message.type === 'get' && !state.exactWrites.has(hash, turn.now)
     const term = mayAnswer ? turn.deciders.settledAt(partition, word) : undefined
     const read = readMemory(message, turn)
@@ -90,8 +95,9 @@ function exactDeciders(primaries: readonly NodeId[], w: number, partition: Parti
 }
 
 /**
- * The node that the word names, as long as it is healthy: also one that is no primary any more, which then gives the word up. Otherwise
- * a healthy primary. Undefined: no primary is able to decide.
+ * Selects the decider. The node in the ownership word is kept as long as it is healthy, even if it is no
+ * longer a primary, in which case it releases the word. Otherwise a healthy primary is preferred. Returns
+ * undefined if no primary can decide.
  */
 function deciderAmong(
   known: KnownNodes,
@@ -107,8 +113,9 @@ function deciderAmong(
 }
 
 /**
- * n - w + 1 replicas include one that has the last write. For an exact bucket fewer are never enough. For others the gateway waits for
- * those that are alive, also when they are slow or silent.
+ * Returns how many replicas must respond to the read. Any n - w + 1 replicas include one that has the latest
+ * write, and an exact bucket never accepts fewer. For other buckets, the number is capped at the live
+ * primaries, including slow and unresponsive ones.
  */
 export function answersWanted(known: KnownNodes, message: Get | Put, primaries: readonly NodeId[]): number {
   const { n, w = n } = message
@@ -129,7 +136,7 @@ export function decisionAnswered(
   const { message } = envelope
   const client = envelope.from as Address<'client'>
   if (message.type === 'put') {
-    // Later puts of this gateway get greater stamps.
+    // Later puts from this gateway must get greater timestamps.
     if (message.conflicts === 'last-write-wins')
       state.lastStamp = Math.max(state.lastStamp, answer.context.stamp)
     noteUnseen(state, message, choice.decider, turn)
@@ -139,7 +146,7 @@ export function decisionAnswered(
   if (!answerGet(envelope, answer.result, choice.decider, turn)) beginAgain(state, pending, turn)
 }
 
-/** Returns false, without answering, if the encoded object is corrupt. */
+/** Responds to a get. Returns false, without responding, if the encoded object is corrupt. */
 function answerGet(
   { from, request, message }: Envelope<Get | Put>,
   encoded: Uint8Array | undefined,
@@ -165,7 +172,7 @@ export function decisionFailed(
   turn: Turn,
 ): void {
   state.pending.delete(request)
-  // The supervisor has not reported its death yet.
+  // The decider is dead, but the supervisor has not reported that yet.
   const isDead = isUnseen && code === 'unavailable'
   if (code === 'decider-changed' || isDead) return beginAgain(state, pending, turn)
   const resumesAt = turn.now + Math.min(sweepMs * 2 ** pending.choice.tries, recoveryPauseMsMax)
@@ -176,7 +183,7 @@ export function decisionFailed(
   else fail(pending, code, details, turn)
 }
 
-/** The put had no effect. */
+/** Retries a request that is known to have had no effect. */
 function beginAgain(state: GatewayState, pending: PendingDecision, turn: Turn): void {
   const tries = pending.choice.tries + 1
   if (state.ring !== undefined && tries % triesAtOnce !== 0)
@@ -184,7 +191,7 @@ function beginAgain(state: GatewayState, pending: PendingDecision, turn: Turn): 
   pause(state, pending, turn.now, turn)
 }
 
-/** The first sweep after `resumesAt` begins the request again. */
+/** Suspends the request until the first sweep after `resumesAt` restarts it. */
 function pause(state: GatewayState, pending: PendingDecision, resumesAt: Millis, turn: Turn): void {
   const { choice } = pending
   const pausing = {
@@ -203,7 +210,7 @@ export const decisionKind: RequestKind<PendingDecision> = {
       deciderLost(state, request, pending, turn)
   },
 
-  /** Ends a pause, and does not wait any longer for a decider that another has replaced. */
+  /** Resumes a paused request, or stops waiting for a decider that has been replaced. */
   due(state, request, pending, turn) {
     const { ring } = state
     const { envelope, choice, silentAt, stage, resumesAt, mayHaveEffect } = pending
@@ -218,13 +225,13 @@ export const decisionKind: RequestKind<PendingDecision> = {
     return true
   },
 
-  /** Without a decider, a put has written nothing. */
+  /** A put that no decider was asked to carry out has written nothing. */
   code: ({ envelope, mayHaveEffect }) =>
     envelope.message.type === 'put' && !mayHaveEffect ? 'decider-changed' : 'deadline',
   details: ({ choice }) => ({ coordinator: choice.decider }),
 }
 
-/** The decider has died, or is silent and decides no more. */
+/** Handles a decider that has died, or that is unresponsive and has been replaced. */
 function deciderLost(state: GatewayState, request: RequestId, pending: PendingDecision, turn: Turn): void {
   state.pending.delete(request)
   if (!pending.mayHaveEffect) beginAgain(state, pending, turn)

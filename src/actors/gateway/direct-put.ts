@@ -1,13 +1,16 @@
-// A put without a coordinator: the gateway makes the version, sends it to all n replicas at once and collects their answers.
-// Dynamo 6.4: where versions are timestamps, any node may coordinate. One hop to each replica and one back, not two and two.
+// Performs a put without a coordinator. The gateway creates the version, sends it to all n replicas at once,
+// and collects their acknowledgements. This takes one round trip instead of two, and works because any node
+// may coordinate when versions are timestamps (Dynamo 6.4).
 //
-// Only for last-write-wins values, while all primaries are healthy and the ring does not change. When replicas fail so that
-// w copies, or dw durable ones, cannot be reached, a coordinator takes the put over (coordinated-put.ts) and makes a later version, which
-// replaces this one. Otherwise the put is answered, makes no other version, and a replica that has failed gets a hint.
+// It applies only to last-write-wins values, while all primaries are healthy and no ring change is in
+// progress. If so many replicas fail that w copies, or dw durable ones, are out of reach, a coordinator takes
+// over (coordinated-put.ts) and creates a later version that supersedes this one. Otherwise the put succeeds
+// with this one version, and a hint is stored for each failed replica.
 //
-// Invariants: the stamp is greater than every stamp of this thread, and than the clock at the start of any node. A replica that holds a
-// greater stamp says so and becomes the coordinator. Since 2w > n, two write quorums overlap. So among the replicas that have answered a
-// put, one has stored each put of the key that was answered before this one began.
+// Invariants: the timestamp is greater than all of this thread's earlier timestamps, and than the clock at
+// the start of any node. A replica that holds a greater timestamp reports this and becomes the coordinator.
+// Since 2w > n, any two write quorums overlap. So every put of the key that was acknowledged before this one
+// started is stored on at least one of the replicas that acknowledge this one.
 
 import { errorTable } from '../../base/errors.js'
 import type { NodeId, RequestId } from '../../base/units.js'
@@ -48,14 +51,14 @@ function needsCoordinator(
 ): boolean {
   const { conflicts, n, w, pw } = message
   if (conflicts !== 'last-write-wins' || message.change === 'merge') return true
-  // Where two write quorums need not overlap, gateways whose clocks differ could order two puts wrongly.
+  // If two write quorums need not overlap, gateways with skewed clocks could order two puts incorrectly.
   if (2 * w <= n) return true
   if (pw > 0 || ring.change !== undefined || turn.rarely('put-coordinated') || list.length < n) return true
   for (let slot = 0; slot < n; slot++) if (!isHealthy(state, list[slot] as NodeId)) return true
   return false
 }
 
-/** Sends the put to all its replicas. False when it needs a coordinator; then nothing was done. */
+/** Sends the put to all its replicas. Returns false, having done nothing, if the put needs a coordinator. */
 export function putDirect(state: GatewayState, ring: Ring, envelope: Envelope<Put>, turn: Turn): boolean {
   const { message } = envelope
   const { key, hash, n, dw, level } = message
@@ -64,8 +67,8 @@ export function putDirect(state: GatewayState, ring: Ring, envelope: Envelope<Pu
   if (needsCoordinator(state, ring, list, message, turn)) return false
   const object = newVersion(state, message, turn)
   const { travelEnd } = turn
-  // A bit for each replica that answers only when the version is at `level`, for 'disk' fsynced: dw of them. The others answer from
-  // memory, and log it within 20 ms.
+  // A bitmask of the dw replicas that acknowledge only once the version has reached `level` (for 'disk', once
+  // it is fsynced). The others acknowledge from memory and log the version within 20 ms.
   const logWriters = level === 'memory' ? 0 : chooseLogWriters(state.logRotation, ring, list, n, dw, turn.now)
   const request = nextRequest(state)
   open(state, request, new PendingDirectPut(state, envelope, list, object, travelEnd, logWriters), turn)
@@ -79,8 +82,9 @@ export function putDirect(state: GatewayState, ring: Ring, envelope: Envelope<Pu
 }
 
 /**
- * Looks neither at what is stored (the clock of a last-write-wins version has its own event alone) nor at the value. The value's
- * checksum becomes part of the object's: a replica refuses a value that was damaged before it came here.
+ * Creates the encoded version. This needs no stored object, because the clock of a last-write-wins version
+ * contains only its own event. Nor is the value verified: its checksum becomes part of the object's checksum,
+ * so replicas refuse a value that was corrupted on its way here.
  */
 function newVersion(state: GatewayState, message: Put, turn: Turn): Uint8Array {
   const { change, checksum, conflicts, context, encoding, expires, hash, level, n, value } = message
@@ -97,7 +101,7 @@ function newVersion(state: GatewayState, message: Put, turn: Turn): Uint8Array {
   return encodeFresh(sibling, stampSeconds(state.lastStamp), hash, isDelete ? undefined : checksum)
 }
 
-/** A node has stored what it was sent: the copy of a put, a hint, or a read repair (request 0). */
+/** Handles a node's acknowledgement of a put's copy, a hint, or a read repair (request 0). */
 export function replicated(state: GatewayState, envelope: Envelope, message: Replicated, turn: Turn): void {
   const pending = state.pending.get(envelope.request)
   if (envelope.request === 0) turn.count('readRepairs')
@@ -118,7 +122,10 @@ export function replicated(state: GatewayState, envelope: Envelope, message: Rep
   settle(state, envelope.request, pending, turn)
 }
 
-/** Of two replicas that answer a delete, the one with the later version before it knows whether the key existed. The other one lags. */
+/**
+ * Records whether a deleted key existed. If two replicas disagree, the one whose previous version is later is
+ * right, and the other is stale.
+ */
 function noteFound(pending: PendingDirectPut, { existed = false, before = 0 }: Replicated): void {
   if (before < pending.before) return
   pending.existed = existed || (before === pending.before && pending.existed)
@@ -167,7 +174,7 @@ function settle(state: GatewayState, request: RequestId, pending: PendingDirectP
   if (!pending.answered) {
     const verdict = writeVerdict(tally)
     const logWriterFailed = (tally.failed & ~tally.durable & pending.logWriters) !== 0
-    // Every answer so far is a refusal. Whether the put had no effect is known after the last one.
+    // Every response so far is a refusal. Only the last response will show whether the put had no effect.
     const mayBeRefused = tally.stored === 0 && pending.unsure === 0
     if (verdict === 'lost' && mayBeRefused && !haveAllAnswered) return
     if (verdict === 'lost' || (verdict === 'waiting' && logWriterFailed))
@@ -198,8 +205,9 @@ function answer(state: GatewayState, pending: PendingDirectPut, level: Level, tu
 }
 
 /**
- * The put cannot be answered without a coordinator. Its context carries the stamp of this version, so the coordinator's version
- * is later. `coordinator`: the replica that holds a greater stamp, if one does.
+ * Hands over a put that cannot succeed without a coordinator. The put's context carries this version's
+ * timestamp, so the coordinator's version will be later. If a replica holds a greater timestamp, it is passed
+ * as `coordinator`.
  */
 function handToCoordinator(
   state: GatewayState,
@@ -213,8 +221,8 @@ function handToCoordinator(
   const { message } = envelope
   const unanswered = ((1 << tally.n) - 1) & ~tally.failed
   const context = { clock: message.context?.clock ?? [], stamp }
-  // The caller may have changed its bytes since, so the value is taken from the version. A value that never fitted its checksum
-  // goes as it came, and the coordinator refuses it.
+  // The caller may have modified its buffer by now, so take the value from the version. A value that never
+  // matched its checksum is passed on unchanged, and the coordinator refuses it.
   const isWhole = message.change === 'value' && hasValidChecksum(object, message.hash)
   const value = isWhole ? (decodeObject(object, message.hash).siblings[0] as Sibling).value : message.value
   const handed = { ...envelope, message: { ...message, coordinator, context, value } }
@@ -223,7 +231,7 @@ function handToCoordinator(
 }
 
 export const directPutKind: RequestKind<PendingDirectPut> = {
-  /** A replica that is not healthy any more, or began a new life, has failed. */
+  /** Treats a replica as failed if it has become unhealthy or has restarted. */
   nodesChanged(state, request, pending, turn) {
     const { list, tally, nodes } = pending
     for (let slot = 0; slot < tally.n; slot++) {
@@ -235,7 +243,7 @@ export const directPutKind: RequestKind<PendingDirectPut> = {
     }
   },
 
-  /** Ends also a put whose copies cannot arrive any more. */
+  /** Fails the outstanding replicas once the put's copies have expired in transit. */
   due(state, request, pending, turn) {
     if (isOver(pending, turn) || turn.now <= pending.travelEnd) return false
     for (let slot = 0; slot < pending.tally.n; slot++)
@@ -244,7 +252,7 @@ export const directPutKind: RequestKind<PendingDirectPut> = {
     return true
   },
 
-  /** A replica that is still silent may never have got the version. */
+  /** A replica that still has not responded may never have received the version. */
   expired(state, pending, turn) {
     for (let slot = 0; slot < pending.tally.n; slot++)
       if (((pending.tally.failed >>> slot) & 1) === 0) sendHint(state, pending, slot, turn)
@@ -254,9 +262,10 @@ export const directPutKind: RequestKind<PendingDirectPut> = {
   details: ({ tally }) => ({ needed: tally.w, stored: countBits(tally.stored), of: tally.n }),
 }
 
-// Hints of direct puts: once the client has its answer, every replica must get the version in the end (Dynamo
-// 4.6). For a replica that failed or stayed silent another node keeps a hint and confirms it. When no node is left to ask, a
-// replica that has the version is told to compare itself with the replica that lacks it.
+// Hints for direct puts. Once the client has its acknowledgement, every replica must eventually receive the
+// version (Dynamo 4.6). If a replica failed or did not respond, another node stores a hint for it and
+// confirms that. If no such node is left, a replica that has the version is told to sync with the one that
+// missed it.
 
 function sendHint(
   state: GatewayState,
@@ -286,7 +295,10 @@ function sendHint(
   turn.send(singleAddress('hinted-handoff', keeper), hint, request, travelEnd)
 }
 
-/** The next fallback, else another primary, preferably one that has the version. */
+/**
+ * Selects the node to store the hint: the next fallback, or else another primary, preferably one that has the
+ * version.
+ */
 function keeperFor(
   state: GatewayState,
   { list, tally }: PendingDirectPut,
@@ -306,7 +318,7 @@ function wantSync(state: GatewayState, { list, tally }: PendingDirectPut, owner:
   if (node !== undefined) turn.send(singleAddress('anti-entropy', node), { type: 'writes-missed', owner })
 }
 
-/** The node does not keep the hint: the next one is asked. */
+/** Tries the next node after one has failed to store the hint. */
 function hintFailed(state: GatewayState, request: RequestId, hint: PendingHint, turn: Turn): void {
   state.pending.delete(request)
   sendHint(state, hint.put, hint.slot, turn, [...hint.tried, hint.keeper])
@@ -318,7 +330,7 @@ export const hintKind: RequestKind<PendingHint> = {
     if (!isSame) hintFailed(state, request, hint, turn)
   },
 
-  /** The client has its answer, so its deadline does not count. */
+  /** The client already has its response, so the client's deadline does not apply. */
   due(state, request, hint, turn) {
     if (turn.now > hint.put.travelEnd) hintFailed(state, request, hint, turn)
     return true

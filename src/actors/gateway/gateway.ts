@@ -1,4 +1,5 @@
-// The actor that serves the requests of clients: a switch over its messages, the way that a put takes, and the sweep of open requests.
+// The gateway actor, which serves client requests. This file dispatches its messages, routes puts, and sweeps
+// the pending requests.
 
 import { unreachable } from '../../base/assert.js'
 import { NumberMap } from '../../base/number-map.js'
@@ -38,7 +39,10 @@ import type { GatewayState, Pending, PendingDecision } from './state.js'
 import { accountsFailed, accountsFetched, tally, tallyKind } from './tally.js'
 import { UnseenWrites } from './unseen-writes.js'
 
-/** Differs from the actor of the node's vnodes, which is the incarnation itself. */
+/**
+ * Returns the gateway's actor ID for version clocks. It must differ from the ID of the node's vnodes, which
+ * is the incarnation number itself.
+ */
 function actorOf(incarnation: Incarnation): Incarnation {
   return Math.max(1, (incarnation + 2 ** 52) % 2 ** 53)
 }
@@ -122,14 +126,18 @@ export const gatewayActor: Actor<GatewayState, GatewayMessage> = {
   },
 }
 
-/** The open request that a decider has answered; undefined for an answer to another one. */
+/**
+ * Returns the pending decider request that the envelope responds to, or undefined if it responds to another
+ * kind of request.
+ */
 function decisionOf({ pending }: GatewayState, { request }: Envelope): PendingDecision | undefined {
   const open = pending.get(request)
   return open?.type === 'decision' ? open : undefined
 }
 
-// A put takes one of three ways, Dynamo 4.5 and 6.4: a last-write-wins value goes to all replicas at once (direct-put.ts), a put that depends
-// on what is stored to the partition's decider (decided.ts), and every other put to a coordinator (coordinated-put.ts).
+// A put takes one of three routes (Dynamo 4.5 and 6.4). A last-write-wins value goes to all replicas at once
+// (direct-put.ts), a put that depends on the stored value goes to the partition's decider (decided.ts), and
+// any other put goes to a coordinator (coordinated-put.ts).
 
 function put(state: GatewayState, envelope: Envelope<Put>, turn: Turn): void {
   const { message } = envelope
@@ -138,15 +146,17 @@ function put(state: GatewayState, envelope: Envelope<Put>, turn: Turn): void {
   if (isDecided(message)) return decide(state, ring, envelope, turn)
   if (!message.returnPrevious && putDirect(state, ring, envelope, turn)) return
   if (message.returnPrevious || message.change === 'delete') {
-    // The answer says what the write has found, and the coordinator may be the one replica that missed the last write.
+    // The response reports the previous state, so read the replicas first: the coordinator may be the one
+    // replica that missed the last write.
     const primaries = preferenceList(ring, partitionOf(ring, message.hash)).slice(0, message.n)
     return readReplicas(state, ring, envelope, answersWanted(state, message, primaries), turn)
   }
   putByCoordinator(state, envelope, turn)
 }
 
-// What open requests do while no answer comes: each kind has a record for that beside its functions. A sweep sees to it that every request is
-// answered by its deadline. A request whose node has died or begun a new life goes on at once.
+// The timeout and failure handlers for each kind of pending request, which are defined next to that kind's
+// other functions. A periodic sweep ensures that every request gets a response by its deadline. A request
+// whose node has died or restarted moves on immediately.
 
 const kinds: { readonly [T in Pending['type']]: RequestKind<Extract<Pending, { type: T }>> } = {
   read: readKind,

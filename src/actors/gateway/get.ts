@@ -1,5 +1,6 @@
-// A get, Dynamo 4.5: a read of the replicas (read.ts) whose answer goes to the client. The decider answers for an exact bucket. Also what open
-// reads do while no answer comes, for gets and for puts.
+// Handles a get (Dynamo 4.5) by reading the replicas (read.ts) and returning the result to the client. For an
+// exact bucket, the get goes to the decider. This file also handles timeouts and node failures for all
+// pending reads, including those made for puts.
 
 import type { NodeId, RequestId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
@@ -26,7 +27,7 @@ export function get(state: GatewayState, envelope: Envelope<Get>, turn: Turn): v
 }
 
 export const readKind: RequestKind<PendingRead> = {
-  /** A read has no effect, so it begins again with the nodes that are alive. */
+  /** A read has no side effects, so it simply restarts with the live nodes. */
   nodesChanged(state, request, pending, turn) {
     if (!waitsForLost(state, pending)) return
     if (pending.answered) return endRead(state, request, pending, turn)
@@ -45,13 +46,13 @@ export const readKind: RequestKind<PendingRead> = {
     }
     if (!isRestDue) return false
     if (mustHearOthers(state, pending)) return readAgainIfDelivered(state, request, pending, turn)
-    // The other replicas have had their time: an answer that may lack hinted writes counts now.
+    // The other replicas have had enough time, so count the responses that may be missing hinted writes.
     pending.tally.mayLackHints = 0
     settleRead(state, request, pending, turn)
     return pending.answered
   },
 
-  /** A put that still reads the replicas has written nothing. */
+  /** A put that is still reading the replicas has written nothing. */
   code: ({ envelope }) => (envelope.message.type === 'put' ? 'expired' : 'deadline'),
   details: ({ tally: { r, complete, incomplete } }) => ({
     needed: r,
@@ -70,7 +71,9 @@ function waitsForLost(state: GatewayState, pending: PendingRead): boolean {
   return false
 }
 
-/** A primary that has answered has got its hints since: a new read need not wait. */
+/**
+ * Restarts the read if a primary has received its hints since it responded, because a new read need not wait.
+ */
 function readAgainIfDelivered(
   state: GatewayState,
   request: RequestId,

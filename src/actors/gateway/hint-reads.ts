@@ -1,6 +1,8 @@
-// Hints as a part of reads (Dynamo 4.6). Where a primary is not healthy, the gateway asks its fallbacks for their hints of the
-// key and merges them with the other answers. A hint is never a complete answer: it holds what was written while the primary
-// was away, and nothing older. When no primary answers and no fallback has a hint, it is unknown whether the key exists.
+// Includes hints in reads (Dynamo 4.6). If a primary is unhealthy, the gateway asks the fallbacks for their
+// hints of the key and merges these with the other responses.
+//
+// A hint is never a complete response, because it holds only the writes made while the primary was
+// unreachable. If no primary responds and no fallback has a hint, it is unknown whether the key exists.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { NodeId, RequestId } from '../../base/units.js'
@@ -17,12 +19,12 @@ import type { Turn } from '../actor.js'
 import { settleRead } from './read-verdict.js'
 import type { GatewayState, HintRead, PendingRead } from './state.js'
 
-/** Fallbacks that are asked for one primary, at most. */
+/** The maximum number of fallbacks queried for one primary. */
 const fallbacksMax = 8
 
 /**
- * Slots, as bits, of primaries that are back and may lack writes that other nodes still keep as hints for them. `passedOver`: nodes whose
- * hints do not matter.
+ * Returns a bitmask of the slots whose primaries are back, but may be missing writes that other nodes still
+ * store as hints. Hints on the nodes in `passedOver` are ignored.
  */
 export function slotsWithHints(
   replicas: readonly NodeId[],
@@ -37,8 +39,8 @@ export function slotsWithHints(
 }
 
 /**
- * Asks the fallbacks of one primary. All of them, because the fallback that took a write was the next healthy node then, and need
- * not be now. False when there is none.
+ * Queries the fallbacks of one primary, and returns false if there are none. All are queried, because a write
+ * went to whichever node was the next healthy one at the time.
  */
 export function readHints(
   state: GatewayState,
@@ -47,7 +49,7 @@ export function readHints(
   slot: number,
   turn: Turn,
 ): boolean {
-  // A read only begins with a ring.
+  // A read never starts without a ring.
   const ring = state.ring as Ring
   const { envelope, replicas, hintReads } = pending
   const { key, hash } = envelope.message
@@ -87,7 +89,7 @@ export function hintFetched(state: GatewayState, envelope: Envelope, message: Hi
   settleRead(state, envelope.request, pending, turn)
 }
 
-/** A failure does not say which of the node's hints it concerns: all that are open with it have failed. */
+/** Fails all pending hint reads from the node, because its error does not say which hint it concerns. */
 export function hintReadsFailed(pending: PendingRead, node: NodeId): void {
   for (const read of pending.hintReads) {
     if (read.node !== node || read.answered) continue
@@ -98,8 +100,8 @@ export function hintReadsFailed(pending: PendingRead, node: NodeId): void {
 }
 
 /**
- * Fills the slots of absent primaries whose fallbacks have all answered, each as an incomplete answer. A node fills one slot,
- * however many hints it has. Nodes with a hint come first.
+ * Counts an incomplete response for each unreachable primary whose fallbacks have all responded. A node fills
+ * only one slot, however many hints it has, and nodes with a hint are assigned first.
  */
 function countHints(pending: PendingRead): void {
   const { tally, hintReads, replicas } = pending
@@ -122,8 +124,8 @@ function countHints(pending: PendingRead): void {
     }
   }
   for (const [slot, reads] of withoutHint) {
-    // A hint that cannot be read may be the only copy of a write. A read of all replicas must fail then. A read of fewer
-    // answers with what the others have.
+    // An unreadable hint may be the only copy of a write. A read with r = n must then fail, whereas a read
+    // with a smaller r returns what the other replicas have.
     const mayMissWrite = tally.r === tally.n && reads.some(({ failed }) => failed)
     const free = mayMissWrite ? undefined : reads.find(({ node }) => !used.has(node))
     if (free === undefined) noteReadFailed(tally, slot)
