@@ -44,7 +44,7 @@ const packages = Object.keys({ ...dependencies, ...optionalDependencies, ...peer
 
 const dist = pathToFileURL(`${root}/dist/`).href
 /** Modules that stay beside the bundles in dist/: two that few programs load, and one whose errors the command line knows by class. */
-const apart = ['client/home/begin-carrier.js', 'monitor/http-server.js', 'cli/arguments.js']
+const apart = ['client/home/create-replicator.js', 'monitor/http-server.js', 'cli/arguments.js']
 const modulesApart = {
   name: 'modules-apart',
   resolveId(id, importer) {

@@ -9,7 +9,7 @@ import { singleAddress } from '../../dist/core/protocol/address.js'
 import { decodeEnvelope, encodeEnvelope } from '../../dist/core/protocol/codec.js'
 import { createRing, hashOf } from '../../dist/core/ring/ring.js'
 import { Trees } from '../../dist/runtime/commit/trees.js'
-import { Host } from '../../dist/runtime/host.js'
+import { Dispatcher } from '../../dist/runtime/dispatcher.js'
 import { createMailbox } from '../../dist/runtime/shared/mailbox.js'
 import { MailboxReader } from '../../dist/runtime/shared/mailbox-reader.js'
 import { MailboxWriter } from '../../dist/runtime/shared/mailbox-writer.js'
@@ -137,7 +137,7 @@ function makeHost(thread, serving, post, outside) {
     serving: isNode ? new ServingEntries(serving, thread, 1) : undefined,
     storage: isNode ? makeStorage() : undefined,
   }
-  return new Host(ports, { supervisor: !isNode })
+  return new Dispatcher(ports, { supervisor: !isNode })
 }
 
 function makeStorage() {

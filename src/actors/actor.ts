@@ -15,7 +15,7 @@ import type { NodeView } from '../core/protocol/nodes.js'
 import type { ListedForm, ReplicaSum } from '../core/protocol/pages.js'
 import type { Level } from '../core/protocol/write.js'
 import type { Located } from '../core/versions/encoded-object.js'
-import type { Stamp, StoredObject } from '../core/versions/object.js'
+import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import type { Deciders } from './deciders.js'
 
 export interface Actor<State, M extends Message> {
@@ -164,7 +164,7 @@ export interface Turn {
    * Whether a dead object with this latest timestamp may not have reached its bucket's home yet. Such an
    * object must not be purged, or other hosts would resurrect the old value.
    */
-  isKept(key: Key, stamp: Stamp): boolean
+  isKept(key: Key, stamp: Timestamp): boolean
   /** Schedules earlier writes to be made durable. Used when the node receives a copy that it already has. */
   persist(level: Level): void
   /** Records that this node has lost writes. The mark survives restarts until the node has caught up. */
@@ -245,7 +245,7 @@ export interface Turn {
    */
   readonly bornInChange: number
   /** Earlier incarnations may have issued timestamps up to this value, so new timestamps must be greater. */
-  readonly stampFloor: Stamp
+  readonly stampFloor: Timestamp
   /**
    * Set if this incarnation started without some writes that the node had acknowledged. Its vnodes must then
    * catch up.
@@ -255,7 +255,7 @@ export interface Turn {
 
 export interface CatchUp {
   /** Only writes with this timestamp or a later one may be missing. With 0, any write may be missing. */
-  readonly since: Stamp
+  readonly since: Timestamp
   /** The largest n of any bucket. Nodes beyond this position in a preference list are not replicas. */
   readonly copies: number
 }
@@ -264,7 +264,7 @@ export interface CatchUp {
  * The value of `since` for a node that has lost a single copy. No write has this timestamp. It marks the node
  * as incomplete, but the node need not fetch everything, because a comparison of replicas will find the copy.
  */
-export const lostCopy: Stamp = 1
+export const lostCopy: Timestamp = 1
 
 /** The leaves of a partition's hash tree, computed from a listing. */
 export interface LeafSums {
@@ -334,7 +334,7 @@ export interface RowsWanted {
   /**
    * Read only objects that have a version with this timestamp or a later one. With 0, all objects are read.
    */
-  readonly since: Stamp
+  readonly since: Timestamp
   /**
    * How urgently the page is needed.
    * - `client`: a client is waiting. The page is read immediately, and unflushed hints are flushed for it.

@@ -7,7 +7,7 @@
 // twice, so a node that finds the word as it left it has been the only decider since.
 
 import type { Millis, NodeId, Partition } from '../base/units.js'
-import type { Stamp } from '../core/versions/object.js'
+import type { Timestamp } from '../core/versions/object.js'
 
 /**
  * The ownership word, `timestamp * 128 + node`, with 53 and 7 bits for the two parts. Node 0 means that there
@@ -24,8 +24,8 @@ export const noneYet: NodeId = 127
 /** A term in which every exact write so far is durable on w primaries, or was replaced by one that is. */
 export interface SettledTerm {
   /** The timestamps of the term's versions lie in this range. */
-  readonly since: Stamp
-  readonly until: Stamp
+  readonly since: Timestamp
+  readonly until: Timestamp
   /** Until this time, copies from earlier terms may still be in flight. */
   readonly strayUntil: Millis
 }
@@ -38,7 +38,7 @@ export interface Deciders {
    */
   replace(partition: Partition, seen: DeciderWord, next: DeciderWord): boolean
   /** Publishes the start of a term. The values only grow, so a former decider cannot lower them. */
-  publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void
+  publishTerm(partition: Partition, since: Timestamp, strayUntil: Millis): void
   /** Publishes that the term is settled for as long as the partition has this word. */
   publishSettled(partition: Partition, word: DeciderWord): void
   /** Returns the term if it was published as settled at this word. */
@@ -48,7 +48,7 @@ export interface Deciders {
 const nodeBits = 7n
 const nodeMask = (1n << nodeBits) - 1n
 
-export function deciderWord(stamp: Stamp, node: NodeId): DeciderWord {
+export function deciderWord(stamp: Timestamp, node: NodeId): DeciderWord {
   return (BigInt(stamp) << nodeBits) | BigInt(node)
 }
 
@@ -56,7 +56,7 @@ export function nodeIn(word: DeciderWord): NodeId {
   return Number(word & nodeMask)
 }
 
-export function stampIn(word: DeciderWord): Stamp {
+export function stampIn(word: DeciderWord): Timestamp {
   return Number(word >> nodeBits)
 }
 

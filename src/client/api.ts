@@ -2,7 +2,7 @@
 
 import type { Millis } from '../base/units.js'
 import type { Conflicts } from '../core/versions/object.js'
-import type { HomeSettings } from '../replication/carrier.js'
+import type { HomeSettings } from '../replication/replicator.js'
 import type { Messaging, Watchable } from './api-events.js'
 import type {
   IndexesOf,
@@ -371,9 +371,9 @@ export interface ClusterHandle {
  * A cluster that another thread or process has opened. `close` detaches this thread, and leaves it open.
  * Only the owning thread can change the membership or inject faults.
  */
-export type AttachedCluster = Omit<Cluster, OpenersOnly>
+export type AttachedCluster = Omit<Cluster, OwningThreadOnly>
 
-type OpenersOnly = 'admin' | 'faults' | 'handle'
+type OwningThreadOnly = 'admin' | 'faults' | 'handle'
 
 /**
  * What `Cluster.attach` and `Cluster.open({ shared: true })` return. It can be passed wherever a `Cluster` is

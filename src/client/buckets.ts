@@ -10,7 +10,7 @@ import { cacheBucketPrefix, generationMax } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { CopiesChanged } from '../core/protocol/raise-copies.js'
 import type { Conflicts } from '../core/versions/object.js'
-import { type DataDirectory, damagedFile, bucketsFile as file } from '../storage/data-directory.js'
+import { corruptFile, type DataDirectory, bucketsFile as file } from '../storage/data-directory.js'
 import type { BucketProperties } from './api.js'
 import { BucketGenerations } from './bucket-generations.js'
 import { checkMemories, nodeLimits } from './bucket-memory.js'
@@ -200,7 +200,7 @@ export class Buckets {
         this.apply(name, checkBucketOptions({ ...this.given.get(name), indexes }))
       }
     } catch (error) {
-      throw damagedFile(directory.path, indexesFile, '', error)
+      throw corruptFile(directory.path, indexesFile, '', error)
     }
   }
 
@@ -377,7 +377,7 @@ function readBuckets(directory: DataDirectory): Readonly<Record<string, StoredBu
 }
 
 function damaged(directory: DataDirectory, how: string, cause?: unknown): RingspunError {
-  return damagedFile(directory.path, file, how, cause)
+  return corruptFile(directory.path, file, how, cause)
 }
 
 /** A bucket without a home has no such property, so that earlier versions can read the file. `before`: it has one that it loses. */

@@ -12,9 +12,9 @@ import type { Envelope } from '../core/protocol/envelope.js'
 import type { NodesChanged, RingChanged } from '../core/protocol/nodes.js'
 import { travelMsOf } from '../core/protocol/reap.js'
 import { hashOf, packAndHash, type Ring } from '../core/ring/ring.js'
-import type { Stamp } from '../core/versions/object.js'
-import { Host } from '../runtime/host.js'
-import type { HostPorts, Life } from '../runtime/ports.js'
+import type { Timestamp } from '../core/versions/object.js'
+import { Dispatcher } from '../runtime/dispatcher.js'
+import type { DispatcherPorts, Life } from '../runtime/ports.js'
 import type { ClientRelay } from '../runtime/relay/client-relay.js'
 import { DeciderTable } from '../runtime/shared/decider-table.js'
 import { Decisions, withDecisions } from '../runtime/shared/decisions.js'
@@ -61,7 +61,7 @@ interface ClientThreadOptions {
   readonly outside?: (envelope: Envelope) => void
   /** Sees every request before it is sent. If it returns true, it has taken the request over. */
   readonly intercept?: (envelope: Envelope) => boolean
-  readonly more?: Partial<HostPorts>
+  readonly more?: Partial<DispatcherPorts>
   /** Of the opener's thread, which watches the nodes by it. */
   readonly pulse?: Pulse
   /** In a process without the cluster's memory. `shared` is its copy, and `routing` is 'server'. */
@@ -69,7 +69,7 @@ interface ClientThreadOptions {
 }
 
 export class ClientThread {
-  readonly host: Host
+  readonly dispatcher: Dispatcher
   readonly transport: Transport
   readonly core: ClusterCore
   readonly status: StatusTable
@@ -100,7 +100,7 @@ export class ClientThread {
       rOf: (bucket) => options.propertiesOf(bucket).r,
       aliveNodes: () => this.status.runningNodes().map(({ node }) => node),
     })
-    this.host = new Host(this.ports(requests), { supervisor: options.isSupervisor })
+    this.dispatcher = new Dispatcher(this.ports(requests), { supervisor: options.isSupervisor })
     const reads = settings.routing === 'client' ? this.sharedReads() : undefined
     const pace = new Pace()
     const caches = new CacheTables(shared, this.status, thread, generation, relay)
@@ -128,7 +128,7 @@ export class ClientThread {
       propertiesOf: options.propertiesOf,
       memoryOf: (bucket) =>
         relay === undefined
-          ? memoryUse(shared.memories, (this.host.gateway.ring ?? ring).nodes, bucket)
+          ? memoryUse(shared.memories, (this.dispatcher.gateway.ring ?? ring).nodes, bucket)
           : relay.memoryOf(bucket),
       areRequestsLate: () => this.status.greatest('lateUntil') > now(),
       beginGeneration: options.beginGeneration,
@@ -139,7 +139,7 @@ export class ClientThread {
       settings.log('error', withDecisions(text, this.decisions))
       requests.close()
     }
-    this.loop = new Loop(shared, thread, this.host, this.transport, failed, options.pulse)
+    this.loop = new Loop(shared, thread, this.dispatcher, this.transport, failed, options.pulse)
     if (relay !== undefined) {
       relay.arrived = () => this.loop.wake()
       relay.joined = (wire) => this.transport.connect(wire)
@@ -155,16 +155,16 @@ export class ClientThread {
         if (intercept?.(envelope) !== true) this.deliver(envelope)
       },
       gateway: () => this.gateway(),
-      ended: (gateway, isInTime) => this.gateways.ended(this.host.gateway, gateway, isInTime, now()),
+      ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
     })
   }
 
   private observed(): ClusterCore['observed'] {
     const { record } = new Recorder(this.transport, this.options.thread)
-    return { record, decisions: this.decisions, gateway: () => this.host.gateway }
+    return { record, decisions: this.decisions, gateway: () => this.dispatcher.gateway }
   }
 
-  private ports(requests: Requests): HostPorts {
+  private ports(requests: Requests): DispatcherPorts {
     const { shared, thread, settings, outside, more } = this.options
     return {
       thread,
@@ -203,7 +203,7 @@ export class ClientThread {
   private sharedReads(): SharedReads {
     const { shared, thread } = this.options
     const links = new Links(shared.links)
-    return new SharedReads(this.host.gateway, {
+    return new SharedReads(this.dispatcher.gateway, {
       serving: new ServingTable(shared.serving, shared.partitions),
       status: this.status,
       memoryOf: (node) => shared.memories[node],
@@ -221,15 +221,15 @@ export class ClientThread {
 
   /** Hands an envelope to an actor of this thread. */
   receive(envelope: Envelope): void {
-    this.host.receive(envelope)
+    this.dispatcher.receive(envelope)
     this.loop.wake()
   }
 
   /** Sends an envelope to an actor of this thread or of a node. */
   deliver(envelope: Envelope): void {
     this.transport.endRest()
-    if (envelope.to.node === this.options.thread) this.host.receive(envelope)
-    else this.host.send(envelope)
+    if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
+    else this.dispatcher.send(envelope)
     this.loop.wakeNow()
   }
 
@@ -238,7 +238,7 @@ export class ClientThread {
     const { settings, thread } = this.options
     if (settings.routing === 'client') return thread
     const isAlive = (node: NodeId) => this.status.isAlive(node, this.status.generation(node))
-    return this.gateways.next(this.host.gateway, now(), isAlive) ?? thread
+    return this.gateways.next(this.dispatcher.gateway, now(), isAlive) ?? thread
   }
 
   /** Refuses new requests and waits up to `msMax` for those that are open. */
@@ -286,7 +286,7 @@ class ClientLife implements Life {
   }
 
   /** No earlier life of any node has used a later stamp. */
-  get stampFloor(): Stamp {
+  get stampFloor(): Timestamp {
     return this.status.greatest('stampFloor')
   }
 }

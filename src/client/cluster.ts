@@ -14,7 +14,7 @@ import type { ClaimantMessage, Envelope, SupervisorMessage } from '../core/proto
 import { travelMsOf } from '../core/protocol/reap.js'
 import type { Ring } from '../core/ring/ring.js'
 import { type BucketMode, latestModes } from '../runtime/background/bucket-modes.js'
-import type { Host } from '../runtime/host.js'
+import type { Dispatcher } from '../runtime/dispatcher.js'
 import { Generations } from '../runtime/shared/generations.js'
 import { ServingTable } from '../runtime/shared/serving-table.js'
 import { now, setImmediate, setTimeout } from '../runtime/threads/clock.js'
@@ -126,8 +126,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       buckets: this.buckets_,
       core: this.core,
       admin: () => this.admin,
-      ring: () => this.host.gateway.ring ?? this.ring,
-      view: () => this.host.view,
+      ring: () => this.dispatcher.gateway.ring ?? this.ring,
+      view: () => this.dispatcher.view,
     })
     this.buckets_.generations.confirm = () => this.attached.confirm()
     home?.serve(this, (news) => this.attached.tellHome(news))
@@ -142,7 +142,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.buckets_.modeChanged = (name, from, to) => {
       settings.log('warn', `bucket ${name} changes its conflicts from '${from}' to '${to}'; its values stay`)
     }
-    const transfers = () => this.host.transfers
+    const transfers = () => this.dispatcher.transfers
     this.admin = new LocalAdmin(this.machine, this, this.membership, copiesMax, transfers)
   }
 
@@ -180,8 +180,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.hasTypes = true
   }
 
-  get host(): Host {
-    return this.client.host
+  get dispatcher(): Dispatcher {
+    return this.client.dispatcher
   }
 
   private makeMachine(shared: SharedState, messageBytesMax: number, experiment?: Experiment): Machine {
@@ -337,7 +337,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       // The nodes need the processors.
       while (!this.allThreadsKnowAllNodes()) await new Promise((resolve) => setTimeout(resolve, 1))
       if (this.buckets_.needsModes) this.keepModes()
-      for (const repair of this.directory?.mend() ?? []) this.settings.log('warn', repair)
+      for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
       await this.home?.start(travelMsOf(this.settings.reapAfterMs))
     } catch (error) {
       await this.abandon()
@@ -353,7 +353,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   /** Until every thread knows that all nodes are up, requests could be refused without need. */
   private allThreadsKnowAllNodes(): boolean {
-    const { view } = this.host
+    const { view } = this.dispatcher
     const { nodes } = this.ring
     const up = view?.nodes.filter(({ state }) => state === 'up' || state === 'slow' || state === 'full') ?? []
     if (view === undefined || up.length < nodes.length) return false

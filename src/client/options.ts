@@ -222,7 +222,7 @@ export interface ClusterSettings {
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
   readonly routing: 'client' | 'server'
-  /** `module`: has the settings of the home (replication/carrier.ts), if they were not given themselves. Undefined: there is no home. */
+  /** `module`: has the settings of the home (replication/replicator.ts), if they were not given themselves. Undefined: there is no home. */
   readonly home: { readonly module: string | undefined } | undefined
   readonly log: NonNullable<ClusterOptions['log']>
   readonly defaults: BucketProperties

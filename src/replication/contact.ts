@@ -20,7 +20,7 @@ import type { HomeNews, Revision } from './home.js'
 import { type Beat, parseBeat } from './hosts.js'
 import { joinAgain, type Met, meet, openWatch } from './meeting.js'
 import { answered, answerMsMax, backOff } from './owed-keys.js'
-import type { CarrierParts } from './parts.js'
+import type { ReplicatorParts } from './parts.js'
 import type { Progress } from './progress.js'
 import { Comparing, type Walks } from './walks.js'
 
@@ -52,7 +52,7 @@ const joinedLookMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
 const notJoined = new Error('the handshake with the home has not completed yet')
 
-export interface ContactParts extends CarrierParts {
+export interface ContactParts extends ReplicatorParts {
   readonly exchange: Exchange
   readonly sending: Sending
   readonly walks: Walks

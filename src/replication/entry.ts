@@ -11,7 +11,7 @@ import { Malformed, onlyMalformed, Reader, Writer } from '../base/bytes.js'
 import { crc32 } from '../base/crc.js'
 import type { Millis } from '../base/units.js'
 import { withPlace } from '../core/versions/mode.js'
-import type { Sibling, Stamp, StoredObject } from '../core/versions/object.js'
+import type { Sibling, StoredObject, Timestamp } from '../core/versions/object.js'
 import { decodeObject, encodeObject } from '../core/versions/object-codec.js'
 import type { HomedKey, HomeKey, Revision } from './home.js'
 
@@ -74,7 +74,7 @@ function versionOf({ dot, stamp, expires, deleted, value }: Sibling): string {
   return `${dot.actor}.${dot.counter}.${stamp}.${expires}.${deleted ? 'd' : crc32(value)}`
 }
 
-export function leastStamp({ siblings }: StoredObject): Stamp {
+export function leastStamp({ siblings }: StoredObject): Timestamp {
   return siblings.reduce((least, { stamp }) => Math.min(least, stamp), Number.POSITIVE_INFINITY)
 }
 

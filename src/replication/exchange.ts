@@ -6,14 +6,14 @@
 
 import type { Millis } from '../base/units.js'
 import { conflictsOf } from '../core/versions/mode.js'
-import type { Stamp, StoredObject } from '../core/versions/object.js'
+import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import { covers } from '../core/versions/vector.js'
 import { encodeEntry, homeKeyOf, type KeyedObject, leastStamp, readEntry, versionsOf } from './entry.js'
 import { deathOf } from './forgetting.js'
 import type { Home, HomedKey, HomeEntry, HomeKey, Revision } from './home.js'
 import type { KnownEntry } from './known-entries.js'
-import { answered, answerMsMax, backOff, type CarrierClock, type Debt } from './owed-keys.js'
-import type { CarrierParts } from './parts.js'
+import { answered, answerMsMax, backOff, type Debt, type ReplicatorClock } from './owed-keys.js'
+import type { ReplicatorParts } from './parts.js'
 import { type Pacing, withoutForgotten } from './walks.js'
 
 /**
@@ -40,11 +40,11 @@ const othersFirstRandomMs: Millis = 80
 
 export class Exchange {
   /** Set while this host is resynchronizing after a long absence (walks.ts). */
-  renewSince: Stamp | undefined
+  renewSince: Timestamp | undefined
   readonly ownPuts: OwnPuts
-  private readonly parts: CarrierParts
+  private readonly parts: ReplicatorParts
 
-  constructor(parts: CarrierParts) {
+  constructor(parts: ReplicatorParts) {
     this.parts = parts
     this.ownPuts = new OwnPuts(parts.home, parts.clock)
   }
@@ -82,7 +82,7 @@ export class Exchange {
    * have been rolled back. Returns the lowest timestamp that the home may be missing, or Infinity if it has
    * everything.
    */
-  private async ask(key: HomedKey): Promise<Stamp> {
+  private async ask(key: HomedKey): Promise<Timestamp> {
     const { home, clock, known } = this.parts
     const name = homeKeyOf(key)
     const entry = await answered(clock, 'a get', () => home.get(name))
@@ -151,7 +151,7 @@ export class Exchange {
   }
 
   /** Drops the old versions of a key that the home does not have, during a resynchronization. */
-  async drop(key: HomedKey, since: Stamp): Promise<void> {
+  async drop(key: HomedKey, since: Timestamp): Promise<void> {
     const { local, nextDot } = this.parts
     const held = await local.read(key)
     const rest = held && withoutForgotten(held, undefined, since, nextDot)
@@ -192,7 +192,7 @@ const pauseMsMax: Millis = 10_000
 /** When to retry an oversized object. A write may shrink it, and makes it due immediately. */
 const tooLargeMs: Millis = 60_000
 
-interface SendingParts extends CarrierParts {
+interface SendingParts extends ReplicatorParts {
   readonly exchange: Exchange
   readonly pacing: Pacing
 }
@@ -358,12 +358,12 @@ export class OwnPuts {
   /** The total size of the puts that are awaiting a response. */
   bytesUnderWay = 0
   private readonly home: Pick<Home, 'put'>
-  private readonly clock: CarrierClock
+  private readonly clock: ReplicatorClock
   /** The remembered puts, oldest first. */
   private readonly sent = new Map<HomeKey, Sent>()
   private isLooking = false
 
-  constructor(home: Pick<Home, 'put'>, clock: CarrierClock) {
+  constructor(home: Pick<Home, 'put'>, clock: ReplicatorClock) {
     this.home = home
     this.clock = clock
   }

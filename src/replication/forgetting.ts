@@ -7,10 +7,10 @@
 
 import type { Millis } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
-import { stampMillis } from '../core/versions/stamp.js'
+import { timestampMillis } from '../core/versions/timestamp.js'
 import type { HomeKey, Revision } from './home.js'
 import { answered } from './owed-keys.js'
-import type { CarrierParts } from './parts.js'
+import type { ReplicatorParts } from './parts.js'
 
 const entriesMax = 131_072
 /** Each second, this many entries are checked, plus one percent of all dead entries. */
@@ -28,12 +28,12 @@ interface Dead {
 export class Forgetting {
   /** True if there are more dead entries than this host can track. */
   isOverfull = false
-  private readonly parts: CarrierParts
+  private readonly parts: ReplicatorParts
   private readonly dead = new Map<HomeKey, Dead>()
   private rest: ReturnType<Map<HomeKey, Dead>['entries']> | undefined
   private underWay = 0
 
-  constructor(parts: CarrierParts) {
+  constructor(parts: ReplicatorParts) {
     this.parts = parts
   }
 
@@ -101,7 +101,7 @@ export function deathOf({ siblings }: StoredObject): Millis {
   let last = 0
   for (const { deleted, stamp, expires } of siblings) {
     if (!deleted && expires === 0) return Number.POSITIVE_INFINITY
-    last = Math.max(last, deleted ? stampMillis(stamp) : expires)
+    last = Math.max(last, deleted ? timestampMillis(stamp) : expires)
   }
   return last
 }

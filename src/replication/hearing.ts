@@ -11,7 +11,7 @@ import type { Exchange } from './exchange.js'
 import { deathOf, type Forgetting } from './forgetting.js'
 import { type HomedKey, type HomeEntry, type HomeKey, neverMerged, type Revision } from './home.js'
 import { backOff } from './owed-keys.js'
-import type { CarrierParts } from './parts.js'
+import type { ReplicatorParts } from './parts.js'
 import type { Comparing } from './walks.js'
 
 const mergingMax = 256
@@ -19,7 +19,7 @@ const mergingBytesMax = 4_194_304
 const pauseMsMin = 50
 const pauseMsMax = 5_000
 
-interface HearingParts extends CarrierParts {
+interface HearingParts extends ReplicatorParts {
   readonly exchange: Exchange
   readonly forgetting: Forgetting
 }

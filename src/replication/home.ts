@@ -7,7 +7,7 @@
 
 import type { ErrorCode } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { Stamp, StoredObject } from '../core/versions/object.js'
+import type { StoredObject, Timestamp } from '../core/versions/object.js'
 
 /** Identifies a key in the home: 22 of the characters A-Z a-z 0-9 _ - (entry.ts). */
 export type HomeKey = string
@@ -114,7 +114,7 @@ export interface LocalCopies {
    * may go unreported until it resolves.
    */
   follow(
-    wrote: (key: HomedKey, stamp: Stamp) => void,
+    wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
   ): { close(): void }
 
@@ -134,7 +134,7 @@ export interface LocalCopies {
    * Yields, at least once each, the keys in buckets with a home that have a version or tombstone with a
    * timestamp of `since` or later. Throws if some of them stay unreadable for a minute.
    */
-  walk(since: Stamp): AsyncIterable<HomedKey>
+  walk(since: Timestamp): AsyncIterable<HomedKey>
 
   /** True while this host's requests are waiting for their nodes. The replicator then gives them priority. */
   areRequestsLate(): boolean
@@ -142,5 +142,5 @@ export interface LocalCopies {
   /**
    * Retains the tombstones and expired values in buckets with a home that have this timestamp or a later one.
    */
-  keepFrom(stamp: Stamp): void
+  keepFrom(stamp: Timestamp): void
 }

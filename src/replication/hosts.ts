@@ -5,8 +5,8 @@
 // never exceeds what it has actually received.
 
 import type { Millis } from '../base/units.js'
-import type { Stamp } from '../core/versions/object.js'
-import { clockStamp } from '../core/versions/stamp.js'
+import type { Timestamp } from '../core/versions/object.js'
+import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { HomeKey, Revision } from './home.js'
 
 /** The content of a heartbeat. */
@@ -21,7 +21,7 @@ export interface Beat {
   /**
    * When the heartbeat was sent, the home had every version of this host with an earlier timestamp than this.
    */
-  readonly through: Stamp
+  readonly through: Timestamp
   /**
    * True if the home had lost the last heartbeat that this host knew, which means that it was rolled back.
    */
@@ -117,7 +117,7 @@ export class Hosts {
 /** From `at` until the next proof, the home had at least every version with a timestamp before `through`. */
 export interface Proof {
   readonly at: Millis
-  readonly through: Stamp
+  readonly through: Timestamp
 }
 
 /** The number of proofs per `forgetAfterMs`. Heartbeats in between update the last proof. */
@@ -135,7 +135,7 @@ export class Proofs {
   }
 
   /** Records that at time `at`, the home has every version with a timestamp before `through`. */
-  add(at: Millis, through: Stamp): void {
+  add(at: Millis, through: Timestamp): void {
     const { forgetAfterMs } = this
     this.toldAt = at
     // If a clock has moved backwards, proofs that now lie in the future count from the present.
@@ -148,8 +148,8 @@ export class Proofs {
   }
 
   /** Tombstones with this timestamp or a later one must be kept. */
-  get keepFrom(): Stamp {
-    const stamp = clockStamp(Math.max(0, Math.floor(this.toldAt - this.forgetAfterMs)))
+  get keepFrom(): Timestamp {
+    const stamp = clockTimestamp(Math.max(0, Math.floor(this.toldAt - this.forgetAfterMs)))
     return Math.min(stamp, ...this.list.map(({ through }) => through))
   }
 }

@@ -9,8 +9,8 @@ import { isErrorCode, RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Home, HomeNews, HomeWatch, LocalCopies, Revision } from './home.js'
 import { parseBeat } from './hosts.js'
-import { answered, backOff, type CarrierClock } from './owed-keys.js'
-import type { CarrierParts } from './parts.js'
+import { answered, backOff, type ReplicatorClock } from './owed-keys.js'
+import type { ReplicatorParts } from './parts.js'
 import type { Progress } from './progress.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
 
@@ -33,7 +33,7 @@ export interface Met {
 
 /** Performs the handshake. `text` builds the content of each heartbeat. */
 export async function meet(
-  parts: CarrierParts & { readonly progress: Progress },
+  parts: ReplicatorParts & { readonly progress: Progress },
   text: (isAfterLoss: boolean) => string,
 ): Promise<Met> {
   const { home, clock, host } = parts
@@ -69,7 +69,7 @@ export async function meet(
 }
 
 /** Returns this host's first heartbeat in the home after the given revision. */
-async function nextBeat(parts: CarrierParts, after: Revision): Promise<BeatNews | undefined> {
+async function nextBeat(parts: ReplicatorParts, after: Revision): Promise<BeatNews | undefined> {
   const { home, clock, host } = parts
   let heardAt = clock.now()
   let found: BeatNews | undefined
@@ -102,7 +102,7 @@ async function nextBeat(parts: CarrierParts, after: Revision): Promise<BeatNews 
 /** Opens a watch with a timeout. A watch that opens after the timeout is closed, and delivers nothing. */
 export async function openWatch(
   home: Home,
-  clock: CarrierClock,
+  clock: ReplicatorClock,
   after: Revision,
   tell: (news: HomeNews) => void | Promise<void>,
   interrupted: () => void = () => {},
@@ -153,7 +153,7 @@ const joinMsMax: Millis = 10_000
 const patienceMs: Millis = 3_000
 
 async function identityOf(
-  { home, clock }: CarrierParts,
+  { home, clock }: ReplicatorParts,
   proposed: Identity,
   ms: Millis,
   patience: Millis = 0,
@@ -173,7 +173,7 @@ function refusedByHome(error: unknown): never {
 }
 
 /** Throws `home-mismatch` if the home does not have this identity. */
-export async function joinAgain(parts: CarrierParts, { set, secret }: Identity): Promise<void> {
+export async function joinAgain(parts: ReplicatorParts, { set, secret }: Identity): Promise<void> {
   const found = await identityOf(parts, { set, secret }, joinMsMax)
   if (found.set !== set) throw mismatch('the data directory belongs to another home')
 }
@@ -188,7 +188,7 @@ interface Joined {
  * Joins the home at startup. Throws `home-mismatch` or `home-invalid`, or `unavailable` if the home is
  * required but does not respond.
  */
-export async function joinFirst(parts: CarrierParts, known: Identity | undefined): Promise<Joined> {
+export async function joinFirst(parts: ReplicatorParts, known: Identity | undefined): Promise<Joined> {
   if (known === undefined) return { identity: await meetFirst(parts), hasAnswered: true }
   let found: Identity
   try {
@@ -203,7 +203,7 @@ export async function joinFirst(parts: CarrierParts, known: Identity | undefined
   throw mismatch('the data directory belongs to another home')
 }
 
-async function meetFirst(parts: CarrierParts): Promise<Identity> {
+async function meetFirst(parts: ReplicatorParts): Promise<Identity> {
   const { clock, random, pauses, local, home, join } = parts
   const proposed = newIdentity(random)
   const until = clock.now() + firstMsMax
@@ -236,7 +236,7 @@ async function hasKeys(local: LocalCopies): Promise<boolean> {
  * Whether the home has any entries. This needs a timeout, because the watch on an empty home may deliver
  * nothing at all.
  */
-async function hasEntries(home: Home, clock: CarrierClock): Promise<boolean> {
+async function hasEntries(home: Home, clock: ReplicatorClock): Promise<boolean> {
   let end = (_: boolean) => {}
   const found = new Promise<boolean>((resolve) => {
     end = resolve

@@ -6,7 +6,7 @@
 
 import { Heap } from '../base/heap.js'
 import type { Millis } from '../base/units.js'
-import type { Stamp } from '../core/versions/object.js'
+import type { Timestamp } from '../core/versions/object.js'
 import type { HomedKey } from './home.js'
 
 /** Beyond this many keys, only the timestamp is recorded, and a walk finds the keys later (walks.ts). */
@@ -21,7 +21,7 @@ interface Waiter {
 
 interface Owing {
   /** The lowest timestamp that the home may be missing. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   readonly due: Millis
   /** True if the home probably has an entry that this host does not know. */
   readonly mustAsk?: boolean
@@ -31,7 +31,7 @@ interface Owing {
 
 interface Group {
   keys: number
-  stamp: Stamp
+  stamp: Timestamp
 }
 
 /** The writes to a key that have been pending since one point in time. */
@@ -65,13 +65,13 @@ export class OwedKeys {
   private readonly line = new Heap<Place>((a, b) => a.due < b.due || (a.due === b.due && a.number < b.number))
   private lastNumber = 0
   private readonly whenOwed: () => void
-  private readonly whenFull: (stamp: Stamp) => void
+  private readonly whenFull: (stamp: Timestamp) => void
 
   /**
    * `whenFull` is called when there is no room for another key. The home may be missing that key's versions
    * from the given timestamp on.
    */
-  constructor(whenOwed: () => void, whenFull: (stamp: Stamp) => void) {
+  constructor(whenOwed: () => void, whenFull: (stamp: Timestamp) => void) {
     this.whenOwed = whenOwed
     this.whenFull = whenFull
   }
@@ -87,7 +87,7 @@ export class OwedKeys {
   }
 
   /** A lower bound on the timestamps of all pending versions, or Infinity if nothing is pending. */
-  get leastStamp(): Stamp {
+  get leastStamp(): Timestamp {
     let least = Number.POSITIVE_INFINITY
     for (const { stamp } of this.groups.values()) least = Math.min(least, stamp)
     return least
@@ -131,7 +131,7 @@ export class OwedKeys {
     this.whenOwed()
   }
 
-  private join(mark: Mark, stamp: Stamp): void {
+  private join(mark: Mark, stamp: Timestamp): void {
     const group = this.groups.get(groupOf(mark))
     if (group === undefined) {
       this.groups.set(groupOf(mark), { keys: 1, stamp })
@@ -142,7 +142,7 @@ export class OwedKeys {
   }
 
   /** Removes the mark from its group. Returns the lowest timestamp that the mark may represent. */
-  private leave(mark: Mark): Stamp {
+  private leave(mark: Mark): Timestamp {
     const group = this.groups.get(groupOf(mark)) as Group
     if (--group.keys === 0) this.groups.delete(groupOf(mark))
     return group.stamp
@@ -221,7 +221,7 @@ function groupOf({ since }: Mark): number {
 
 // The replicator's clock, timeouts and backoff.
 
-export interface CarrierClock {
+export interface ReplicatorClock {
   /** The monotonic clock. */
   now(): Millis
   /** The wall clock, which can jump by any amount in either direction. */
@@ -243,7 +243,7 @@ export const answerMsMax: Millis = 5_000
 
 /** Rejects if the call does not complete in time. A late response is ignored. */
 export function answered<T>(
-  clock: CarrierClock,
+  clock: ReplicatorClock,
   what: string,
   call: () => Promise<T>,
   ms: Millis = answerMsMax,
@@ -268,10 +268,10 @@ export function answered<T>(
 /** Sleeps that all end immediately when the replicator is closed. */
 export class Pauses {
   isOver = false
-  private readonly clock: CarrierClock
+  private readonly clock: ReplicatorClock
   private readonly open = new Set<() => void>()
 
-  constructor(clock: CarrierClock) {
+  constructor(clock: ReplicatorClock) {
     this.clock = clock
   }
 

@@ -16,10 +16,10 @@ import type { Dot } from '../core/versions/object.js'
 import type { Home, LocalCopies } from './home.js'
 import type { Hosts } from './hosts.js'
 import type { KnownEntries } from './known-entries.js'
-import type { CarrierClock, OwedKeys, Pauses } from './owed-keys.js'
+import type { OwedKeys, Pauses, ReplicatorClock } from './owed-keys.js'
 import type { HostRecord } from './record.js'
 
-export interface CarrierOptions {
+export interface ReplicatorOptions {
   readonly home: Home
   readonly local: LocalCopies
   /** The name of this host: 1 to 32 characters of A-Z a-z 0-9 _ -. */
@@ -33,7 +33,7 @@ export interface CarrierOptions {
    * except for rare events.
    */
   readonly keep: (record: HostRecord) => void | Promise<void>
-  readonly clock: CarrierClock
+  readonly clock: ReplicatorClock
   /**
    * Returns a number from 0 to 1. It must be unpredictable, because the secret that signs contexts is derived
    * from it.
@@ -47,7 +47,7 @@ export interface CarrierOptions {
   readonly join: boolean
 }
 
-export interface CarrierParts extends CarrierOptions {
+export interface ReplicatorParts extends ReplicatorOptions {
   /** Identifies this run of the replicator. */
   readonly life: string
   /** Returns a new event of this host. */

@@ -4,20 +4,20 @@
 // than the checkpoint has.
 
 import type { Millis } from '../base/units.js'
-import type { Stamp } from '../core/versions/object.js'
-import { clockStamp } from '../core/versions/stamp.js'
+import type { Timestamp } from '../core/versions/object.js'
+import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { Exchange } from './exchange.js'
 import type { Hearing } from './hearing.js'
 import type { Revision } from './home.js'
 import { Proofs } from './hosts.js'
-import type { CarrierParts } from './parts.js'
+import type { ReplicatorParts } from './parts.js'
 import type { HostRecord, Identity } from './record.js'
 import type { Walks } from './walks.js'
 
 /** The checkpoint interval while nothing is being written or received. */
 const saveEveryMs: Millis = 30_000
 
-interface ProgressParts extends CarrierParts {
+interface ProgressParts extends ReplicatorParts {
   readonly exchange: Exchange
   readonly hearing: Hearing
   readonly walks: Walks
@@ -36,7 +36,7 @@ export class Progress {
    * heartbeat, it has everything that was stored before it. It may lose later entries while this host is
    * offline.
    */
-  proven: Stamp
+  proven: Timestamp
   readonly proofs: Proofs
   /** The checkpoint that is on disk. */
   saved: HostRecord
@@ -62,7 +62,7 @@ export class Progress {
    * The home has every version of this host with a timestamp before this one. It is recomputed on every call,
    * because it decreases when the clock moves backwards or the home is rolled back.
    */
-  get through(): Stamp {
+  get through(): Timestamp {
     const { walls, owed, walks, hearing } = this.parts
     const comparing = hearing.comparing?.since ?? Number.POSITIVE_INFINITY
     return Math.min(walls.least, owed.leastStamp, walks.since, comparing)
@@ -142,7 +142,7 @@ export class WallWindow {
     if (this.readings.length > this.readingsMax) this.readings.shift()
   }
 
-  get least(): Stamp {
-    return clockStamp(Math.floor(Math.min(...this.readings)))
+  get least(): Timestamp {
+    return clockTimestamp(Math.floor(Math.min(...this.readings)))
   }
 }

@@ -5,7 +5,7 @@
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { Stamp } from '../core/versions/object.js'
+import type { Timestamp } from '../core/versions/object.js'
 import type { Revision } from './home.js'
 import type { HostSeen, Proof } from './hosts.js'
 
@@ -24,7 +24,7 @@ export interface HostRecord extends Identity {
   /** This host has durably stored every entry up to this revision. */
   readonly position: Revision
   /** The home has every version of this host with a timestamp before this one. */
-  readonly through: Stamp
+  readonly through: Timestamp
   /** The revision of the last known heartbeat. */
   readonly beat: Revision
   /** The time of that heartbeat on the home's clock, or 0 if there has been none. */
@@ -39,7 +39,7 @@ export interface HostRecord extends Identity {
    * Set while the host is resynchronizing (walks.ts). Versions with an earlier timestamp are dropped unless
    * the home has them.
    */
-  readonly renewSince?: Stamp | undefined
+  readonly renewSince?: Timestamp | undefined
   readonly hosts: readonly HostSeen[]
   readonly proofs: readonly Proof[]
 }

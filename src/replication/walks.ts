@@ -3,27 +3,27 @@
 
 import type { Incarnation, Millis } from '../base/units.js'
 import { byDot, latestOf } from '../core/versions/merge.js'
-import type { Dot, Sibling, Stamp, StoredObject } from '../core/versions/object.js'
-import { stampSeconds } from '../core/versions/stamp.js'
+import type { Dot, Sibling, StoredObject, Timestamp } from '../core/versions/object.js'
+import { timestampSeconds } from '../core/versions/timestamp.js'
 import { advance } from '../core/versions/vector.js'
 import type { HomedKey, HomeKey, Revision } from './home.js'
 import { NamedKeys } from './known-entries.js'
 import { backOff, owedKeysMax } from './owed-keys.js'
-import type { CarrierParts } from './parts.js'
+import type { ReplicatorParts } from './parts.js'
 
-const never: Stamp = Number.POSITIVE_INFINITY
+const never: Timestamp = Number.POSITIVE_INFINITY
 const pauseMsMin: Millis = 100
 const pauseMsMax: Millis = 10_000
 const roomEveryMs: Millis = 50
 
 export class Walks {
-  private readonly parts: CarrierParts
+  private readonly parts: ReplicatorParts
   private wanted = never
   private running = never
   /** The starting timestamps of the walks that cannot start yet. */
-  private readonly later = new Set<{ readonly since: Stamp }>()
+  private readonly later = new Set<{ readonly since: Timestamp }>()
 
-  constructor(parts: CarrierParts) {
+  constructor(parts: ReplicatorParts) {
     this.parts = parts
   }
 
@@ -31,7 +31,7 @@ export class Walks {
    * Keys with this timestamp or a later one may be pending even though `PendingKeys` does not list them.
    * Infinity if there are no such keys.
    */
-  get since(): Stamp {
+  get since(): Timestamp {
     let least = Math.min(this.wanted, this.running)
     for (const { since } of this.later) least = Math.min(least, since)
     return least
@@ -40,7 +40,7 @@ export class Walks {
   /**
    * Schedules a walk for when `begin` resolves. Until then, keys may become pending without being reported.
    */
-  async wantAfter(begin: Promise<void>, since: Stamp): Promise<void> {
+  async wantAfter(begin: Promise<void>, since: Timestamp): Promise<void> {
     const walk = { since }
     this.later.add(walk)
     await begin
@@ -48,7 +48,7 @@ export class Walks {
     this.want(since)
   }
 
-  want(since: Stamp): void {
+  want(since: Timestamp): void {
     this.wanted = Math.min(this.wanted, since)
     if (this.running === never) void this.run()
   }
@@ -63,7 +63,7 @@ export class Walks {
     }
   }
 
-  private owe(key: HomedKey, stamp: Stamp): void {
+  private owe(key: HomedKey, stamp: Timestamp): void {
     const { owed, known, clock } = this.parts
     owed.owe(key, clock.now(), { stamp, due: clock.now(), mustAsk: known.get(key) === undefined })
   }
@@ -72,7 +72,7 @@ export class Walks {
    * Visits every key with a timestamp of `since` or later, pausing while too many keys are pending. Starts
    * over after an error.
    */
-  async visit(since: Stamp, each: (key: HomedKey) => void | Promise<void>): Promise<void> {
+  async visit(since: Timestamp, each: (key: HomedKey) => void | Promise<void>): Promise<void> {
     const { local, owed, pauses, random, failed } = this.parts
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
@@ -101,7 +101,7 @@ export class Comparing {
   /**
    * The home may be missing versions from this timestamp on. Infinity if it is missing only the pending keys.
    */
-  since: Stamp
+  since: Timestamp
   /** The revision from which a later watch resumes. */
   told: Revision = 0
   /**
@@ -116,7 +116,7 @@ export class Comparing {
    */
   isOutdated = false
 
-  constructor(since: Stamp) {
+  constructor(since: Timestamp) {
     this.since = since
   }
 
@@ -141,7 +141,7 @@ export class Comparing {
 export function withoutForgotten(
   held: StoredObject,
   came: StoredObject | undefined,
-  since: Stamp,
+  since: Timestamp,
   dot: () => Dot,
 ): StoredObject | undefined {
   const isKept = (sibling: Sibling) =>
@@ -165,7 +165,7 @@ function deletedNow(held: StoredObject, dot: Dot): StoredObject {
   const stamp = latest.stamp + 1
   const { encoding } = latest
   const tombstone: Sibling = { dot, stamp, expires: 0, deleted: true, encoding, value: new Uint8Array(0) }
-  return { clock: advance(held.clock, dot, stampSeconds(stamp)), siblings: [tombstone] }
+  return { clock: advance(held.clock, dot, timestampSeconds(stamp)), siblings: [tombstone] }
 }
 
 /** Returns a generator of events for one run of the replicator. */

@@ -28,8 +28,8 @@ import type {
 import type { PersistMembership } from '../core/protocol/gossip.js'
 import { membershipRow } from '../storage/meta.js'
 import type { Journal } from './commit/journal.js'
-import type { HostPorts } from './ports.js'
-import type { HostTurn } from './turn.js'
+import type { DispatcherPorts } from './ports.js'
+import type { DispatcherTurn } from './turn.js'
 
 /** The hints that a node keeps for one owner. */
 export interface KeptHints {
@@ -50,11 +50,16 @@ export class NodeActors {
   readonly reaper: ReaperState | undefined
   readonly claimant: ClaimantState | undefined
   readonly membership: Membership | undefined
-  private readonly turn: HostTurn
+  private readonly turn: DispatcherTurn
   /** By kind of actor. */
   private readonly receivers = new Map<string, (envelope: Envelope) => void>()
 
-  constructor(ports: HostPorts, turn: HostTurn, journal: Journal | undefined, isSupervisor: boolean) {
+  constructor(
+    ports: DispatcherPorts,
+    turn: DispatcherTurn,
+    journal: Journal | undefined,
+    isSupervisor: boolean,
+  ) {
     this.turn = turn
     const { thread, storage, gossip } = ports
     const start = <S, M extends Message>(
@@ -132,13 +137,13 @@ export class NodeActors {
 
 export class Membership {
   history: History
-  private readonly ports: HostPorts
+  private readonly ports: DispatcherPorts
   private readonly journal: Journal | undefined
-  private readonly turn: HostTurn
+  private readonly turn: DispatcherTurn
   private readonly actor: Actor<GossipState, GossipMessage>
   private readonly state: GossipState
 
-  constructor(ports: HostPorts, turn: HostTurn, journal: Journal | undefined) {
+  constructor(ports: DispatcherPorts, turn: DispatcherTurn, journal: Journal | undefined) {
     const { thread, gossip } = ports
     if (gossip === undefined) throw new Error('invariant broken: gossip without its options')
     this.ports = ports
@@ -178,11 +183,11 @@ export class Membership {
 
 export class Vnodes {
   private readonly states: (VnodeState | undefined)[] = []
-  private readonly ports: HostPorts
-  private readonly turn: HostTurn
+  private readonly ports: DispatcherPorts
+  private readonly turn: DispatcherTurn
   private readonly latestNews: () => readonly (News | undefined)[]
 
-  constructor(ports: HostPorts, turn: HostTurn, latestNews: () => readonly (News | undefined)[]) {
+  constructor(ports: DispatcherPorts, turn: DispatcherTurn, latestNews: () => readonly (News | undefined)[]) {
     this.ports = ports
     this.turn = turn
     this.latestNews = latestNews

@@ -5,7 +5,7 @@ import type { Key, Partition } from '../base/units.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import { hasValidChecksum } from '../core/versions/object-codec.js'
 import { objectRow } from '../storage/row-keys.js'
-import type { HostPorts, HostStorage } from './ports.js'
+import type { DispatcherPorts, DispatcherStorage } from './ports.js'
 import type { FetchedRows } from './turn.js'
 
 interface Waiting {
@@ -17,8 +17,8 @@ interface Waiting {
 }
 
 export class PendingReads {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   /** True for a deleted key whose row may still be in the store. */
   private readonly isDeleted: (key: Key) => boolean
   private readonly keys = new Map<Key, Waiting>()
@@ -26,7 +26,7 @@ export class PendingReads {
   private readonly readyKeys: Key[] = []
   private messageCount = 0
 
-  constructor(ports: HostPorts, storage: HostStorage, isForgotten: (key: Key) => boolean) {
+  constructor(ports: DispatcherPorts, storage: DispatcherStorage, isForgotten: (key: Key) => boolean) {
     this.ports = ports
     this.storage = storage
     this.isDeleted = isForgotten

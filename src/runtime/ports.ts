@@ -10,7 +10,7 @@ import type { History } from '../core/membership/history.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import type { Explain, Step } from '../core/protocol/explain.js'
 import type { NodesChanged, RingChanged } from '../core/protocol/nodes.js'
-import type { Stamp } from '../core/versions/object.js'
+import type { Timestamp } from '../core/versions/object.js'
 import type { ObjectBuffer } from '../storage/buffer/object-buffer.js'
 import type { Store } from '../storage/store.js'
 import type { RowAccounts, StoredAccounts } from './accounts/account.js'
@@ -21,7 +21,7 @@ import type { List } from './lists/list.js'
 import type { Generations, Homes } from './shared/generations.js'
 import type { ServingEntries, ServingTable } from './shared/serving-table.js'
 
-export interface HostCounters {
+export interface DispatcherCounters {
   turns: number
   messages: number
   puts: number
@@ -35,7 +35,7 @@ export interface HighWater {
   note(incarnation: Incarnation, sequence: number, isOnDisk: boolean): void
 }
 
-export interface HostStorage {
+export interface DispatcherStorage {
   readonly memory: ObjectBuffer
   readonly store: Store
   readonly highWater: HighWater
@@ -60,13 +60,13 @@ export interface HostStorage {
 /** One life of a node, as recovery has found it (storage/recovery.ts). */
 export interface Life {
   readonly incarnation: Incarnation
-  readonly stampFloor: Stamp
+  readonly stampFloor: Timestamp
   readonly catchUp: CatchUp | undefined
 }
 
 export type Posted = 'sent' | 'full' | 'dead'
 
-export interface HostPorts {
+export interface DispatcherPorts {
   readonly thread: NodeId
   /** A monotonic clock, the same on all threads. */
   readonly now: () => Millis
@@ -99,7 +99,7 @@ export interface HostPorts {
   /** True after a minute without requests. Left out where nodes never rest. */
   readonly isResting?: () => boolean
   readonly life: Life
-  readonly storage: HostStorage | undefined
+  readonly storage: DispatcherStorage | undefined
   /** The last batch that each node has reported. This node stores them, in case a node loses its own record. */
   readonly peers: () => readonly number[]
   /** Receives news of nodes and ring, for other threads of the application. */

@@ -6,16 +6,16 @@
 
 import { limits } from '../base/limits.js'
 import type { Envelope } from '../core/protocol/envelope.js'
-import type { HostStorage } from './ports.js'
+import type { DispatcherStorage } from './ports.js'
 
 /** Lookups that are loaded together: more would push the first out of the processor's cache. */
 export const prefetchMax = limits.turnMessagesMax
 
 export class TurnPrefetch {
-  private readonly storage: HostStorage
+  private readonly storage: DispatcherStorage
   private readonly hashes = new Uint32Array(prefetchMax)
 
-  constructor(storage: HostStorage) {
+  constructor(storage: DispatcherStorage) {
     this.storage = storage
   }
 

@@ -26,7 +26,7 @@ import type { Level } from '../core/protocol/write.js'
 import { type Located, latestStamp, modeAt, modeOf } from '../core/versions/encoded-object.js'
 import { latestOf } from '../core/versions/merge.js'
 import { isVolatile } from '../core/versions/mode.js'
-import type { Stamp, StoredObject } from '../core/versions/object.js'
+import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import { decodeObject, encodeObject, hasValidChecksum } from '../core/versions/object-codec.js'
 import { mergedMarginBytes } from '../storage/buffer/layout.js'
 import type { Accounts } from './accounts/accounts.js'
@@ -36,7 +36,7 @@ import type { Walks } from './background/walks.js'
 import { replicaSum } from './background/walks.js'
 import type { Journal } from './commit/journal.js'
 import type { Lists } from './lists/lists.js'
-import type { HostPorts, HostStorage } from './ports.js'
+import type { DispatcherPorts, DispatcherStorage } from './ports.js'
 import { ClearedKeys } from './shared/generations.js'
 import type { Timers } from './timers.js'
 import type { ChangeLog } from './watch/change-log.js'
@@ -59,7 +59,7 @@ class LastRead implements Located {
   }
 }
 
-export class HostTurn implements Turn {
+export class DispatcherTurn implements Turn {
   now: Millis = 0
   wall: Millis = 0
   /** The actor that is deciding, and so the sender of its messages. */
@@ -71,7 +71,7 @@ export class HostTurn implements Turn {
   readonly incarnation: Incarnation
   readonly catchUp: Turn['catchUp']
   readonly deciders: Deciders
-  private readonly ports: HostPorts
+  private readonly ports: DispatcherPorts
   private readonly timers: Timers
   private readonly journal: Journal | undefined
   private readonly walks: Walks | undefined
@@ -89,7 +89,7 @@ export class HostTurn implements Turn {
   deadObjects: DeadObjects | undefined
 
   constructor(
-    ports: HostPorts,
+    ports: DispatcherPorts,
     timers: Timers,
     journal: Journal | undefined,
     walks: Walks | undefined,
@@ -115,7 +115,7 @@ export class HostTurn implements Turn {
     return this.ports.isResting?.() ?? false
   }
 
-  get stampFloor(): Stamp {
+  get stampFloor(): Timestamp {
     return this.journal?.stampFloor ?? this.ports.life.stampFloor
   }
 
@@ -316,7 +316,7 @@ export class HostTurn implements Turn {
    * or it would come back when memory is lost or the new one is evicted.
    */
   private deleteStored(partition: Partition, key: Key, hash: number, wasDurable: boolean): void {
-    const { memory, trees, derived } = this.ports.storage as HostStorage
+    const { memory, trees, derived } = this.ports.storage as DispatcherStorage
     const held = memory.staleRow(key, hash)
     const isHeld = held !== undefined && (held.high !== 0 || held.low !== 0)
     if (!isHeld && !wasDurable) return
@@ -336,14 +336,14 @@ export class HostTurn implements Turn {
     read.key = undefined
     // The tree cannot remove an object whose version is unreadable.
     if (read.found === 'unreadable') {
-      const { trees } = this.ports.storage as HostStorage
+      const { trees } = this.ports.storage as DispatcherStorage
       trees.markUnsound(trees.partitionOf(hash))
       this.accounts?.markUnknown(trees.partitionOf(hash))
       this.lists?.replacesCorrupt(key)
     }
     // The bytes of a corrupt row do not say how the derived rows have counted it.
     if (read.found === 'unreadable' || (read.found === 'fetched' && !hasValidChecksum(read.bytes, hash))) {
-      const { trees, derived } = this.ports.storage as HostStorage
+      const { trees, derived } = this.ports.storage as DispatcherStorage
       derived?.markUnknown(trees.partitionOf(hash))
     }
     return read
@@ -380,7 +380,7 @@ export class HostTurn implements Turn {
     return this.cleared?.has(key) === true
   }
 
-  isKept(key: Key, stamp: Stamp): boolean {
+  isKept(key: Key, stamp: Timestamp): boolean {
     return this.ports.homes?.keeps(key, stamp) === true
   }
 

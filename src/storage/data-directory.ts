@@ -20,7 +20,7 @@ import type { NodeId } from '../base/units.js'
 import { hasName, makeDirectory, stillHasName } from './directories.js'
 import { lockFile, unlockFile } from './file-lock.js'
 import { createHighWater, highWaterFile } from './high-water.js'
-import { mendJson, notWritten, readJson as readFile, replaceJson, writeJson } from './json-files.js'
+import { notWritten, readJson as readFile, repairJson, replaceJson, writeJson } from './json-files.js'
 
 /**
  * 2: stores have a redo log. 3: the log has files of its own. 4: objects have lines, attempts and types;
@@ -98,7 +98,7 @@ export interface DataDirectory {
    * Makes damaged files and missing second copies whole again, and returns a sentence for each file that was damaged. Call it when all of
    * them were read and found valid.
    */
-  mend(): string[]
+  repair(): string[]
   /** Why this process must not use the directory any more: it is no longer at its path. */
   loss(): Promise<RingspunError | undefined>
   readonly isOpen: boolean
@@ -227,7 +227,7 @@ function opened(
       replacing = replaced.catch(() => {})
       return replaced
     },
-    mend: () => mendAll(dir, identity),
+    repair: () => repairAll(dir, identity),
     loss: place.loss,
     get isOpen() {
       return place.isOpen
@@ -236,9 +236,9 @@ function opened(
   }
 }
 
-function mendAll(dir: string, { nodes }: ClusterIdentity): string[] {
+function repairAll(dir: string, { nodes }: ClusterIdentity): string[] {
   const owners = Array.from({ length: nodes }, (_, index) => join(`node-${index + 1}`, ownerFile))
-  const damaged = [...copied, ...owners].filter((file) => mendJson(join(dir, file)))
+  const damaged = [...copied, ...owners].filter((file) => repairJson(join(dir, file)))
   return damaged.map((file) => `${join(dir, file)} was damaged, and is restored from its second copy`)
 }
 
@@ -273,7 +273,7 @@ function nodePath(dir: string, node: NodeId): string {
 }
 
 /** `how`: what is wrong, after a colon. */
-export function damagedFile(dir: string, file: string, how = '', cause?: unknown): RingspunError {
+export function corruptFile(dir: string, file: string, how = '', cause?: unknown): RingspunError {
   return invalid(dir, `has a damaged ${file}${how}. ${restoring}`, cause)
 }
 
@@ -299,7 +299,7 @@ function checkOwner(dir: string, { id }: ClusterIdentity, node: NodeId): void {
   const { cluster, node: number } = Object(owner) as { cluster?: unknown; node?: unknown }
   if (cluster === id && number === node) return
   if (typeof cluster !== 'string' || typeof number !== 'number') {
-    throw damagedFile(dir, `node-${node}/${ownerFile}`)
+    throw corruptFile(dir, `node-${node}/${ownerFile}`)
   }
   const whose = cluster === id ? 'this cluster' : `the cluster ${cluster.slice(0, 40)}`
   throw invalid(dir, `has in node-${node} what belongs to node ${number} of ${whose}`)
@@ -385,9 +385,9 @@ function takeLock(dir: string): number {
 
 function readIdentity(dir: string, { version, features }: Reader): ClusterIdentity {
   const found = readJson(dir, identityFile)
-  if (typeof found !== 'object' || found === null) throw damagedFile(dir, identityFile)
+  if (typeof found !== 'object' || found === null) throw corruptFile(dir, identityFile)
   const identity = found as ClusterIdentity
-  if (typeof identity.format !== 'number') throw damagedFile(dir, identityFile)
+  if (typeof identity.format !== 'number') throw corruptFile(dir, identityFile)
   if (!isCount(identity.format, format)) {
     const writer = identity.neededBy ?? identity.createdBy
     const reason = `${dir} has format ${identity.format}, made by ringspun ${writer}; ringspun ${version} knows formats 1 to ${format}`
@@ -411,7 +411,7 @@ function readIdentity(dir: string, { version, features }: Reader): ClusterIdenti
     !seedOk ||
     !needsOk
   ) {
-    throw damagedFile(dir, identityFile)
+    throw corruptFile(dir, identityFile)
   }
   return { ...identity, needs }
 }
@@ -453,6 +453,6 @@ function readJson(dir: string, file: string): unknown {
   try {
     return readFile(join(dir, file))
   } catch (error) {
-    throw damagedFile(dir, file, `: ${(error as Error).message}`, error)
+    throw corruptFile(dir, file, `: ${(error as Error).message}`, error)
   }
 }

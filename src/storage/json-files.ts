@@ -19,7 +19,7 @@ import { syncDirectory } from './directories.js'
 interface Found {
   readonly bytes: Buffer
   /** The file is damaged or missing, and `bytes` are those of its copy. */
-  readonly isDamaged: boolean
+  readonly isCorrupt: boolean
   /** The file has a copy with the same bytes. */
   readonly isCopied: boolean
 }
@@ -29,13 +29,13 @@ function find(path: string): Found | undefined {
   const bytes = readIfThere(path)
   const copy = readIfThere(copyOf(path))
   const sum = copy && /^[0-9a-f]{8} /.exec(copy.toString('latin1', 0, 9))?.[0]
-  if (copy === undefined || sum === undefined) return bytes && { bytes, isDamaged: false, isCopied: false }
+  if (copy === undefined || sum === undefined) return bytes && { bytes, isCorrupt: false, isCopied: false }
   const copied = copy.subarray(sum.length)
   const isWhole = sumOf(copied) === sum
   const isSame = bytes?.equals(copied) === true
   if (bytes !== undefined && (isSame || sumOf(bytes) === sum))
-    return { bytes, isDamaged: false, isCopied: isSame && isWhole }
-  if (isWhole) return { bytes: copied, isDamaged: true, isCopied: false }
+    return { bytes, isCorrupt: false, isCopied: isSame && isWhole }
+  if (isWhole) return { bytes: copied, isCorrupt: true, isCopied: false }
   throw new Error('its checksum and its second copy do not fit')
 }
 
@@ -53,12 +53,12 @@ export function readJson(path: string): unknown {
 }
 
 /** Makes the file and its copy whole. True: the file was damaged or missing. */
-export function mendJson(path: string): boolean {
+export function repairJson(path: string): boolean {
   const found = find(path)
   if (found === undefined || found.isCopied) return false
-  if (found.isDamaged) replace(path, found.bytes)
+  if (found.isCorrupt) replace(path, found.bytes)
   writeCopy(path, found.bytes)
-  return found.isDamaged
+  return found.isCorrupt
 }
 
 /** On disk when it returns. */

@@ -4,7 +4,7 @@
 import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../base/bytes.js'
 import type { Incarnation, Millis } from '../base/units.js'
-import type { Stamp } from '../core/versions/object.js'
+import type { Timestamp } from '../core/versions/object.js'
 import type { RowKey } from './store.js'
 
 export interface Meta {
@@ -14,13 +14,13 @@ export interface Meta {
   /** Everything received before this wall clock time was in the store. */
   readonly storedUntil: Millis
   /** The next life gives only later stamps: the latest wall clock time seen, or the latest stamp written. */
-  readonly stampFloor: Stamp
+  readonly stampFloor: Timestamp
   /** `stampFloor` covers the wall clock only: an older version wrote the row. */
   readonly isClockOnly?: true
   /** The node was closed in order, with nothing unflushed. */
   readonly clean: boolean
   /** Set while the node catches up: it may lack writes from this stamp on. */
-  readonly lacksSince: Stamp | undefined
+  readonly lacksSince: Timestamp | undefined
   /** By node number: the last batch that each other node has reported as fsynced. */
   readonly peers: readonly number[]
 }

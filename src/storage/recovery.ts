@@ -5,8 +5,8 @@
 // A node that may lack something answers reads as incomplete until it has caught up with the other replicas.
 
 import type { Millis } from '../base/units.js'
-import type { Stamp } from '../core/versions/object.js'
-import { clockStamp } from '../core/versions/stamp.js'
+import type { Timestamp } from '../core/versions/object.js'
+import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { Meta } from './meta.js'
 
 export interface Findings {
@@ -29,14 +29,14 @@ export interface Adopted {
   /** The earlier life had all that the node had acknowledged. */
   readonly wasComplete: boolean
   /** Latest stamp of these objects. */
-  readonly latestStamp: Stamp
+  readonly latestStamp: Timestamp
 }
 
 export interface Verdict {
   /**
    * Undefined: the node has all that it has acknowledged. Otherwise it may lack writes from this stamp on.
    */
-  readonly lacksSince: Stamp | undefined
+  readonly lacksSince: Timestamp | undefined
   /** The store has lost writes that it had on disk, as opposed to writes that were never logged. */
   readonly amnesia: boolean
   readonly reason: string
@@ -48,7 +48,7 @@ export interface Verdict {
 export const stampMarginMs: Millis = 60_000
 
 /** More stamps than a life can give while the clock is behind them: a million a second for half an hour. */
-const countedMax: Stamp = 2 ** 31
+const countedMax: Timestamp = 2 ** 31
 
 /**
  * The new life gives only stamps above this: above the wall clock, and above all stamps given here or known
@@ -57,13 +57,13 @@ const countedMax: Stamp = 2 ** 31
 export function stampFloorOf(
   meta: Meta | undefined,
   adopted: Adopted | undefined,
-  others: Stamp,
+  others: Timestamp,
   wall: Millis,
-): Stamp {
-  const clock = clockStamp(wall)
+): Timestamp {
+  const clock = clockTimestamp(wall)
   let { stampFloor = 0 } = meta ?? {}
   if (meta?.isClockOnly === true) {
-    stampFloor = Math.min(stampFloor, clockStamp(Number.POSITIVE_INFINITY))
+    stampFloor = Math.min(stampFloor, clockTimestamp(Number.POSITIVE_INFINITY))
     // While the clock was behind, the node counted stamps up from the floor.
     if (stampFloor > clock) stampFloor += countedMax
   }

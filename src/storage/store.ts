@@ -56,7 +56,7 @@ export interface Store {
 // Tells from the message of a store's error whether files are damaged or the disk is full.
 
 /** A record, a block or a file is missing, or does not fit its checksum or its length. */
-export function isDamage(error: Error): boolean {
+export function isCorruption(error: Error): boolean {
   return damages.test(withoutPaths(error))
 }
 

@@ -108,7 +108,7 @@ export function entryPoints(): Map<string, Declaration[]> {
 }
 
 /** These only abbreviate a part of another type, so a user never needs to name them. */
-const abbreviations = ['Any', 'MembershipCall', 'OpenersOnly', 'Sharing', 'Whole']
+const abbreviations = ['Any', 'MembershipCall', 'OwningThreadOnly', 'Sharing', 'Whole']
 /** The backend of BullMQ implements an interface that belongs to BullMQ, and only BullMQ calls it. */
 const isBullmqBackend = ({ path }: Origin) => path.includes('bullmq-queue')
 

@@ -1,6 +1,6 @@
 // The data directory of a real cluster with one damaged file: it opens, or is refused with an error code of
 // directories, and never with another error. No file can change a prototype. The contents of valid files are tested in
-// test/storage, damaged stores in test/scenarios/damage.
+// test/storage, damaged stores in test/scenarios/corruption.
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

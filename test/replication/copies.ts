@@ -4,10 +4,10 @@
 import { randomBelow } from '../../src/base/random.js'
 import { merge } from '../../src/core/versions/merge.js'
 import { conflictsOf, withMode, withPlace } from '../../src/core/versions/mode.js'
-import type { Conflicts, Dot, Sibling, Stamp, StoredObject } from '../../src/core/versions/object.js'
+import type { Conflicts, Dot, Sibling, StoredObject, Timestamp } from '../../src/core/versions/object.js'
 import { contextOf } from '../../src/core/versions/read.js'
-import { clockStamp, stampSeconds } from '../../src/core/versions/stamp.js'
-import { nextWriteStamp, write } from '../../src/core/versions/write.js'
+import { clockTimestamp, timestampSeconds } from '../../src/core/versions/timestamp.js'
+import { nextWriteTimestamp, write } from '../../src/core/versions/write.js'
 import { deathOf } from '../../src/replication/forgetting.js'
 import type { HomedKey, LocalCopies } from '../../src/replication/home.js'
 import type { VirtualTime } from './virtual-time.js'
@@ -20,7 +20,7 @@ const copies = 3
 export interface Written {
   readonly key: HomedKey
   readonly dot: Dot
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   readonly isDelete: boolean
   /** The dots that the writer has replaced. */
   readonly replaced: readonly string[]
@@ -33,7 +33,7 @@ export interface CopiesOptions {
   /** What the last life has left on disk. */
   readonly disk: Map<HomedKey, StoredObject>
   /** The life after a stamp gives later ones only. */
-  readonly stampFloor: Stamp
+  readonly stampFloor: Timestamp
   /** The share of events that are lost, and of calls that fail. */
   /** What was written is on disk after this time at most. */
   readonly syncMsMax: number
@@ -45,14 +45,14 @@ export interface CopiesOptions {
 interface Writer {
   readonly actor: number
   counter: number
-  lastStamp: Stamp
+  lastStamp: Timestamp
 }
 
 export const nameOf = ({ actor, counter }: Dot) => `${actor}.${counter}`
 
 export class Copies implements LocalCopies {
   isOver = false
-  keptFrom: Stamp = Number.POSITIVE_INFINITY
+  keptFrom: Timestamp = Number.POSITIVE_INFINITY
   readonly memory: Map<HomedKey, StoredObject>
   private readonly options: CopiesOptions
   private readonly writers: Writer[]
@@ -60,7 +60,7 @@ export class Copies implements LocalCopies {
   private readonly changedAt = new Map<HomedKey, number>()
   private waiting: (() => void)[] = []
   private follower:
-    | { wrote: (key: HomedKey, stamp: Stamp) => void; missed: (until?: Promise<void>) => void }
+    | { wrote: (key: HomedKey, stamp: Timestamp) => void; missed: (until?: Promise<void>) => void }
     | undefined
   /** No write is told. */
   isSilent = false
@@ -71,13 +71,13 @@ export class Copies implements LocalCopies {
     const { disk, random, stampFloor, wall } = options
     this.options = options
     this.memory = new Map(disk)
-    const lastStamp = Math.max(stampFloor, clockStamp(wall()))
+    const lastStamp = Math.max(stampFloor, clockTimestamp(wall()))
     this.writers = [0, 1].map(() => ({ actor: 1 + randomBelow(random, 2 ** 40), counter: 0, lastStamp }))
     this.sync()
     this.reap()
   }
 
-  get stampFloor(): Stamp {
+  get stampFloor(): Timestamp {
     return Math.max(...this.writers.map(({ lastStamp }) => lastStamp))
   }
 
@@ -156,7 +156,7 @@ export class Copies implements LocalCopies {
     const held = this.memory.get(key)
     const context = isBlind || held === undefined ? undefined : contextOf(held)
     const writer = this.writerOf(key)
-    const stamp = nextWriteStamp(held, context, writer.lastStamp, wall())
+    const stamp = nextWriteTimestamp(held, context, writer.lastStamp, wall())
     const dot = { actor: writer.actor, counter: ++writer.counter }
     const sibling: Sibling = {
       dot,
@@ -166,7 +166,7 @@ export class Copies implements LocalCopies {
       encoding: withMode(0, conflicts, false, copies),
       value: Buffer.from(value ?? ''),
     }
-    const object = write(held, context, sibling, conflicts, stampSeconds(stamp), entriesMax)
+    const object = write(held, context, sibling, conflicts, timestampSeconds(stamp), entriesMax)
     const left = new Set(object.siblings.map((each) => nameOf(each.dot)))
     const replaced = (held?.siblings ?? []).map((each) => nameOf(each.dot)).filter((name) => !left.has(name))
     this.change(key, object)
@@ -174,7 +174,7 @@ export class Copies implements LocalCopies {
   }
 
   follow(
-    wrote: (key: HomedKey, stamp: Stamp) => void,
+    wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
   ): { close(): void } {
     this.follower = { wrote, missed }
@@ -210,7 +210,7 @@ export class Copies implements LocalCopies {
     return merged
   }
 
-  async *walk(since: Stamp): AsyncIterable<HomedKey> {
+  async *walk(since: Timestamp): AsyncIterable<HomedKey> {
     for (const [key, { siblings }] of [...this.memory]) {
       await this.soon(2)
       this.mayFail()
@@ -218,7 +218,7 @@ export class Copies implements LocalCopies {
     }
   }
 
-  keepFrom(stamp: Stamp): void {
+  keepFrom(stamp: Timestamp): void {
     this.keptFrom = stamp
   }
 

@@ -1,10 +1,10 @@
 // A small host with a real carrier. It can die at any moment, and lives on with what its disk has.
 
-import { makeCarrier } from '../../src/client/home/begin-carrier.js'
+import { createReplicator } from '../../src/client/home/create-replicator.js'
 import type { StoredObject } from '../../src/core/versions/object.js'
-import type { Carrier } from '../../src/replication/carrier.js'
 import type { Home, HomedKey } from '../../src/replication/home.js'
 import { hostText, parseHostText } from '../../src/replication/record.js'
+import type { Replicator } from '../../src/replication/replicator.js'
 import { Copies, type CopiesOptions, travelMsMax } from './copies.js'
 import type { VirtualTime } from './virtual-time.js'
 
@@ -28,7 +28,7 @@ export class Host {
   clockOffset = 0
   troubles = 0
   copies: Copies | undefined
-  carrier: Carrier | undefined
+  replicator: Replicator | undefined
   readonly disk = new Map<HomedKey, StoredObject>()
   file: string | undefined
   readonly logged: string[] = []
@@ -52,7 +52,7 @@ export class Host {
     const { wall, disk, stampFloor } = this
     const troubles = () => this.troubles
     const copies = new Copies({ time, random, wall, disk, stampFloor, syncMsMax, troubles, seen })
-    const carrier = makeCarrier({
+    const replicator = createReplicator({
       home: whileAlive(copies, connect()),
       local: copies,
       host: name,
@@ -71,8 +71,8 @@ export class Host {
       ...{ travelMsMax, forgetAfterMs, hostAwayMs, join },
     })
     this.copies = copies
-    this.carrier = carrier
-    await carrier.start()
+    this.replicator = replicator
+    await replicator.start()
   }
 
   /** The process dies: what was not synced is gone. */
@@ -81,12 +81,12 @@ export class Host {
     this.copies.isOver = true
     this.stampFloor = Math.max(this.stampFloor, this.copies.stampFloor)
     this.copies = undefined
-    this.carrier = undefined
+    this.replicator = undefined
   }
 
   async close(): Promise<void> {
-    const { carrier, copies } = this
-    await carrier?.close(5_000)
+    const { replicator, copies } = this
+    await replicator?.close(5_000)
     if (this.copies !== copies) return
     copies?.syncNow()
     this.die()

@@ -3,7 +3,7 @@
 
 import { expect, it } from 'vitest'
 import { RingspunError } from '../../src/base/errors.js'
-import { clockStamp } from '../../src/core/versions/stamp.js'
+import { clockTimestamp } from '../../src/core/versions/timestamp.js'
 import type { Forgetting } from '../../src/replication/forgetting.js'
 import { clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
@@ -21,7 +21,7 @@ function withoutHome(host: Host): { join(): void } {
   return {
     join() {
       copies.merge = merge
-      host.carrier?.bucketJoined()
+      host.replicator?.bucketJoined()
     },
   }
 }
@@ -65,13 +65,13 @@ it('while the host begins anew, and keeps what it had', async () => {
   for (let count = 0; count < 1_000; count++) put(one, `carts\0${count}`, 'milk')
   await scene.time.pass(60_000)
   two.die()
-  const sibling = { ...made(7, 1), stamp: clockStamp(epoch), value: Buffer.from('5') }
+  const sibling = { ...made(7, 1), stamp: clockTimestamp(epoch), value: Buffer.from('5') }
   two.disk.set('stock\0lamp', { clock: clockOf([7, 1]), siblings: [sibling] })
   await scene.time.pass(hour)
   await scene.wait(two.begin())
   await scene.time.pass(200)
   expect(two.logged.join()).toContain('downloading everything from the home again')
-  two.carrier?.bucketJoined()
+  two.replicator?.bucketJoined()
   await scene.time.pass(20_000)
   expect([at(one, 'stock\0lamp'), at(two, 'stock\0lamp')]).toEqual([['5'], ['5']])
 })
@@ -88,7 +88,7 @@ it('has all its keys there soon', async () => {
   await scene.time.pass(200_000)
   expect(scene.home.stored.entries).toHaveLength(0)
   follower?.close()
-  one.carrier?.bucketJoined()
+  one.replicator?.bucketJoined()
   await scene.time.pass(10_000)
   expect(scene.home.stored.entries).toHaveLength(20)
 })
@@ -96,10 +96,10 @@ it('has all its keys there soon', async () => {
 it('finds out anew whether the host can keep all deleted keys in mind', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
-  const { forgetting } = (one.carrier as unknown as { parts: { forgetting: Forgetting } }).parts
+  const { forgetting } = (one.replicator as unknown as { parts: { forgetting: Forgetting } }).parts
   for (let count = 0; count <= 131_072; count++) forgetting.heard(`${count}`, 1, epoch)
   expect(forgetting.isOverfull).toBe(true)
-  one.carrier?.bucketJoined()
+  one.replicator?.bucketJoined()
   await scene.time.pass(3_000)
   expect(forgetting.isOverfull).toBe(false)
 })

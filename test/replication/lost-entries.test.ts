@@ -6,7 +6,7 @@ import type { Host } from './host.js'
 import { at, put, Scene } from './scene.js'
 
 const key = 'carts\0ann'
-const statusOf = (host: Host | undefined) => host?.carrier?.status()
+const statusOf = (host: Host | undefined) => host?.replicator?.status()
 
 describe('a home that loses what it had', () => {
   it('gets all of it back from its hosts', async () => {
@@ -67,7 +67,7 @@ describe('a home that loses what it had', () => {
     const [entry] = scene.home.stored.entries
     ;(entry as { bytes: Uint8Array }).bytes.fill(0)
     expect(scene.inHome(key)).toBeUndefined()
-    one?.carrier?.bucketJoined()
+    one?.replicator?.bucketJoined()
     await scene.time.pass(10_000)
     expect(scene.inHome(key)).toEqual(['milk'])
   })

@@ -6,7 +6,7 @@ import { merge } from '../../src/core/versions/merge.js'
 import { conflictsOf, withPlace } from '../../src/core/versions/mode.js'
 import type { StoredObject } from '../../src/core/versions/object.js'
 import { encodeObject } from '../../src/core/versions/object-codec.js'
-import { clockStamp } from '../../src/core/versions/stamp.js'
+import { clockTimestamp } from '../../src/core/versions/timestamp.js'
 import { encodeEntry, homeKeyOf, Position, readEntry, versionsOf } from '../../src/replication/entry.js'
 import { Hosts, Proofs, parseBeat } from '../../src/replication/hosts.js'
 import { NamedKeys } from '../../src/replication/known-entries.js'
@@ -262,17 +262,17 @@ describe('tombstones', () => {
         let at = 10_000
         const told = all.map(({ ms, behindMs }) => {
           at += ms
-          const through = clockStamp(at - behindMs)
+          const through = clockTimestamp(at - behindMs)
           proofs.add(at, through)
           return { at, through }
         })
         const isOver = (each: number) => (told[each + 1]?.at ?? at) <= at - forgetAfterMs
         const needed = told.filter((_, each) => !isOver(each)).map(({ through }) => through)
-        expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockStamp(at - forgetAfterMs), ...needed))
+        expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockTimestamp(at - forgetAfterMs), ...needed))
         // The next life of the host keeps as many.
         proofs = new Proofs(forgetAfterMs, proofs.list)
-        proofs.add(at, clockStamp(at))
-        expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockStamp(at - forgetAfterMs), ...needed))
+        proofs.add(at, clockTimestamp(at))
+        expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockTimestamp(at - forgetAfterMs), ...needed))
       }),
     )
   })
@@ -280,8 +280,8 @@ describe('tombstones', () => {
   it('go soon after that, also when a clock was a year ahead', () => {
     const proofs = new Proofs(forgetAfterMs, [])
     proofs.add(365 * 86_400_000, 0)
-    for (let at = 10_000; at <= 11_200; at += 50) proofs.add(at, clockStamp(at))
-    expect(proofs.keepFrom).toBe(clockStamp(10_150))
+    for (let at = 10_000; at <= 11_200; at += 50) proofs.add(at, clockTimestamp(at))
+    expect(proofs.keepFrom).toBe(clockTimestamp(10_150))
     expect(proofs.list.length).toBeLessThan(11)
   })
 })
@@ -389,9 +389,9 @@ describe('what is under way', () => {
     const watches = scene.calls.get('watch')
     for (let count = 0; count < 500; count++) put(one, `carts\0${count}`, 'milk')
     await scene.time.pass(9_000)
-    expect(one.carrier?.status().behindMs).toBeGreaterThan(6_000)
+    expect(one.replicator?.status().behindMs).toBeGreaterThan(6_000)
     await scene.time.pass(6_000)
-    expect(one.carrier?.status()).toMatchObject({ behindMs: 0, lastError: undefined })
+    expect(one.replicator?.status()).toMatchObject({ behindMs: 0, lastError: undefined })
     expect(scene.calls.get('watch')).toBe(watches)
   })
 

@@ -1,7 +1,7 @@
 // Planted bugs of the carrier: each replaces one method. One of the checks in `found` must find it, in stories with the troubles in `only`. The
 // hunt begins at the seed `near`.
 
-import { clockStamp } from '../../src/core/versions/stamp.js'
+import { clockTimestamp } from '../../src/core/versions/timestamp.js'
 import { Contact } from '../../src/replication/contact.js'
 import { Position } from '../../src/replication/entry.js'
 import { Exchange } from '../../src/replication/exchange.js'
@@ -118,7 +118,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     method: 'least',
     plant: () =>
       function () {
-        return clockStamp(this.readings.at(-1))
+        return clockTimestamp(this.readings.at(-1))
       },
     found: wrongEnd,
     only: ['deaths', 'local'],

@@ -21,5 +21,8 @@ it('a host passes over what it cannot hold', async () => {
   put(one, 'carts\0ann', 'milk')
   await scene.time.pass(3_000)
   expect(at(two, 'carts\0ann')).toEqual(['milk'])
-  expect(two.carrier?.status()).toMatchObject({ behindMs: 0, lastError: expect.stringContaining('no home') })
+  expect(two.replicator?.status()).toMatchObject({
+    behindMs: 0,
+    lastError: expect.stringContaining('no home'),
+  })
 })

@@ -116,7 +116,7 @@ export class Story {
     })
   }
 
-  private write({ copies, carrier }: Host, now: number): void {
+  private write({ copies, replicator }: Host, now: number): void {
     const { random } = this
     if (copies === undefined || random() < 0.4) return
     const isOld = random() < 0.2
@@ -127,8 +127,8 @@ export class Story {
     const isBlind = !isDelete && random() < 0.4
     const written = copies.put(key, value, isBlind, conflictsOf(key))
     this.fateOf(nameOf(written.dot)).written = written
-    if (random() < 0.1) carrier?.carried(key).catch(() => {})
-    if (random() < 0.1) carrier?.refresh(key).catch(() => {})
+    if (random() < 0.1) replicator?.carried(key).catch(() => {})
+    if (random() < 0.1) replicator?.refresh(key).catch(() => {})
   }
 
   private trouble(): void {
@@ -215,8 +215,8 @@ export class Story {
   }
 
   private unfinished(): string | undefined {
-    for (const { name, carrier } of this.hosts) {
-      const status = carrier?.status()
+    for (const { name, replicator } of this.hosts) {
+      const status = replicator?.status()
       if (status === undefined) return `${name} is down`
       if (!status.connected || status.owedKeys > 0 || status.behindMs > 0)
         return `${name} is not done: ${JSON.stringify(status)}`

@@ -1,8 +1,8 @@
 // The carrier looks by their stamps for writes that it has not been told of.
 
 import { expect, it } from 'vitest'
-import type { Carrier } from '../../src/replication/carrier.js'
 import type { Progress } from '../../src/replication/progress.js'
+import type { Replicator } from '../../src/replication/replicator.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
 import { put, Scene } from './scene.js'
@@ -11,7 +11,7 @@ it('finds what was written before all nodes told of writes, however long that to
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
   const copies = one.copies as Copies
-  const { progress } = (one.carrier as Carrier)['parts'] as { progress: Progress }
+  const { progress } = (one.replicator as Replicator)['parts'] as { progress: Progress }
   let tell = () => {}
   const told = new Promise<void>((resolve) => {
     tell = resolve
@@ -39,7 +39,7 @@ it('does not ask the home for old keys when another bucket gets a home', async (
   await scene.wait(one.begin())
   await scene.time.pass(30_000)
   scene.calls.clear()
-  one.carrier?.bucketJoined()
+  one.replicator?.bucketJoined()
   one.copies?.missed()
   await scene.time.pass(10_000)
   expect(scene.calls.get('watch')).toBe(2)

@@ -5,7 +5,7 @@ import { seededRandom } from '../../src/base/random.js'
 import type { Key, Millis } from '../../src/base/units.js'
 import type { Envelope } from '../../src/core/protocol/envelope.js'
 import { Trees } from '../../src/runtime/commit/trees.js'
-import type { HighWater, HostPorts, HostStorage, Life } from '../../src/runtime/ports.js'
+import type { DispatcherPorts, DispatcherStorage, HighWater, Life } from '../../src/runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../src/runtime/shared/decider-table.js'
 import { createObjectBuffer } from '../../src/storage/buffer/layout.js'
 import type { Lifetimes } from '../../src/storage/buffer/live-entries.js'
@@ -109,8 +109,8 @@ export class HandDrivenStore implements Store {
 }
 
 export interface HandDriven {
-  readonly ports: HostPorts
-  readonly storage: HostStorage
+  readonly ports: DispatcherPorts
+  readonly storage: DispatcherStorage
   readonly store: HandDrivenStore
   readonly memory: ObjectBuffer
   readonly clock: { now: Millis; wall: Millis }
@@ -140,8 +140,15 @@ export function handDriven(
   const fatal: Error[] = []
   const marks: number[] = []
   const highWater: HighWater = { note: (_incarnation, sequence) => void marks.push(sequence) }
-  const storage: HostStorage = { memory, store, highWater, trees: new Trees(16), sequence: 10, logged: true }
-  const ports: HostPorts = {
+  const storage: DispatcherStorage = {
+    memory,
+    store,
+    highWater,
+    trees: new Trees(16),
+    sequence: 10,
+    logged: true,
+  }
+  const ports: DispatcherPorts = {
     thread: 1,
     now: () => clock.now,
     wall: () => clock.wall,

@@ -7,7 +7,7 @@ import { gossipDefaults } from '../../src/actors/gossip/gossip.js'
 import { appendChange, membersOf } from '../../src/core/membership/history.js'
 import { type Address, singleAddress } from '../../src/core/protocol/address.js'
 import type { Message } from '../../src/core/protocol/envelope.js'
-import { Host } from '../../src/runtime/host.js'
+import { Dispatcher } from '../../src/runtime/dispatcher.js'
 import { founded, joining } from '../core/membership/histories.js'
 import { handDriven } from './hand-driven.js'
 
@@ -16,7 +16,7 @@ const options: GossipOptions = { ...gossipDefaults, history: begun, seeds: [2], 
 
 function bench(gossip?: GossipOptions) {
   const driven = handDriven()
-  const host = new Host(gossip === undefined ? driven.ports : { ...driven.ports, gossip }, {
+  const host = new Dispatcher(gossip === undefined ? driven.ports : { ...driven.ports, gossip }, {
     supervisor: false,
   })
   const say = (message: Message, from: Address = singleAddress('client', 1)) => {

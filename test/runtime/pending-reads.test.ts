@@ -11,7 +11,7 @@ import { createRing, hashOf, partitionOf } from '../../src/core/ring/ring.js'
 import { withMode } from '../../src/core/versions/mode.js'
 import type { StoredObject } from '../../src/core/versions/object.js'
 import { decodeObject, encodeObject } from '../../src/core/versions/object-codec.js'
-import { Host } from '../../src/runtime/host.js'
+import { Dispatcher } from '../../src/runtime/dispatcher.js'
 import { metaRow } from '../../src/storage/meta.js'
 import { objectRow } from '../../src/storage/row-keys.js'
 import { seeds } from '../support/runs.js'
@@ -21,7 +21,7 @@ const ring = createRing({ epoch: 1, partitions: 4, copies: 1, nodes: [1], hash: 
 const gateway = singleAddress('gateway', 9)
 
 interface Bench extends HandDriven {
-  readonly host: Host
+  readonly host: Dispatcher
   /** Sends a message to the vnode of a key. */
   readonly say: (name: string, message: Message) => number
   readonly fetch: (name: string) => number
@@ -57,7 +57,7 @@ function objectOf(value: string): StoredObject {
 
 function bench(): Bench {
   const driven = handDriven({ complete: false })
-  const host = new Host(driven.ports, { supervisor: false })
+  const host = new Dispatcher(driven.ports, { supervisor: false })
   const self = singleAddress('host', 1)
   const tell = (message: Message) => host.receive({ to: self, from: self, request: 0, deadline: 0, message })
   tell({ type: 'ring-changed', ring })

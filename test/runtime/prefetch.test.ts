@@ -8,7 +8,7 @@ import { createRing, hashOf, partitionOf } from '../../src/core/ring/ring.js'
 import { withMode } from '../../src/core/versions/mode.js'
 import { encodeObject } from '../../src/core/versions/object-codec.js'
 import { Trees } from '../../src/runtime/commit/trees.js'
-import { Host } from '../../src/runtime/host.js'
+import { Dispatcher } from '../../src/runtime/dispatcher.js'
 import { createObjectBuffer } from '../../src/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../src/storage/buffer/object-buffer.js'
 import { handDriven, key } from './hand-driven.js'
@@ -40,7 +40,7 @@ test('memory is the same to the byte, and so are the trees', () => {
 
 test('a thousand copies that arrive at once are all stored, each once and in order', () => {
   const driven = handDriven({ complete: true })
-  const host = new Host(driven.ports, { supervisor: false })
+  const host = new Dispatcher(driven.ports, { supervisor: false })
   const self = singleAddress('host', 1)
   const ring = createRing({ epoch: 1, partitions: 4, copies: 1, nodes: [1], hash: 'halfsip', seed: [1, 2] })
   host.receive({ to: self, from: self, request: 0, deadline: 0, message: { type: 'ring-changed', ring } })

@@ -4,7 +4,7 @@
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { mendJson, readJson, writeJson } from '../../src/storage/json-files.js'
+import { readJson, repairJson, writeJson } from '../../src/storage/json-files.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 
 const value = { '*': { named: true }, carts: { n: 2, generation: 2 } }
@@ -37,7 +37,7 @@ describe('a damaged byte', () => {
         bytes[at] = (bytes[at] as number) ^ bit
         writeFileSync(damaged, bytes)
         expect(readJson(path)).toEqual(value)
-        expect(mendJson(path)).toBe(damaged === path)
+        expect(repairJson(path)).toBe(damaged === path)
         expect([bytesOf(path), bytesOf(copy())]).toEqual(both)
       }
     }
@@ -55,7 +55,7 @@ describe('a lost file', () => {
     for (const lost of [path, copy()]) {
       rmSync(lost)
       expect(readJson(path)).toEqual(value)
-      expect(mendJson(path)).toBe(lost === path)
+      expect(repairJson(path)).toBe(lost === path)
       expect(readJson(path)).toEqual(value)
       expect(existsSync(lost)).toBe(true)
     }
@@ -64,7 +64,7 @@ describe('a lost file', () => {
   it('without a copy is not there', () => {
     for (const file of [path, copy()]) rmSync(file)
     expect(readJson(path)).toBeUndefined()
-    expect(mendJson(path)).toBe(false)
+    expect(repairJson(path)).toBe(false)
     expect(existsSync(path)).toBe(false)
   })
 })
@@ -73,7 +73,7 @@ describe('a version without copies', () => {
   it('writes later, and its value counts', () => {
     writeAsBefore('{"carts": {"generation": 3}}')
     expect(readJson(path)).toEqual({ carts: { generation: 3 } })
-    expect(mendJson(path)).toBe(false)
+    expect(repairJson(path)).toBe(false)
     writeFileSync(path, '{"carts": {"generation": 4}}')
     expect(readJson(path)).toEqual({ carts: { generation: 3 } })
   })
@@ -83,7 +83,7 @@ describe('a version without copies', () => {
     (text) => {
       writeFileSync(copy(), text)
       expect(readJson(path)).toEqual(value)
-      expect(mendJson(path)).toBe(false)
+      expect(repairJson(path)).toBe(false)
       expect(bytesOf(copy())).toContain(bytesOf(path))
     },
   )

@@ -44,21 +44,21 @@ describe('planting', () => {
   it('changes functions for their own module and for others, methods, and classes', async () => {
     const own = copyBuild(mkdtempSync(join(folder, 'own-')))
     const plants = `{
-      'core/versions/stamp.js': { stampMillis: (stampMillis) => (stamp) => stampMillis(stamp) + by },
+      'core/versions/timestamp.js': { timestampMillis: (timestampMillis) => (stamp) => timestampMillis(stamp) + by },
       'core/versions/merge.js': { withDot: () => ([first]) => first },
       'core/quorum/tally.js': { WriteTally: (WriteTally) => class extends WriteTally { by = by } },
       'runtime/timers.js': { 'Timers.nextDue': (nextDue) => function () { return [nextDue.call(this), by] } },
     }`
     await plant(own, planting('changes', plants), 5_000)
     const look = `
-      import { stampMillis, stampSeconds } from './core/versions/stamp.js'
+      import { timestampMillis, timestampSeconds } from './core/versions/timestamp.js'
       import { merge } from './core/versions/merge.js'
       import { WriteTally } from './core/quorum/tally.js'
       import { Timers } from './runtime/timers.js'
       const of = (actor) => ({ clock: [], siblings: [{ dot: { actor, counter: 1 } }] })
       const merged = merge(of(1), of(2), 'siblings').siblings.map(({ dot }) => dot.actor)
       const { n, by } = new WriteTally(3, 2, 1)
-      console.log(JSON.stringify([stampMillis(0), stampSeconds(0), merged, n, by, new Timers().nextDue()]))`
+      console.log(JSON.stringify([timestampMillis(0), timestampSeconds(0), merged, n, by, new Timers().nextDue()]))`
     const run = spawnSync(process.execPath, ['--input-type=module', '-e', look], {
       cwd: own,
       encoding: 'utf8',

@@ -26,9 +26,9 @@ import {
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { attemptsBefore, isFirstAttempt } from '../../core/versions/attempts.js'
-import type { Context, Stamp } from '../../core/versions/object.js'
+import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
-import { nextWriteStamp } from '../../core/versions/write.js'
+import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasLost, isHealthy } from '../active-preference.js'
 import { fullAmong, generationOf, nextRequest, type Turn } from '../actor.js'
 import { fail, isOver, open, type RequestKind } from './open-requests.js'
@@ -86,9 +86,9 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: Turn): void {
  * Returns a timestamp that orders this gateway's last-write-wins puts, even within one millisecond or when
  * the clock moves backwards.
  */
-function stampOf(state: GatewayState, { conflicts, context }: Put, turn: Turn): Stamp {
+function stampOf(state: GatewayState, { conflicts, context }: Put, turn: Turn): Timestamp {
   if (conflicts === 'siblings') return 0
-  state.lastStamp = nextWriteStamp(undefined, context, state.lastStamp, turn.wall)
+  state.lastStamp = nextWriteTimestamp(undefined, context, state.lastStamp, turn.wall)
   return state.lastStamp
 }
 

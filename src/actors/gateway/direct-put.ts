@@ -31,8 +31,8 @@ import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { withMode } from '../../core/versions/mode.js'
 import type { Sibling } from '../../core/versions/object.js'
 import { decodeObject, encodeFresh, hasValidChecksum } from '../../core/versions/object-codec.js'
-import { stampSeconds } from '../../core/versions/stamp.js'
-import { nextWriteStamp } from '../../core/versions/write.js'
+import { timestampSeconds } from '../../core/versions/timestamp.js'
+import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { isHealthy, nextFallback, takesWrites } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { putByCoordinator } from './coordinated-put.js'
@@ -88,7 +88,7 @@ export function putDirect(state: GatewayState, ring: Ring, envelope: Envelope<Pu
  */
 function newVersion(state: GatewayState, message: Put, turn: Turn): Uint8Array {
   const { change, checksum, conflicts, context, encoding, expires, hash, level, n, value } = message
-  state.lastStamp = nextWriteStamp(undefined, context, state.lastStamp, turn.wall)
+  state.lastStamp = nextWriteTimestamp(undefined, context, state.lastStamp, turn.wall)
   const isDelete = change === 'delete'
   const sibling = {
     dot: { actor: state.actor, counter: ++state.counter },
@@ -98,7 +98,7 @@ function newVersion(state: GatewayState, message: Put, turn: Turn): Uint8Array {
     encoding: withMode(encoding, conflicts, level === 'memory', n),
     value: isDelete ? nothing : value,
   }
-  return encodeFresh(sibling, stampSeconds(state.lastStamp), hash, isDelete ? undefined : checksum)
+  return encodeFresh(sibling, timestampSeconds(state.lastStamp), hash, isDelete ? undefined : checksum)
 }
 
 /** Handles a node's acknowledgement of a put's copy, a hint, or a read repair (request 0). */
@@ -192,7 +192,7 @@ function answer(state: GatewayState, pending: PendingDirectPut, level: Level, tu
     state.unseenWrites.note(message.hash, counter, turn.now)
   turn.send(
     envelope.from as Address<'client'>,
-    new StampedAnswer({ actor: state.actor, counter, time: stampSeconds(stamp) }, stamp, {
+    new StampedAnswer({ actor: state.actor, counter, time: timestampSeconds(stamp) }, stamp, {
       stored: countBits(tally.stored),
       durable: countBits(tally.durable),
       level,

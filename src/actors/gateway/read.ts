@@ -88,7 +88,7 @@ export function fetched(state: GatewayState, envelope: Envelope, message: Fetche
     noteRead(pending.tally, slot, isExact(pending.envelope.message) ? message.intact : message.complete)
   } else {
     pending.refused |= 1 << slot
-    noteDamaged(pending, slot)
+    noteCorrupt(pending, slot)
     noteReadFailed(pending.tally, slot)
   }
   settleRead(state, envelope.request, pending, turn)
@@ -116,7 +116,7 @@ function mergeAnswer(pending: PendingRead, slot: number, message: Fetched): bool
   }
 }
 
-function noteDamaged(pending: PendingRead, slot: number): void {
+function noteCorrupt(pending: PendingRead, slot: number): void {
   pending.damaged |= 1 << slot
   pending.differ = true
 }
@@ -133,7 +133,7 @@ export function fetchFailed(state: GatewayState, envelope: Envelope, message: Fe
   if (slot < 0) return
   pending.refused |= 1 << slot
   if (message.code === 'unreadable') {
-    noteDamaged(pending, slot)
+    noteCorrupt(pending, slot)
     noteReadFailed(pending.tally, slot)
   } else if (!isExact(pending.envelope.message) && readHints(state, envelope.request, pending, slot, turn)) {
     noteReadPrimaryLost(pending.tally, slot)

@@ -17,7 +17,7 @@ import type { Audit, SyncReport } from '../../core/protocol/sync.js'
 import type { Level, PriorRead, Put } from '../../core/protocol/write.js'
 import { type ReadTally, WriteTally } from '../../core/quorum/tally.js'
 import type { Ring } from '../../core/ring/ring.js'
-import type { Stamp, StoredObject } from '../../core/versions/object.js'
+import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import type { LogRotation } from './log-writers.js'
 import type { PutSeries } from './put-series.js'
 import type { UnseenWrites } from './unseen-writes.js'
@@ -43,7 +43,7 @@ export interface HintRead {
 export interface Choice {
   readonly decider: NodeId
   /** The stamp of the partition's word. The replicas are read after it. */
-  readonly term: Stamp
+  readonly term: Timestamp
   /** How often the gateway has begun again. */
   readonly tries: number
 }
@@ -83,7 +83,7 @@ export interface CoordinatedPut {
   readonly envelope: Envelope<Put>
   /** When the first attempt began, and the stamp of that moment (protocol/write). */
   readonly begunAt: Millis
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   /** What the gateway read before, if the version depends on what is stored. */
   readonly read: PriorRead | undefined
   /** Coordinators that refused for a reason of their own, or fell silent. */
@@ -144,13 +144,13 @@ export class PendingDirectPut {
   readonly object: Uint8Array
   readonly travelEnd: Millis
   /** The version's stamp and the counter of its dot. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   readonly counter: number
   /** Slots, as bits, of the replicas that write to the log before they answer. */
   readonly logWriters: number
   /** A replica held a live value before; and for a delete, the stamp of that or of a later tombstone. */
   existed = false
-  before: Stamp = 0
+  before: Timestamp = 0
   answered = false
   /** Slots, as bits, of replicas that failed and may have stored the version all the same. */
   unsure = 0
@@ -299,7 +299,7 @@ export interface GatewayState {
   /** Names this gateway in the dots of the versions that it makes; counter and stamp are the last issued. */
   readonly actor: Incarnation
   counter: number
-  lastStamp: Stamp
+  lastStamp: Timestamp
   readonly putSeries: PutSeries
   readonly logRotation: LogRotation
   readonly pending: NumberMap<Pending>

@@ -178,13 +178,13 @@ export function replicateFailed(
   message: ReplicateFailed,
   turn: Turn,
 ): void {
-  const isDamaged = message.code === 'unreadable' || message.code === 'value-too-large'
-  if (isDamaged) {
+  const isCorrupt = message.code === 'unreadable' || message.code === 'value-too-large'
+  if (isCorrupt) {
     state.damaged++
     const owner = state.deliveries.get(envelope.request)?.owner
     if (owner !== undefined) reportMissedWrites(state, owner, turn)
   }
-  closeDelivery(state, envelope.request, isDamaged, turn)
+  closeDelivery(state, envelope.request, isCorrupt, turn)
 }
 
 /** `isDone`: the hint is not needed any more, and is deleted unless it has changed since it was sent. */

@@ -18,10 +18,10 @@ import type { HintsChecked, ReapVoted } from '../../core/protocol/reap.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { copiesOf, isVolatile } from '../../core/versions/mode.js'
-import type { Stamp, StoredObject } from '../../core/versions/object.js'
+import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import { contextOf } from '../../core/versions/read.js'
-import { stampMillis } from '../../core/versions/stamp.js'
+import { timestampMillis } from '../../core/versions/timestamp.js'
 import { takesWrites } from '../active-preference.js'
 import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
 import { awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
@@ -44,7 +44,7 @@ export interface Candidate {
   /** Signature of the dead object (core/merkle/tree.ts). */
   readonly high: number
   readonly low: number
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   /** The n that the object was written with. */
   readonly copies: number
   stage: Stage
@@ -318,7 +318,7 @@ function decodeDead(bytes: Uint8Array, hash: number, turn: Turn): StoredObject |
   if (isVolatile(object)) return undefined
   for (const { deleted, expires, stamp } of object.siblings) {
     if (!deleted && expires === 0) return undefined
-    const diedAt = deleted ? stampMillis(stamp) : expires
+    const diedAt = deleted ? timestampMillis(stamp) : expires
     if (turn.wall < diedAt + turn.reapAfterMs) return undefined
   }
   return object

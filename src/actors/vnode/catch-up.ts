@@ -67,7 +67,7 @@ export function catchUpDuringChange(state: VnodeState, turn: Turn): void {
  * A damaged object was overwritten by a good copy. The damaged one may have held more siblings: the other replicas have them.
  * All peers are optional, so that one bad row cannot keep the partition from being read.
  */
-export function catchUpAfterDamage(state: VnodeState, turn: Turn): void {
+export function catchUpAfterCorruption(state: VnodeState, turn: Turn): void {
   const { self, preference, receiving, ring } = state
   state.complete = false
   state.lacksLogged = true

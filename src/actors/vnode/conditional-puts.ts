@@ -16,9 +16,9 @@ import { codecOf, withMode } from '../../core/versions/mode.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
-import { stampSeconds } from '../../core/versions/stamp.js'
+import { timestampSeconds } from '../../core/versions/timestamp.js'
 import { seen } from '../../core/versions/vector.js'
-import { nextWriteStamp } from '../../core/versions/write.js'
+import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { type Turn, unreadable } from '../actor.js'
 import { coordinate } from './coordinate.js'
 import { forwardToReceivers } from './handoff/giver.js'
@@ -205,11 +205,11 @@ function renewed(
 ): StoredObject {
   const latest = latestOf(local)
   const encoding = withMode(codecOf(latest.encoding), conflicts, level === 'memory', n)
-  const stamp = nextWriteStamp(local, undefined, state.lastStamp, turn.wall)
+  const stamp = nextWriteTimestamp(local, undefined, state.lastStamp, turn.wall)
   state.lastStamp = stamp
   const { actor, counter } = latest.dot
   return {
-    clock: [{ actor, counter, time: stampSeconds(stamp) }],
+    clock: [{ actor, counter, time: timestampSeconds(stamp) }],
     siblings: [{ ...latest, dot: { actor, counter }, stamp, encoding }],
   }
 }

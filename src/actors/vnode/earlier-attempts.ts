@@ -6,9 +6,9 @@
 import { coordinatorSilentMs, type Put } from '../../core/protocol/write.js'
 import { attemptsBefore, coversRetry, isFirstAttempt, isSamePut } from '../../core/versions/attempts.js'
 import { latestOf } from '../../core/versions/merge.js'
-import type { Context, Sibling, Stamp, StoredObject } from '../../core/versions/object.js'
+import type { Context, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { contextOf } from '../../core/versions/read.js'
-import { stampMillis } from '../../core/versions/stamp.js'
+import { timestampMillis } from '../../core/versions/timestamp.js'
 import { join } from '../../core/versions/vector.js'
 import { contextAfter } from '../../core/versions/write.js'
 import type { Turn } from '../actor.js'
@@ -45,7 +45,7 @@ export function withEarlier({ context, attempt }: Put, time: number): Context | 
  * have stored the put, and a later put may have replaced it, without this replica's knowledge: a new stamp would bring it back.
  * Undefined for any other put.
  */
-export function originalStamp({ attempt, conflicts }: Put, turn: Turn): Stamp | undefined {
+export function originalStamp({ attempt, conflicts }: Put, turn: Turn): Timestamp | undefined {
   if (attempt === undefined || conflicts === 'siblings') return undefined
   const { begunAt, number, stamp } = attempt
   return isFirstAttempt(number) && turn.now < begunAt + coordinatorSilentMs ? undefined : stamp
@@ -55,5 +55,5 @@ export function originalStamp({ attempt, conflicts }: Put, turn: Turn): Stamp | 
 function isOvertaken(message: Put, latest: Sibling, turn: Turn): boolean {
   const stamp = originalStamp(message, turn)
   // A stamp in the future means that the clock was set back, not that the write is later.
-  return stamp !== undefined && latest.stamp > stamp && stampMillis(latest.stamp) <= turn.wall
+  return stamp !== undefined && latest.stamp > stamp && timestampMillis(latest.stamp) <= turn.wall
 }

@@ -45,7 +45,7 @@ export interface PeerWalk {
   /** No request leaves before that. */
   retryAt: Millis
   /** Tries at the current page, or sync, that met a damaged object. */
-  damagedTries: number
+  corruptTries: number
   /** Copied so far, page by page. */
   objects: number
   bytes: number

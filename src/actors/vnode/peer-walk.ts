@@ -24,7 +24,7 @@ import { noteUnheard, type VnodeState } from './state.js'
 /** Pause after a peer has failed to answer, or when none is up. */
 const retryMs: Millis = 250
 /** A disk error may pass within seconds. After so many tries the damaged object is left to the other peers. */
-const damagedTriesMax = 20
+const corruptTriesMax = 20
 /** For so long the walk waits for an optional peer that is down. */
 const optionalMs: Millis = 10_000
 
@@ -46,7 +46,7 @@ export function startWalk(
     outstanding: 0,
     begunAt: turn.now,
     retryAt: 0,
-    damagedTries: 0,
+    corruptTries: 0,
     objects: 0,
     bytes: 0,
   }
@@ -162,15 +162,15 @@ export function rowStored(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 
 /** Asks for the page again, unless the row would fail each time: then other peers may have a good copy. */
 export function rowRefused(state: VnodeState, walk: PeerWalk, code: ErrorCode, turn: Turn): void {
-  const isDamaged = code === 'unreadable'
-  const isHopeless = code === 'value-too-large' || (isDamaged && walk.damagedTries >= damagedTriesMax)
+  const isCorrupt = code === 'unreadable'
+  const isHopeless = code === 'value-too-large' || (isCorrupt && walk.corruptTries >= corruptTriesMax)
   if (isHopeless) return rowStored(state, walk, turn)
-  if (isDamaged) walk.damagedTries++
+  if (isCorrupt) walk.corruptTries++
   retryPeer(state, walk, turn)
 }
 
 function endPage(state: VnodeState, walk: PeerWalk, turn: Turn): void {
-  walk.damagedTries = 0
+  walk.corruptTries = 0
   if (walk.next === undefined) {
     walk.copiesPages = false
     return endPeer(state, walk, turn)
@@ -191,13 +191,13 @@ function endPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure }: Synced, turn: Turn): void {
   if (failure !== undefined) return retryPeer(state, walk, turn)
   // An object that the peer cannot read may be the only copy, and readable later.
-  if (report.unread > 0 && walk.damagedTries < damagedTriesMax) {
-    walk.damagedTries++
+  if (report.unread > 0 && walk.corruptTries < corruptTriesMax) {
+    walk.corruptTries++
     return retryPeer(state, walk, turn)
   }
   const [peer] = walk.peers
   if (report.unread > 0 && peer !== undefined) noteUnheard(state, [peer.node])
-  walk.damagedTries = 0
+  walk.corruptTries = 0
   endPeer(state, walk, turn)
 }
 

@@ -11,7 +11,7 @@ import type { FetchPage } from '../../core/protocol/pages.js'
 import type { FetchListing } from '../../core/protocol/sync.js'
 import type { Level, PutAnswered, PutFailed } from '../../core/protocol/write.js'
 import type { WriteTally } from '../../core/quorum/tally.js'
-import type { Context, Stamp } from '../../core/versions/object.js'
+import type { Context, Timestamp } from '../../core/versions/object.js'
 import { nextRequest } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 import type { LeftoverRun, Transfer } from './handoff/state.js'
@@ -48,7 +48,7 @@ export interface PendingPut {
   /** Requests whose answers rest on the same version. */
   readonly followers: { readonly envelope: Envelope; readonly answer: PutAnswered | PutFailed }[]
   /** Of the term in which the put was decided (term.ts); 0 for a put without a decider. */
-  readonly term: Stamp
+  readonly term: Timestamp
   answered: boolean
 }
 

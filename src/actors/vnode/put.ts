@@ -23,8 +23,8 @@ import { createDot, type Dot, type Sibling, type StoredObject } from '../../core
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { operate } from '../../core/versions/operate.js'
 import { contextOf, inLine, liveSiblings } from '../../core/versions/read.js'
-import { stampSeconds } from '../../core/versions/stamp.js'
-import { contextAfter, nextWriteStamp, write } from '../../core/versions/write.js'
+import { timestampSeconds } from '../../core/versions/timestamp.js'
+import { contextAfter, nextWriteTimestamp, write } from '../../core/versions/write.js'
 import { primariesReached, replicasReached, takesWrites } from '../active-preference.js'
 import { fullAmong, type Turn, unreadable } from '../actor.js'
 import { answerFromStored, answerWithoutWrite, isRead, readAnswer, restsOnDisk } from './conditional-puts.js'
@@ -269,10 +269,10 @@ function newVersion(
   const floor = Math.max(state.lastStamp, attempt?.stamp ?? 0)
   const stamp =
     original === undefined
-      ? nextWriteStamp(local, message.context, floor, turn.wall)
-      : nextWriteStamp(local, message.context, original - 1, 0)
+      ? nextWriteTimestamp(local, message.context, floor, turn.wall)
+      : nextWriteTimestamp(local, message.context, original - 1, 0)
   state.lastStamp = Math.max(state.lastStamp, stamp)
-  const seconds = stampSeconds(stamp)
+  const seconds = timestampSeconds(stamp)
   const live = local === undefined ? [] : liveSiblings(local, turn.wall)
   const touched = message.change === 'touch' ? live[0] : undefined
   const keptExpiry = message.keepExpiry ? (live[0]?.expires ?? 0) : message.expires
@@ -325,7 +325,7 @@ function operatedVersion(
   const { change, value, expires, conflicts, level, n, clockEntriesMax } = message
   if (siblings > 1 && (change === 'touch' || replacementType(decodeOperation(value).action) === undefined))
     return { code: 'too-many-siblings', details: { siblings, limit: 1 } }
-  const stamp = nextWriteStamp(local, message.context, state.lastStamp, turn.wall)
+  const stamp = nextWriteTimestamp(local, message.context, state.lastStamp, turn.wall)
   state.lastStamp = stamp
   const operated = operate(local, change === 'touch' ? 'expire' : decodeOperation(value), {
     node: state.self.node,

@@ -24,7 +24,7 @@ import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject, encodeObject, hasValidChecksum } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { type Turn, unreadable } from '../actor.js'
-import { catchUpAfterDamage } from './catch-up.js'
+import { catchUpAfterCorruption } from './catch-up.js'
 import { forwardToReceivers, isFromSuccessor, relay, successorFor } from './handoff/giver.js'
 import { isAmong, newActor, type VnodeState } from './state.js'
 
@@ -54,7 +54,7 @@ export function replicate(state: VnodeState, envelope: Envelope, message: Replic
   if (outcome !== 'replaced') return
   // The damaged object may have held versions that this vnode has counted: it must not count on under the same name.
   state.actor = newActor(state)
-  catchUpAfterDamage(state, turn)
+  catchUpAfterCorruption(state, turn)
 }
 
 /** True for a put that a gateway sends to the replicas itself. Its read repairs have no request number. */

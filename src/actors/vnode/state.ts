@@ -8,7 +8,7 @@ import type { Incarnation, Key, Millis, NodeId, RequestId } from '../../base/uni
 import type { Address } from '../../core/protocol/address.js'
 import type { NodeView } from '../../core/protocol/nodes.js'
 import type { Ring } from '../../core/ring/ring.js'
-import type { Dot, Stamp } from '../../core/versions/object.js'
+import type { Dot, Timestamp } from '../../core/versions/object.js'
 import type { LineEnds } from '../../core/versions/read.js'
 import type { DeciderWord } from '../deciders.js'
 import type { LeftoverRun, Receiving, Transfer } from './handoff/state.js'
@@ -23,7 +23,7 @@ export interface VnodeState {
   actor: Incarnation
   /** The last one issued. */
   counter: number
-  lastStamp: Stamp
+  lastStamp: Timestamp
   ring: Ring | undefined
   /** The preference list of the partition. */
   preference: readonly NodeId[]
@@ -132,7 +132,7 @@ export interface Term {
   /** The word as this node left it; undefined: it does not decide. */
   word: DeciderWord | undefined
   /** The stamp with which the node took the word. What a gateway has read earlier does not count. */
-  since: Stamp
+  since: Timestamp
   /** Until then, copies that were decided in earlier terms may be under way. */
   strayUntil: Millis
   /** When this node was first asked although it is no primary any more; 0: not in this term. */

@@ -9,8 +9,8 @@ import type { Millis } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
-import type { Stamp } from '../../core/versions/object.js'
-import { nextStamp } from '../../core/versions/stamp.js'
+import type { Timestamp } from '../../core/versions/object.js'
+import { nextTimestamp } from '../../core/versions/timestamp.js'
 import type { Turn } from '../actor.js'
 import { type DeciderWord, deciderWord, nodeIn, noneYet, stampIn } from '../deciders.js'
 import type { PendingPut } from './pending.js'
@@ -60,7 +60,7 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
   const holder = nodeIn(word)
   const isFree = holder === 0 || holder === noneYet
   if (!isFree && holder !== self.node && priorRead?.term !== stampIn(word)) return
-  const stamp = nextStamp(Math.max(state.lastStamp, stampIn(word)), turn.wall)
+  const stamp = nextTimestamp(Math.max(state.lastStamp, stampIn(word)), turn.wall)
   const taken = deciderWord(stamp, self.node)
   if (!turn.deciders.replace(self.partition, word, taken)) return
   state.lastStamp = stamp
@@ -107,7 +107,7 @@ function isSettled({ open, doubted }: Term): boolean {
 }
 
 /** True while the term that began with `since` lasts. An answer is true only then. 0: the put needed no decider. */
-export function isInTerm({ self, term }: VnodeState, since: Stamp, turn: Turn): boolean {
+export function isInTerm({ self, term }: VnodeState, since: Timestamp, turn: Turn): boolean {
   return since === 0 || (term.since === since && turn.deciders.read(self.partition) === term.word)
 }
 

@@ -85,7 +85,7 @@ export class ForwardingAdmin implements AttachedAdmin {
   private async forward<R>(call: AdminCall, ms: Millis): Promise<R> {
     this.ports.core().requests.check(undefined)
     const late = () => new RingspunError('deadline', `admin.${call.method} got no response in ${ms} ms`)
-    return within(this.ports.attachment().askOpener<R>({ type: 'admin', call }), { ms, late })
+    return within(this.ports.attachment().askOwningThread<R>({ type: 'admin', call }), { ms, late })
   }
 }
 

@@ -112,7 +112,7 @@ export class Attachment {
       settings,
       isSupervisor: false,
       propertiesOf: (bucket) => this.buckets.get(bucket),
-      beginGeneration: (bucket) => this.askOpener<boolean>({ type: 'clear', bucket }, { bucket }),
+      beginGeneration: (bucket) => this.askOwningThread<boolean>({ type: 'clear', bucket }, { bucket }),
       declareTypes: () => this.declareTypes(),
       home: this.homeOf(welcome),
       intercept: (envelope) => this.unstored.intercept(envelope),
@@ -148,8 +148,8 @@ export class Attachment {
       get entryBytesMax() {
         return news().entryBytesMax
       },
-      carried: (key) => this.askOpener({ type: 'carry', key }, {}, 'closed'),
-      refresh: (key) => this.askOpener({ type: 'refresh', key }, {}, 'closed'),
+      carried: (key) => this.askOwningThread({ type: 'carry', key }, {}, 'closed'),
+      refresh: (key) => this.askOwningThread({ type: 'refresh', key }, {}, 'closed'),
       status: () => news().status,
     }
   }
@@ -267,12 +267,12 @@ export class Attachment {
   }
 
   private async askToDeclareTypes(): Promise<void> {
-    await this.askOpener({ type: 'declare-types' })
+    await this.askOwningThread({ type: 'declare-types' })
     this.hasTypes = true
   }
 
   /** Fails when the opener cannot do it, or when the cluster is closed before the opener has answered. */
-  askOpener<R = void>(wanted: Wanted, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
+  askOwningThread<R = void>(wanted: Wanted, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
     return new Promise((resolve, reject) =>
       this.pass({ wanted, code, details, resolve: resolve as OpenCall['resolve'], reject }),
     )
@@ -288,7 +288,7 @@ export class Attachment {
   }
 
   get ring(): Ring {
-    return this.client.host.gateway.ring ?? this.firstRing
+    return this.client.dispatcher.gateway.ring ?? this.firstRing
   }
 
   close(): Promise<void> {

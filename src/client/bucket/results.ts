@@ -11,7 +11,7 @@ import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { PutAnswered } from '../../core/protocol/write.js'
 import { decodeContext } from '../../core/versions/context-codec.js'
-import type { Context, Stamp, StoredObject } from '../../core/versions/object.js'
+import type { Context, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { decodeObject, decodeVerified } from '../../core/versions/object-codec.js'
 import { contextOf, earliestExpiry } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
@@ -197,7 +197,7 @@ export class PutResult<T> implements WriteResult<T> {
   }
 
   /** The timestamp of the new version, for the Redis server. */
-  get stamp(): Stamp {
+  get stamp(): Timestamp {
     return this.#answer.context.stamp
   }
 

@@ -46,7 +46,7 @@ export interface ReopenedCache {
 }
 
 /** The cluster that a cache belongs to, either opened or attached. */
-export interface CacheHost {
+export interface CacheCluster {
   readonly core: ClusterCore
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   hasBucket(name: string): boolean
@@ -64,12 +64,12 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   declare context: CacheContext<T>
   /** Binds the cache to the current nodes. Called initially, and whenever another process takes over. */
   readonly open: () => void
-  private readonly host: CacheHost
+  private readonly cluster: CacheCluster
   private readonly core: ClusterCore
 
-  constructor(host: CacheHost, name: string, open: (cache: ClusterCache<T>) => void) {
-    this.host = host
-    this.core = host.core
+  constructor(cluster: CacheCluster, name: string, open: (cache: ClusterCache<T>) => void) {
+    this.cluster = cluster
+    this.core = cluster.core
     this.name = name
     this.open = () => {
       // If reopening fails, the cache must not keep serving values that it decoded from the previous nodes.
@@ -77,7 +77,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       open(this)
     }
     this.open()
-    host.cacheOpened?.(this)
+    cluster.cacheOpened?.(this)
   }
 
   namespace(name: string): Cache<T> {
@@ -85,7 +85,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const reason = `the name of a namespace must be 1 to 64 characters of A-Z a-z 0-9 _ . : -, got ${describe(name)}`
       throw new RingspunError('bucket-invalid', reason)
     }
-    return new ClusterCache<T>(this.host, this.name, (cache) => {
+    return new ClusterCache<T>(this.cluster, this.name, (cache) => {
       const { context } = this
       const keys = context.keys.namespace(name)
       const wholes = [...context.wholes, wholeSlot(`${this.name}\0${keys.prefix}`)]

@@ -11,7 +11,7 @@ import { cacheBucket, outcomesBucket } from '../keys.js'
 import { checkOptions } from '../option-checks.js'
 import type { Cache, CacheOptions, Tier, UntypedCache } from './api.js'
 import { cacheProperties } from './bucket-properties.js'
-import { type CacheHost, ClusterCache } from './cache.js'
+import { type CacheCluster, ClusterCache } from './cache.js'
 import { DecodedValues } from './decoded-values.js'
 import { Entries, KeptNumbers } from './entries.js'
 import { KeySpace } from './key-space.js'
@@ -26,13 +26,13 @@ const single = { ...cacheProperties, codec: 'bytes' } as const
 /** The result of `cluster.cache`, with or without a type argument. */
 export type OpenedCache<T> = Cache<T> & UntypedCache
 
-export function openCache<T>(host: CacheHost, name: string, options: CacheOptions<T>): OpenedCache<T> {
+export function openCache<T>(cluster: CacheCluster, name: string, options: CacheOptions<T>): OpenedCache<T> {
   const own = { ...options }
   const bucket = cacheBucket(name)
-  host.core.requests.check(undefined)
+  cluster.core.requests.check(undefined)
   checkOptions(own, cacheShape, 'cache')
-  return new ClusterCache<T>(host, name, (cache) =>
-    openAt(host, name, bucket, own, cache),
+  return new ClusterCache<T>(cluster, name, (cache) =>
+    openAt(cluster, name, bucket, own, cache),
   ) as Cache<T> as OpenedCache<T>
 }
 
@@ -41,22 +41,22 @@ export function openCache<T>(host: CacheHost, name: string, options: CacheOption
  * each new holder process.
  */
 function openAt<T>(
-  host: CacheHost,
+  cluster: CacheCluster,
   name: string,
   bucket: string,
   options: CacheOptions<T>,
   cache: ClusterCache<T>,
 ): void {
-  const { core } = host
+  const { core } = cluster
   // The handle was closed. The cache keeps its context, and refuses every call.
   if (core.requests.refuses(undefined)) return
   const settings = new CacheSettings(core.caches.options, name, options.codec)
-  const keep = options.keep ?? settings.keep ?? keepOfBucket(host, bucket)
+  const keep = options.keep ?? settings.keep ?? keepOfBucket(cluster, bucket)
   if (keep === 'restart') checkDisk("a cache with keep 'restart'", core.diskless)
   const durability = keep === 'restart' ? 'os' : 'memory'
   const memory = options.memory === undefined ? {} : { memory: options.memory }
-  const values = host.storedBucket<Uint8Array>(bucket, { ...single, ...memory, durability })
-  const outcomes = host.storedBucket<Uint8Array>(outcomesBucket, single)
+  const values = cluster.storedBucket<Uint8Array>(bucket, { ...single, ...memory, durability })
+  const outcomes = cluster.storedBucket<Uint8Array>(outcomesBucket, single)
   settings.take({ ...options, keep } as CacheOptions<never>)
   const tier = options.tier && tierOf(core, name, options.tier)
   let known: KeptNumbers | undefined
@@ -102,8 +102,8 @@ function openAt<T>(
 }
 
 /** Infers the `keep` setting of a cache that an earlier process opened, but this one has not opened yet. */
-function keepOfBucket(host: CacheHost, bucket: string): 'process' | 'restart' {
-  return host.hasBucket(bucket) && host.core.propertiesOf(bucket).durability !== 'memory'
+function keepOfBucket(cluster: CacheCluster, bucket: string): 'process' | 'restart' {
+  return cluster.hasBucket(bucket) && cluster.core.propertiesOf(bucket).durability !== 'memory'
     ? 'restart'
     : 'process'
 }

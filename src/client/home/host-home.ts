@@ -6,9 +6,9 @@
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import type { Carrier } from '../../replication/carrier.js'
 import type { HomedKey } from '../../replication/home.js'
 import { type HostRecord, hostText, parseHostText } from '../../replication/record.js'
+import type { Replicator } from '../../replication/replicator.js'
 import {
   clearInterval,
   clearTimeout,
@@ -53,7 +53,7 @@ export class HostHome implements HomeLink {
   private readonly directory: DataDirectory
   private readonly log: ClusterSettings['log']
   private served: Served | undefined
-  private carrier: Carrier | undefined
+  private replicator: Replicator | undefined
   private ownSecret: Secret | undefined
   /** The record must be on disk at once. */
   private isUrgent = false
@@ -100,8 +100,8 @@ export class HostHome implements HomeLink {
     const found = directory.readJson(file)
     const record = found === undefined ? undefined : parseHostText(JSON.stringify(found))
     directory.need(feature)
-    const { makeCarrier } = await import('./begin-carrier.js')
-    const carrier = makeCarrier({
+    const { createReplicator } = await import('./create-replicator.js')
+    const replicator = createReplicator({
       ...given,
       local: copies,
       record,
@@ -112,8 +112,8 @@ export class HostHome implements HomeLink {
       log: (level, text) => this.isClosed || log(level, text),
       travelMsMax,
     })
-    this.carrier = carrier
-    const { secret } = await carrier.start()
+    this.replicator = replicator
+    const { secret } = await replicator.start()
     this.ownSecret = secret
     this.telling = setInterval(() => tell(this.news), newsEveryMs).unref()
   }
@@ -143,18 +143,18 @@ export class HostHome implements HomeLink {
   }
 
   async carried(key: HomedKey): Promise<void> {
-    await this.carrier?.carried(key)
+    await this.replicator?.carried(key)
   }
 
   async refresh(key: HomedKey): Promise<void> {
-    await this.carrier?.refresh(key)
+    await this.replicator?.refresh(key)
   }
 
   /** A bucket will have a home, which lacks all its keys. The record says so before the bucket does: this process may end between the two. */
   bucketJoins(): void {
     if (this.isAdopting) return
     this.isUrgent = true
-    this.carrier?.bucketJoined()
+    this.replicator?.bucketJoined()
     this.isUrgent = false
     const [failure] = this.urgentFailures.splice(0)
     if (failure !== undefined) throw failure
@@ -165,11 +165,11 @@ export class HostHome implements HomeLink {
     const { homes } = cluster.core
     const hadHome = homes.has(bucket)
     copies.bucketChanged(bucket)
-    if (!hadHome && homes.has(bucket) && !this.isAdopting) this.carrier?.bucketJoined()
+    if (!hadHome && homes.has(bucket) && !this.isAdopting) this.replicator?.bucketJoined()
   }
 
   status(): HomeStatus {
-    const status = this.carrier?.status()
+    const status = this.replicator?.status()
     if (status === undefined) return notStarted
     const { oldestOwedMs, behindMs, clockSkewMs } = status
     const [owed = 0, behind = 0, skew = 0] = [oldestOwedMs, behindMs, clockSkewMs].map(Math.round)
@@ -179,7 +179,7 @@ export class HostHome implements HomeLink {
   /** Carries what the home lacks, for a bounded time. The next opening carries the rest. */
   async close(): Promise<void> {
     clearInterval(this.telling)
-    await this.carrier?.close(closeMsMax).catch((error: Error) => {
+    await this.replicator?.close(closeMsMax).catch((error: Error) => {
       this.log('warn', `the home ${this.settings.name} was not disconnected cleanly: ${error.message}`)
     })
     this.isClosed = true

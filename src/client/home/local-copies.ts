@@ -12,7 +12,7 @@ import { keysIn } from '../../core/protocol/key-list.js'
 import type { KeyWords } from '../../core/ring/hash.js'
 import { merge } from '../../core/versions/merge.js'
 import { conflictsOf, withPlace } from '../../core/versions/mode.js'
-import type { Stamp, StoredObject } from '../../core/versions/object.js'
+import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import type { HomedKey, LocalCopies } from '../../replication/home.js'
 import type { BucketOptions, BucketProperties } from '../api.js'
@@ -66,7 +66,7 @@ export class ClusterCopies implements LocalCopies {
   }
 
   follow(
-    wrote: (key: HomedKey, stamp: Stamp) => void,
+    wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
   ): { close(): void } {
     const { events, homes } = this.cluster.core
@@ -158,7 +158,7 @@ export class ClusterCopies implements LocalCopies {
     return { internal, words: keys.words }
   }
 
-  async *walk(since: Stamp): AsyncGenerator<HomedKey> {
+  async *walk(since: Timestamp): AsyncGenerator<HomedKey> {
     const { core } = this.cluster
     for (const bucket of core.homes.names()) yield* keysSince(core, this.timing, bucket, since)
   }
@@ -167,7 +167,7 @@ export class ClusterCopies implements LocalCopies {
     return this.cluster.core.areRequestsLate()
   }
 
-  keepFrom(stamp: Stamp): void {
+  keepFrom(stamp: Timestamp): void {
     this.cluster.core.homes.keepFrom(stamp)
   }
 }
@@ -190,7 +190,7 @@ async function* keysSince(
   core: ClusterCore,
   timing: Timing,
   bucket: string,
-  since: Stamp,
+  since: Timestamp,
 ): AsyncGenerator<HomedKey> {
   const { conflicts, n, r } = core.propertiesOf(bucket)
   const prefix = bucketPrefix(bucket, core.generations.of(bucket))
@@ -206,14 +206,14 @@ async function* keysSince(
 
 export class HomedWatches {
   private readonly events: Pick<ClientEvents, 'watch' | 'unwatch'>
-  private readonly wrote: (key: HomedKey, stamp: Stamp) => void
+  private readonly wrote: (key: HomedKey, stamp: Timestamp) => void
   private readonly missed: (until?: Promise<void>) => void
   private readonly watches = new Map<string, BucketWatch>()
   private hasToldMissed = false
 
   constructor(
     events: Pick<ClientEvents, 'watch' | 'unwatch'>,
-    wrote: (key: HomedKey, stamp: Stamp) => void,
+    wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
   ) {
     this.events = events

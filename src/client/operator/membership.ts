@@ -23,7 +23,7 @@ import { describePlan, rebalance } from '../../core/ring/planning/rebalance.js'
 import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
 import { clearTimeout, setImmediate, setTimeout, wall } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
-import { type DataDirectory, damagedFile, ringFile } from '../../storage/data-directory.js'
+import { corruptFile, type DataDirectory, ringFile } from '../../storage/data-directory.js'
 import type { JoinOptions, PlanOptions } from '../api-operator.js'
 import type { Plan } from '../api-reports.js'
 import { checkInteger, checkOptions, onUse } from '../option-checks.js'
@@ -59,7 +59,7 @@ export function readRing(directory: DataDirectory | undefined): Kept | undefined
     throw new RingspunError('data-dir-invalid', `${path}/${ringFile} belongs to another cluster`)
   } catch (error) {
     if (error instanceof RingspunError) throw error
-    throw damagedFile(path, ringFile, '', error)
+    throw corruptFile(path, ringFile, '', error)
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { wallMax } from '../../core/versions/stamp.js'
+import { wallMax } from '../../core/versions/timestamp.js'
 import { moveClock, threadWall } from '../../runtime/threads/clock.js'
 
 /**

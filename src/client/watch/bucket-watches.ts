@@ -5,7 +5,7 @@ import { bucketPrefix, withoutGeneration } from '../../base/internal-key.js'
 import type { Key, Millis } from '../../base/units.js'
 import { readChanges } from '../../core/protocol/changes-codec.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import type { Timing } from './event-queue.js'
 import { type Change, ToldChanges } from './follower.js'
@@ -16,7 +16,7 @@ export type KeyEvent =
       readonly type: 'put' | 'delete' | 'expire'
       readonly bucket: string
       readonly key: string
-      readonly stamp: Stamp
+      readonly stamp: Timestamp
     }
   | { readonly type: 'clear'; readonly bucket: string }
   | { readonly type: 'missed'; readonly reason: 'begun' | 'slow' | 'node-ended' }
@@ -33,7 +33,7 @@ export interface BucketWatch {
    * bucket. Reads see the version at the latest when the last copy is told. `tell` is then told of puts and deletes only by repairs, and while
    * another watch of this thread wants events of the bucket.
    */
-  readonly copied?: (key: Key, stamp: Stamp) => void
+  readonly copied?: (key: Key, stamp: Timestamp) => void
 }
 
 /** Time between two looks for clears, and for events that wait for a slow replica. */
@@ -112,7 +112,7 @@ export class BucketWatches {
     )
   }
 
-  private tellCopy(key: Key, stamp: Stamp): void {
+  private tellCopy(key: Key, stamp: Timestamp): void {
     const bucket = this.bucketOf(key)
     if (bucket === undefined) return
     const own = withoutGeneration(key) as Key

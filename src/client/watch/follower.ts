@@ -8,7 +8,7 @@ import type { Key, Millis, NodeId } from '../../base/units.js'
 import type { ChangeKind, ToldChange } from '../../core/protocol/changes-codec.js'
 import type { NodeState, NodesChanged, NodeView } from '../../core/protocol/nodes.js'
 import type { Follow, SubscriberCount } from '../../core/protocol/watch.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import type { Timing } from './event-queue.js'
 
 const repeatAfterMs: Millis = 1_000
@@ -187,7 +187,7 @@ export interface Change {
   readonly kind: ChangeKind
   readonly key: Key
   /** Of the write. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
 }
 
 interface Version extends Change {
@@ -203,7 +203,7 @@ interface Version extends Change {
 interface KeyRecord {
   since: Millis
   /** Of the last event. */
-  lastStamp: Stamp
+  lastStamp: Timestamp
   /** The last event was that the value has expired. */
   hasExpired: boolean
   /** Versions that some replicas have not told. */

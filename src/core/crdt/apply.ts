@@ -26,8 +26,8 @@ import {
   type Run,
   readHead,
   readItem,
-  type Stamp,
   skipRest,
+  type Timestamp,
   type TypedValue,
   withEvent,
 } from './typed-value.js'
@@ -47,7 +47,7 @@ export interface Present {
 /** The event of an operation, and what the coordinator knows beside it. */
 export interface Writing {
   readonly node: NodeId
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   /** When a value that this operation creates expires, 0 for never. */
   readonly expires: Millis
   readonly isExact: boolean

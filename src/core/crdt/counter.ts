@@ -11,7 +11,7 @@ import { compareItems, type Item, kinds, type Seen } from './typed-value.js'
 
 export const onceMs: Millis = 600_000
 export const onceMax = 64
-/** Units of a stamp in a millisecond (core/versions/stamp.ts). */
+/** Units of a stamp in a millisecond (core/versions/timestamp.ts). */
 const perMilli = 2048
 const nothing = new Uint8Array(0)
 

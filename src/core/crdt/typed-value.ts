@@ -19,14 +19,14 @@ export const dataTypes = { counter: 1, map: 2, set: 3 } as const
 export type DataType = (typeof dataTypes)[keyof typeof dataTypes]
 
 /** As in core/versions/object.ts. */
-export type Stamp = number
+export type Timestamp = number
 
 /**
  * The version that the key had when the value was begun: what a put wrote, or a tombstone. Of two values with different origins the
  * one with the later origin stays, as with last-write-wins.
  */
 export interface Origin {
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   readonly actor: Incarnation
   readonly counter: number
 }
@@ -35,7 +35,7 @@ export const noOrigin: Origin = { stamp: 0, actor: 0, counter: 0 }
 
 export interface Seen {
   readonly node: NodeId
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
 }
 
 /** member: a member of a set. value: a field of a map. sum: what one node has added to a number. once: one named addition to it. */
@@ -48,12 +48,12 @@ export interface Item {
   /** The member of a field that is a set, or the name of an addition; otherwise ''. */
   readonly part: string
   readonly node: NodeId
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   /** A codec byte and the bytes of the field. */
   readonly value: Uint8Array
   readonly amount: bigint
   /** The stamp of the value to which the amount is added; 0 for none. */
-  readonly base: Stamp
+  readonly base: Timestamp
 }
 
 export interface Head {
@@ -62,7 +62,7 @@ export interface Head {
   readonly isExact: boolean
   /** When the value expires, 0 for never, and the stamp of the event that said so. */
   readonly expires: Millis
-  readonly expirySet: Stamp
+  readonly expirySet: Timestamp
   readonly seen: readonly Seen[]
 }
 

@@ -15,7 +15,7 @@ import type { NodeId, Partition } from '../../base/units.js'
  * - supervisor: decides when a node begins again; one in a cluster.
  * - machine: starts and ends nodes for the supervisor: threads, or nodes of the simulated world.
  * - client: the requester; it gets only answers.
- * - host: runs the actors of a thread (runtime/host).
+ * - host: runs the actors of a thread (runtime/dispatcher).
  */
 export type Kind =
   | 'vnode'

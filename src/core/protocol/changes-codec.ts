@@ -5,7 +5,7 @@
 
 import { Malformed, Reader, type Writer } from '../../base/bytes.js'
 import type { Key, NodeId } from '../../base/units.js'
-import type { Stamp } from '../versions/object.js'
+import type { Timestamp } from '../versions/object.js'
 
 export type ChangeKind = 'put' | 'delete' | 'expire'
 
@@ -20,7 +20,7 @@ export interface ToldChange {
   /** A repair or transfer has brought a version that was written long before. */
   readonly isOld: boolean
   /** Of the version that was written last. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   /** Signature of the stored object: equal on all replicas that hold the same. */
   readonly high: number
   readonly low: number
@@ -43,7 +43,7 @@ export function writeChange(writer: Writer, change: ToldChange): void {
   writer.latin1(key)
 }
 
-export function writeCopy(writer: Writer, key: Key, stamp: Stamp): void {
+export function writeCopy(writer: Writer, key: Key, stamp: Timestamp): void {
   writer.u8(copyFlags)
   writer.f64(stamp)
   writer.varint(key.length)
@@ -54,7 +54,7 @@ export function writeCopy(writer: Writer, key: Key, stamp: Stamp): void {
 export function readChanges(
   bytes: Uint8Array,
   visit: (change: ToldChange) => void,
-  visitCopy: (key: Key, stamp: Stamp) => void,
+  visitCopy: (key: Key, stamp: Timestamp) => void,
 ): void {
   const reader = new Reader(bytes)
   while (reader.rest > 0) {

@@ -8,7 +8,7 @@
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { Conflicts, Stamp, StoredObject } from '../versions/object.js'
+import type { Conflicts, StoredObject, Timestamp } from '../versions/object.js'
 
 /** What a listing tells of live keys: the objects too, only the keys, or only their number. */
 export type PageForm = 'objects' | 'keys' | 'count'
@@ -35,7 +35,7 @@ export interface Scan {
    * Set for the keys of all objects with a version of this stamp or later, also deleted and expired ones; above 0. Such a page is read
    * when other requests leave time.
    */
-  readonly since?: Stamp | undefined
+  readonly since?: Timestamp | undefined
   /** Set for a backup: the page fails when it may lack an acknowledged write, because another node still keeps that as a hint. */
   readonly isStrict?: true | undefined
 }
@@ -67,7 +67,7 @@ export interface FetchPage {
   /** Objects that the replica had stored by then are in the page. */
   readonly begunAt: Millis
   /** Only objects with a version of this stamp or later; 0 for all, which is what listings of clients ask for. */
-  readonly since: Stamp
+  readonly since: Timestamp
   /** 'sum': no page, only the sum. */
   readonly form: ListedForm | 'sum'
   /** For the sum: the n of the bucket, and the time as of which objects have expired or not. */

@@ -11,7 +11,7 @@
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
-import type { Stamp } from '../versions/object.js'
+import type { Timestamp } from '../versions/object.js'
 
 /** Reaper to the vnodes of all nodes. Answered by `reap-voted`. */
 export interface RequestReapVote {
@@ -22,7 +22,7 @@ export interface RequestReapVote {
   readonly high: number
   readonly low: number
   /** Its latest. The vnode gives every later write a greater one. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   /** Of the reaper's ring: a vnode with another ring votes `other`. */
   readonly epoch: number
 }

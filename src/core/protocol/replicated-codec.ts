@@ -1,7 +1,7 @@
 // `replicated` as one byte: bits 0 and 1 its level, bit 2 `existed`, bit 3 `overtaken`, bit 4 `astray`. With bit 5 a stamp follows, `before`.
 
 import { Malformed, type Reader, type Writer } from '../../base/bytes.js'
-import type { Stamp } from '../versions/object.js'
+import type { Timestamp } from '../versions/object.js'
 import type { Level, Replicated } from './write.js'
 
 export const levels: readonly Level[] = ['memory', 'os', 'disk']
@@ -27,7 +27,7 @@ export function replicatedMessage(
   existed: boolean,
   overtaken: boolean,
   astray: boolean,
-  before?: Stamp,
+  before?: Timestamp,
 ): Replicated {
   const message = replicatedMessages[flagsOfReplicated({ level, existed, overtaken, astray })] as Replicated
   return before === undefined ? message : { ...message, before }

@@ -12,7 +12,7 @@
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Incarnation, Key, Millis, NodeId } from '../../base/units.js'
-import type { ClockEntry, Conflicts, Context, Stamp } from '../versions/object.js'
+import type { ClockEntry, Conflicts, Context, Timestamp } from '../versions/object.js'
 import type { Get } from './read.js'
 
 /** How durable a replica is: in the node's memory, written to its log (`'os'`), or fsynced (`'disk'`). */
@@ -28,7 +28,7 @@ export interface Attempt {
   /** When the gateway sent the first attempt. */
   readonly begunAt: Millis
   /** Of a last-write-wins put: greater than every stamp that its gateway knew when the put began. Otherwise 0. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
 }
 
 /** What the gateway has read before a put that depends on the stored value. */
@@ -41,7 +41,7 @@ export interface PriorRead {
    */
   readonly travelEnd: Millis
   /** The stamp of the partition's word before the read began; 0 for a put without a decider. */
-  readonly term: Stamp
+  readonly term: Timestamp
   /** At least w primaries have answered with `object`. Without one: all n have nothing, and no other node kept hints for them. */
   readonly isAgreed: boolean
 }
@@ -236,12 +236,12 @@ export class StampedAnswer implements PutAnswered {
   private readonly actor: Incarnation
   private readonly counter: number
   private readonly time: number
-  private readonly stamp: Stamp
+  private readonly stamp: Timestamp
 
   /** `time`: of the stamp, in the unit of clock entries. */
   constructor(
     { actor, counter, time }: ClockEntry,
-    stamp: Stamp,
+    stamp: Timestamp,
     { stored, durable, level, existed }: Pick<PutAnswered, 'stored' | 'durable' | 'level' | 'existed'>,
   ) {
     this.actor = actor
@@ -304,7 +304,7 @@ export interface Replicated {
   /** Only to a gateway: the replica held a live value before. */
   readonly existed?: boolean
   /** Only to a gateway that deletes: the stamp of what the replica held before. Of two replicas, the later one knows whether the key existed. */
-  readonly before?: Stamp
+  readonly before?: Timestamp
   /** Only to a gateway: the replica holds a later version than the object that came. */
   readonly overtaken?: boolean
   /** The sender may not be the primary any more that it was asked as. So the copy is none of a primary's. */

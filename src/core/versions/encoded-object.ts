@@ -4,7 +4,7 @@
 import { float64At, onlyMalformed, Reader } from '../../base/bytes.js'
 import { latestOf } from './merge.js'
 import { copiesOfEncoding, isVolatileEncoding } from './mode.js'
-import type { Stamp } from './object.js'
+import type { Timestamp } from './object.js'
 import { decodeVerified } from './object-codec.js'
 import {
   attemptFlag,
@@ -125,12 +125,12 @@ export function isTombstone(bytes: Uint8Array): boolean {
 }
 
 /** The stamp of one last-write-wins value. */
-export function stampOf({ bytes, start }: Located): Stamp {
+export function stampOf({ bytes, start }: Located): Timestamp {
   return stampOfLatest(bytes, start)
 }
 
 /** The greatest stamp of an object whose checksum was verified. */
-export function latestStamp(encoded: Uint8Array): Stamp {
+export function latestStamp(encoded: Uint8Array): Timestamp {
   if (encoded[1] === latestKind) return stampOfLatest(encoded, 0)
   if (findOnly(encoded, 0, encoded.length)) return float64At(encoded, found.stampAt)
   return latestOf(decodeVerified(encoded)).stamp

@@ -14,7 +14,7 @@ import {
   mortalFlags,
   stampAt,
 } from './object-layout.js'
-import { stampMillis } from './stamp.js'
+import { timestampMillis } from './timestamp.js'
 
 const never = Number.POSITIVE_INFINITY
 
@@ -35,7 +35,7 @@ export function endOf(bytes: Uint8Array, start: number, end: number, mourningMs:
 function endOfLatest(bytes: Uint8Array, start: number, mourningMs: Millis): Millis {
   const flags = bytes[start + 2] as number
   if ((flags & mortalFlags) === 0) return never
-  if ((flags & deletedFlag) !== 0) return stampMillis(float64At(bytes, start + stampAt)) + mourningMs
+  if ((flags & deletedFlag) !== 0) return timestampMillis(float64At(bytes, start + stampAt)) + mourningMs
   let at = start + dotCounterAt
   while ((bytes[at] as number) >= 0x80) at++
   // After the counter's last byte and the time.
@@ -47,7 +47,7 @@ function endOfAny(bytes: Uint8Array, start: number, end: number, mourningMs: Mil
   let last = 0
   const isWhole = eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
     let ends = (flags & expiresFlag) === 0 ? never : float64At(bytes, expires)
-    if ((flags & deletedFlag) !== 0) ends = stampMillis(float64At(bytes, stamp)) + mourningMs
+    if ((flags & deletedFlag) !== 0) ends = timestampMillis(float64At(bytes, stamp)) + mourningMs
     last = Math.max(last, ends)
   })
   return isWhole && !Number.isNaN(last) ? last : never

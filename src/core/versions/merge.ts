@@ -10,7 +10,7 @@
 import { compareOrigins, mergeValues } from '../crdt/merge-values.js'
 import { type DataType, isEmptied, type Origin, originAndExpiry } from '../crdt/typed-value.js'
 import type { Conflicts, Dot, Sibling, StoredObject } from './object.js'
-import { stampSeconds } from './stamp.js'
+import { timestampSeconds } from './timestamp.js'
 import { join, seen } from './vector.js'
 
 /**
@@ -83,7 +83,7 @@ function mergeTyped(local: StoredObject, incoming: StoredObject, conflicts: Conf
   const { dot, stamp } = latest
   const { actor, counter } = dot
   const clock = isLatestOnly
-    ? [{ actor, counter, time: stampSeconds(stamp) }]
+    ? [{ actor, counter, time: timestampSeconds(stamp) }]
     : join(local.clock, incoming.clock)
   const isResult = (object: StoredObject, sibling: Sibling) =>
     value === sibling.value &&
@@ -155,7 +155,7 @@ function withOnly(object: StoredObject, sibling: Sibling): StoredObject {
     return object
   }
   // From the stamp: the clock entry may have the time of a later event.
-  const time = stampSeconds(sibling.stamp)
+  const time = timestampSeconds(sibling.stamp)
   return { clock: [{ actor, counter, time }], siblings: [sibling] }
 }
 

@@ -41,11 +41,11 @@ export interface ClockEntry {
 export type VersionVector = readonly ClockEntry[]
 
 /** Hybrid logical time: milliseconds * 2048 + count, below 2^53. A write has a greater stamp than every write it has seen. */
-export type Stamp = number
+export type Timestamp = number
 
 export interface Sibling {
   readonly dot: Dot
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   /** When the value expires, 0 for never. Part of the version, so repair cannot revive it. */
   readonly expires: Millis
   /** A tombstone: a version with an empty value. */
@@ -78,5 +78,5 @@ export type Conflicts = 'siblings' | 'last-write-wins'
  */
 export interface Context {
   readonly clock: VersionVector
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
 }

@@ -9,9 +9,9 @@ import { encodeOutcomes, type StepOutcome, stepsOf } from '../crdt/sequence.js'
 import { isEmptied } from '../crdt/typed-value.js'
 import { latestOf } from './merge.js'
 import { codecOf, withMode } from './mode.js'
-import type { Conflicts, Dot, Sibling, Stamp, StoredObject } from './object.js'
+import type { Conflicts, Dot, Sibling, StoredObject, Timestamp } from './object.js'
 import { contextOf, liveSiblings } from './read.js'
-import { clockStamp, stampSeconds } from './stamp.js'
+import { clockTimestamp, timestampSeconds } from './timestamp.js'
 import { write } from './write.js'
 
 /** How the coordinator writes. */
@@ -19,7 +19,7 @@ export interface OperateOptions {
   readonly node: NodeId
   readonly dot: Dot
   /** Later than all stamps that the coordinator knows. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
   readonly wall: Millis
   /** Of a key that the operation creates; 0 for never. */
   readonly expires: Millis
@@ -65,7 +65,7 @@ export function operate(
     ...(type !== undefined && { type }),
   }
   const context = local && contextOf(local)
-  const object = write(local, context, sibling, conflicts, stampSeconds(stamp), options.clockEntriesMax)
+  const object = write(local, context, sibling, conflicts, timestampSeconds(stamp), options.clockEntriesMax)
   return { object, result: made.result }
 }
 
@@ -103,7 +103,7 @@ function presentOf(local: StoredObject, wall: Millis): Present {
   const [live] = liveSiblings(local, wall)
   const { type, encoding, value, expires, deleted, stamp, dot } = live ?? latestOf(local)
   const state = live !== undefined ? 'live' : deleted ? 'deleted' : 'expired'
-  const end = clockStamp(expires)
+  const end = clockTimestamp(expires)
   // All coordinators begin anew from the same instant, whichever version of the expired value they hold.
   const isOver = state === 'expired' && end > stamp
   const origin = isOver

@@ -4,7 +4,7 @@
 import type { Millis } from '../../base/units.js'
 import { seriesEntry } from './attempts.js'
 import type { Context, Dot, Sibling, StoredObject } from './object.js'
-import { stampSeconds } from './stamp.js'
+import { timestampSeconds } from './timestamp.js'
 import { join, seen } from './vector.js'
 
 /** Neither deleted nor expired. */
@@ -28,7 +28,7 @@ export function contextOf(object: StoredObject): Context {
   let latest = 0
   for (const { dot, stamp } of object.siblings) {
     if (stamp > latest) latest = stamp
-    if (dot.attempt !== undefined) clock = join(clock, [seriesEntry(dot.attempt, stampSeconds(stamp))])
+    if (dot.attempt !== undefined) clock = join(clock, [seriesEntry(dot.attempt, timestampSeconds(stamp))])
   }
   return { clock, stamp: latest }
 }

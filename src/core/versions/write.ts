@@ -7,8 +7,8 @@
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import { byDot, latestOf } from './merge.js'
-import type { Conflicts, Context, Dot, Sibling, Stamp, StoredObject, VersionVector } from './object.js'
-import { nextStamp } from './stamp.js'
+import type { Conflicts, Context, Dot, Sibling, StoredObject, Timestamp, VersionVector } from './object.js'
+import { nextTimestamp } from './timestamp.js'
 import { advance, coversEntry, join, prune, pruneEachKind, seen } from './vector.js'
 
 /**
@@ -91,13 +91,13 @@ export function contextAfter(
 }
 
 /** Greater than every stamp that the writer, the coordinator and the stored object have seen. */
-export function nextWriteStamp(
+export function nextWriteTimestamp(
   local: StoredObject | undefined,
   context: Context | undefined,
-  last: Stamp,
+  last: Timestamp,
   wall: Millis,
-): Stamp {
+): Timestamp {
   let latest = Math.max(last, context?.stamp ?? 0)
   for (const { stamp } of local?.siblings ?? []) if (stamp > latest) latest = stamp
-  return nextStamp(latest, wall)
+  return nextTimestamp(latest, wall)
 }

@@ -13,7 +13,7 @@ import type { Scan } from '../../core/protocol/pages.js'
 import type { Put } from '../../core/protocol/write.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import type { Conflicts, Context, StoredObject } from '../../core/versions/object.js'
-import type { Host } from '../../runtime/host.js'
+import type { Dispatcher } from '../../runtime/dispatcher.js'
 
 export interface SimRequest {
   readonly id: RequestId
@@ -70,7 +70,7 @@ export class SimClient {
   private readonly open = new Map<RequestId, SimRequest>()
   private last: RequestId = 0
   /** The host of the client's thread. It notes which nodes owe an answer. */
-  private host: Host | undefined
+  private dispatcher: Dispatcher | undefined
   private wake: () => void = () => {}
   private readonly gateways = new GatewayRotation()
   /** Called with what nodes tell without being asked. */
@@ -82,14 +82,14 @@ export class SimClient {
     this.now = now
   }
 
-  join(host: Host, wake: () => void): void {
-    this.host = host
+  join(dispatcher: Dispatcher, wake: () => void): void {
+    this.dispatcher = dispatcher
     this.wake = wake
   }
 
   /** Sends to an actor on a node. */
   sendTo(envelope: Envelope): void {
-    this.host?.send(envelope)
+    this.dispatcher?.send(envelope)
     this.wake()
   }
 
@@ -197,7 +197,7 @@ export class SimClient {
   }
 
   private nextGateway(): NodeId {
-    const gateway = this.host?.gateway
+    const gateway = this.dispatcher?.gateway
     if (gateway === undefined) return supervisorThread
     return this.gateways.next(gateway, this.now(), (each) => isAlive(gateway, each)) ?? supervisorThread
   }
@@ -208,7 +208,7 @@ export class SimClient {
   }
 
   private ended({ via }: SimRequest, isInTime: boolean): void {
-    if (this.host !== undefined) this.gateways.ended(this.host.gateway, via, isInTime, this.now())
+    if (this.dispatcher !== undefined) this.gateways.ended(this.dispatcher.gateway, via, isInTime, this.now())
   }
 
   answer(envelope: Envelope): void {

@@ -5,7 +5,7 @@
 import type { Deciders, DeciderWord, SettledTerm } from '../../actors/deciders.js'
 import { deciderWord, stampIn } from '../../actors/deciders.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 
 /** What happens at a look: another node takes the word, or the thread stands still for `ms`. */
 export type Interruption =
@@ -35,7 +35,7 @@ export class InterruptedDeciders implements Deciders {
     return isReplaced
   }
 
-  publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void {
+  publishTerm(partition: Partition, since: Timestamp, strayUntil: Millis): void {
     this.table.publishTerm(partition, since, strayUntil)
   }
 

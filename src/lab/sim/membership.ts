@@ -8,7 +8,7 @@ import { appendChange, emptyHistory, type History, mergeHistories } from '../../
 import { supervisorThread } from '../../core/protocol/address.js'
 import { rebalance } from '../../core/ring/planning/rebalance.js'
 import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
-import type { HostPorts } from '../../runtime/ports.js'
+import type { DispatcherPorts } from '../../runtime/ports.js'
 
 interface MembersWorld {
   readonly ring: Ring
@@ -44,7 +44,7 @@ export class SimMembership {
   }
 
   /** Options for the gossip actor of a thread. */
-  gossip(thread: NodeId, kept: History = emptyHistory): Pick<HostPorts, 'gossip' | 'membershipHeard'> {
+  gossip(thread: NodeId, kept: History = emptyHistory): Pick<DispatcherPorts, 'gossip' | 'membershipHeard'> {
     const everyMs = this.world.gossipEveryMs
     const history = mergeHistories(this.founding, kept)
     if (thread !== supervisorThread) {

@@ -12,9 +12,9 @@ import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
 import { travelMsOf } from '../../core/protocol/reap.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
-import type { Stamp } from '../../core/versions/object.js'
-import { Host } from '../../runtime/host.js'
-import type { HostPorts, HostStorage, Life, Posted } from '../../runtime/ports.js'
+import type { Timestamp } from '../../core/versions/object.js'
+import { Dispatcher } from '../../runtime/dispatcher.js'
+import type { DispatcherPorts, DispatcherStorage, Life, Posted } from '../../runtime/ports.js'
 import { adoptMemory, type Recovered, recover } from '../../runtime/restart/recover.js'
 import type { Generations, Homes } from '../../runtime/shared/generations.js'
 import { ServingEntries, type ServingTable } from '../../runtime/shared/serving-table.js'
@@ -63,7 +63,7 @@ export function clientLife(draws: NodeDraws, life: number, nodes: ReadonlyMap<No
 }
 
 /** The greatest stamp that any node has written. */
-export function stampedBy(nodes: ReadonlyMap<NodeId, SimNode>): Stamp {
+export function stampedBy(nodes: ReadonlyMap<NodeId, SimNode>): Timestamp {
   return Math.max(0, ...[...nodes.values()].map(({ stamped }) => stamped))
 }
 
@@ -102,12 +102,12 @@ export interface SimNodeWorld {
 
 export class SimNode {
   readonly node: NodeId
-  host: Host | undefined
+  host: Dispatcher | undefined
   generation = 0
   disk: MemoryStore
   verdict: Verdict | undefined
   /** The storage of the present life. */
-  storage: HostStorage | undefined
+  storage: DispatcherStorage | undefined
   meta: Meta | undefined
   private readonly world: SimNodeWorld
   /** The object buffer, which outlives the thread. */
@@ -136,7 +136,7 @@ export class SimNode {
   }
 
   /** The greatest stamp that this node has written. */
-  get stamped(): Stamp {
+  get stamped(): Timestamp {
     const row = this.disk.peek(metaRow)
     return this.host?.journal?.stampFloor ?? (row === undefined ? 0 : decodeMeta(row).stampFloor)
   }
@@ -189,7 +189,7 @@ export class SimNode {
     const { world } = this
     const life = this.lives
     const current = () => !this.closed && life === this.lives
-    const ports: HostPorts = {
+    const ports: DispatcherPorts = {
       thread: this.node,
       now: () => world.now(),
       wall: () => world.wall(),
@@ -230,7 +230,7 @@ export class SimNode {
       peers: () => world.sequences(),
     }
     this.storage = ports.storage
-    this.host = new Host(ports, { supervisor: false })
+    this.host = new Dispatcher(ports, { supervisor: false })
     const self = singleAddress('host', this.node)
     const message = { type: 'ring-changed', ring: world.ring } as const
     this.host.receive({ to: self, from: self, request: 0, deadline: 0, message })

@@ -4,10 +4,10 @@
 import type { Millis } from '../../base/units.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { withMode } from '../../core/versions/mode.js'
-import type { Context, Stamp } from '../../core/versions/object.js'
+import type { Context, Timestamp } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
-import { stampSeconds } from '../../core/versions/stamp.js'
-import { nextWriteStamp, write } from '../../core/versions/write.js'
+import { timestampSeconds } from '../../core/versions/timestamp.js'
+import { nextWriteTimestamp, write } from '../../core/versions/write.js'
 import { internalKey } from './client.js'
 import { Oracle, type SimWritten } from './oracle.js'
 
@@ -15,7 +15,7 @@ export class OtherHost {
   private readonly ring: Ring
   /** Each write has an actor of its own, as if each came from another life of a node. */
   private writes = 0
-  private lastStamp: Stamp = 0
+  private lastStamp: Timestamp = 0
 
   constructor(ring: Ring) {
     this.ring = ring
@@ -25,7 +25,7 @@ export class OtherHost {
   write(written: SimWritten, text: string, context: Context | undefined, wall: Millis): Uint8Array {
     const { key, isDelete, expires } = written
     const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
-    this.lastStamp = nextWriteStamp(undefined, context, this.lastStamp, wall)
+    this.lastStamp = nextWriteTimestamp(undefined, context, this.lastStamp, wall)
     const sibling = {
       dot: { actor: firstActor + ++this.writes, counter: 1 },
       stamp: this.lastStamp,
@@ -34,7 +34,7 @@ export class OtherHost {
       encoding: withMode(1, conflicts, false, this.ring.copies),
       value: Buffer.from(text),
     }
-    const object = write(undefined, context, sibling, conflicts, stampSeconds(this.lastStamp))
+    const object = write(undefined, context, sibling, conflicts, timestampSeconds(this.lastStamp))
     return encodeObject(object, hashOf(this.ring, internalKey(key)))
   }
 }

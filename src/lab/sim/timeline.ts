@@ -3,7 +3,7 @@
 
 import { Heap } from '../../base/heap.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { Host } from '../../runtime/host.js'
+import type { Dispatcher } from '../../runtime/dispatcher.js'
 import type { StatusTable } from '../../runtime/shared/status-table.js'
 import type { SimNode } from './node.js'
 
@@ -65,11 +65,11 @@ export class Threads {
   /** Paused threads that the supervisor knows of. */
   private readonly noticed = new Set<NodeId>()
   private readonly timeline: Timeline
-  private readonly hostOf: (thread: NodeId) => Host | undefined
+  private readonly dispatcherOf: (thread: NodeId) => Dispatcher | undefined
 
-  constructor(timeline: Timeline, hostOf: (thread: NodeId) => Host | undefined) {
+  constructor(timeline: Timeline, dispatcherOf: (thread: NodeId) => Dispatcher | undefined) {
     this.timeline = timeline
-    this.hostOf = hostOf
+    this.dispatcherOf = dispatcherOf
   }
 
   wake(thread: NodeId): void {
@@ -83,16 +83,16 @@ export class Threads {
     if (this.paused.size > 0 && this.paused.has(thread)) return
     const waiting = this.midTurn.get(thread)
     if (waiting !== undefined) return void waiting.push(() => this.wake(thread))
-    const host = this.hostOf(thread)
-    if (host === undefined) return
+    const dispatcher = this.dispatcherOf(thread)
+    if (dispatcher === undefined) return
     try {
-      host.step()
+      dispatcher.step()
     } catch (error) {
       if (error instanceof ThreadEnded) return
       throw error
     }
-    if (host.hasWork()) return this.wake(thread)
-    const due = host.nextDue()
+    if (dispatcher.hasWork()) return this.wake(thread)
+    const due = dispatcher.nextDue()
     if (due === undefined || (this.timerAt.get(thread) ?? Number.POSITIVE_INFINITY) <= due) return
     this.timerAt.set(thread, due)
     this.timeline.schedule(due - this.timeline.now, () => {

@@ -13,8 +13,8 @@ import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
 import { travelMsOf } from '../../core/protocol/reap.js'
 import { refusalOf } from '../../core/protocol/roles.js'
 import { createRing, type Ring } from '../../core/ring/ring.js'
-import { Host } from '../../runtime/host.js'
-import type { HostPorts, Posted } from '../../runtime/ports.js'
+import { Dispatcher } from '../../runtime/dispatcher.js'
+import type { DispatcherPorts, Posted } from '../../runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../runtime/shared/decider-table.js'
 import { createGenerations, createHomes, Generations, Homes } from '../../runtime/shared/generations.js'
 import { createServingTable, ServingTable } from '../../runtime/shared/serving-table.js'
@@ -73,7 +73,7 @@ export class World implements SimNodeWorld {
   /** Called with every envelope that arrives. */
   watch: ((envelope: Envelope) => void) | undefined
   /** Called with the news of nodes and ring that the client's thread gets. */
-  news: HostPorts['news'] | undefined
+  news: DispatcherPorts['news'] | undefined
   /** The n of all buckets, for anti-entropy; undefined when they never change. */
   copiesWanted: CopiesChanged | undefined
   readonly threads: Threads
@@ -84,7 +84,7 @@ export class World implements SimNodeWorld {
   private processLife = 0
   private readonly wrap: (node: NodeId, store: Store) => Store
   /** The host of the clients' thread. */
-  host: Host
+  host: Dispatcher
 
   constructor(options: WorldOptions) {
     this.seed = options.seed
@@ -129,7 +129,7 @@ export class World implements SimNodeWorld {
       () => this.timeline.now,
     )
     this.members = new SimMembership(this, nodes)
-    this.host = new Host(this.ports(), { supervisor: true })
+    this.host = new Dispatcher(this.ports(), { supervisor: true })
     this.client.join(this.host, () => this.threads.wake(supervisorThread))
     this.shared = this.sharedReads()
     if (options.knowsRing ?? true) this.tellRing()
@@ -154,7 +154,7 @@ export class World implements SimNodeWorld {
     this.host.receive({ to: self, from: self, request: 0, deadline: 0, message })
   }
 
-  private ports(): HostPorts {
+  private ports(): DispatcherPorts {
     return {
       thread: supervisorThread,
       now: () => this.timeline.now,
@@ -307,7 +307,7 @@ export class World implements SimNodeWorld {
     this.jammed.clear()
     this.client.forget()
     this.ring = this.members.readRing()
-    this.host = new Host(this.ports(), { supervisor: true })
+    this.host = new Dispatcher(this.ports(), { supervisor: true })
     this.client.join(this.host, () => this.threads.wake(supervisorThread))
     this.shared = this.sharedReads()
     this.tellRing()
@@ -468,7 +468,7 @@ export class World implements SimNodeWorld {
     this.threads.wake(node.node)
   }
 
-  private hostOf(thread: NodeId): Host | undefined {
+  private hostOf(thread: NodeId): Dispatcher | undefined {
     return thread === supervisorThread ? this.host : this.nodes.get(thread)?.host
   }
 

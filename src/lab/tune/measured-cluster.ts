@@ -51,7 +51,7 @@ export class MeasuredCluster {
     const filename = new URL('./stale-reads.js', import.meta.url).href
     const threads = { minThreads: 1, maxThreads: 1, atomics: 'disabled' } as const
     this.readers = new Piscina({ filename, name: 'countStaleReads', ...threads })
-    this.ring = cluster.host.gateway.ring as Ring
+    this.ring = cluster.dispatcher.gateway.ring as Ring
     this.nodes = this.ring.nodes.length
   }
 

@@ -9,14 +9,14 @@ import { vnodeAddress } from '../../core/protocol/address.js'
 import type { RowsRead } from '../../core/protocol/pages.js'
 import type { Walks } from '../background/walks.js'
 import type { Warming } from '../background/warming.js'
-import type { HostPorts } from '../ports.js'
+import type { DispatcherPorts } from '../ports.js'
 import type { Accounts } from './accounts.js'
 
 /** Pause after a page that could not be read. */
 const retryMs: Millis = 10_000
 
 export class Census {
-  private readonly ports: HostPorts
+  private readonly ports: DispatcherPorts
   private readonly accounts: Accounts
   private readonly walks: Walks
   private readonly hashOf: (key: Key) => number
@@ -25,7 +25,7 @@ export class Census {
   private due: Millis = 0
 
   constructor(
-    ports: HostPorts,
+    ports: DispatcherPorts,
     accounts: Accounts,
     walks: Walks,
     hashOf: (key: Key) => number,

@@ -10,7 +10,7 @@ import type { Key } from '../../base/units.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { latestOf } from '../../core/versions/merge.js'
 import { conflictsOf } from '../../core/versions/mode.js'
-import type { Conflicts, Stamp } from '../../core/versions/object.js'
+import type { Conflicts, Timestamp } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { keyOfRow, objectRow, partitionBounds, partitionOfRow } from '../../storage/row-keys.js'
@@ -20,7 +20,7 @@ export interface BucketMode {
   readonly bucket: string
   readonly conflicts: Conflicts
   /** The stamp of the write that told the mode. */
-  readonly stamp: Stamp
+  readonly stamp: Timestamp
 }
 
 export interface ModeSources {

@@ -12,9 +12,9 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import type { RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import { decodeSize, expiryBounds, keyOfExpiryRow, timeOfExpiryRow } from '../../storage/derived-rows.js'
 import { objectRow } from '../../storage/row-keys.js'
-import { isDamage, type Row } from '../../storage/store.js'
+import { isCorruption, type Row } from '../../storage/store.js'
 import { type DerivedRows, timeOfDeath } from '../derived/derived-rows.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { Admission } from './admission.js'
 import type { Walks } from './walks.js'
 
@@ -27,11 +27,11 @@ export interface DeadObjectsParts {
 }
 
 export class DeadObjects {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly parts: DeadObjectsParts
 
-  constructor(ports: HostPorts, storage: HostStorage, parts: DeadObjectsParts) {
+  constructor(ports: DispatcherPorts, storage: DispatcherStorage, parts: DeadObjectsParts) {
     this.ports = ports
     this.storage = storage
     this.parts = parts
@@ -94,7 +94,7 @@ export class DeadObjects {
   }
 
   private fail(wanted: DeadWanted, error: Error): void {
-    if (isDamage(error)) this.ports.damaged?.(error)
+    if (isCorruption(error)) this.ports.damaged?.(error)
     this.answer(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
   }
 

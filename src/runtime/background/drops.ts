@@ -11,9 +11,9 @@ import { keyOfRow, objectRow } from '../../storage/row-keys.js'
 import type { Row, RowKey } from '../../storage/store.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import { ClearedKeys, type Generations } from '../shared/generations.js'
-import type { HostTurn } from '../turn.js'
+import type { DispatcherTurn } from '../turn.js'
 import type { Admission } from './admission.js'
 
 /** Keys that one turn drops, about. */
@@ -44,7 +44,7 @@ interface Cleared {
 /** The parts of the host that drops use. */
 export interface DropsParts {
   readonly journal: Journal
-  readonly turn: HostTurn
+  readonly turn: DispatcherTurn
   readonly admission: Admission
   readonly accounts: Accounts
   readonly hashOf: (key: Key) => number
@@ -72,10 +72,10 @@ interface Sweep {
 }
 
 export class Drops {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly journal: Journal
-  private readonly turn: HostTurn
+  private readonly turn: DispatcherTurn
   private readonly admission: Admission
   private readonly accounts: Accounts
   private readonly hashOf: (key: Key) => number
@@ -92,8 +92,8 @@ export class Drops {
   private lastKey: Key | undefined
 
   constructor(
-    ports: HostPorts,
-    storage: HostStorage,
+    ports: DispatcherPorts,
+    storage: DispatcherStorage,
     { journal, turn, admission, accounts, hashOf, generations }: DropsParts,
   ) {
     this.ports = ports

@@ -11,7 +11,7 @@ import { appendKey } from '../../core/protocol/key-list.js'
 import type { ListedForm, RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import { decodeObject, hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
@@ -87,17 +87,17 @@ export class KeyLists {
     const most = form === 'keys' ? limit : 0
     const bucketLength = prefix.indexOf('\0') + 1
     let count = 0
-    let isDamaged = false
+    let isCorrupt = false
     writer.reset()
     this.eachKey(hashes.all(), prefix, ({ bytes, hash, keyAt, valueAt, end }) => {
       const life = lifeAt(bytes, valueAt, end, hash, wall)
-      if (life === 'damaged') isDamaged = true
+      if (life === 'damaged') isCorrupt = true
       if (life !== 'live') return
       count++
       if (count <= most && writer.length <= keyBytesMax)
         appendKey(writer, bytes, keyAt + bucketLength, valueAt)
     })
-    if (isDamaged) return failedPage
+    if (isCorrupt) return failedPage
     if (form === 'keys' && (count > most || writer.length > keyBytesMax)) return undefined
     return { type: 'rows-read', rows: [], keys: writer.copy(), count, next: undefined, failed: false }
   }
@@ -267,7 +267,7 @@ export interface PageSources {
  */
 export function listRows(
   { rows, newer, isUnchanged, next, memory, hashOf, isDeleted, wall }: PageSources,
-  { prefix, limit, since }: { readonly prefix: string; readonly limit: number; readonly since: Stamp },
+  { prefix, limit, since }: { readonly prefix: string; readonly limit: number; readonly since: Timestamp },
   form: ListedForm,
 ): RowsRead | 'again' | 'damaged' {
   const list = new PageList(form, prefix.indexOf('\0') + 1)
@@ -306,7 +306,7 @@ export function listRows(
 }
 
 /** A damaged object counts as new, so that the walk's caller finds it. */
-function newestStamp(bytes: Uint8Array, hash: number): Stamp {
+function newestStamp(bytes: Uint8Array, hash: number): Timestamp {
   try {
     let newest = 0
     for (const sibling of decodeObject(bytes, hash).siblings) {

@@ -15,7 +15,7 @@ import type { Listing, ListingRead } from '../../core/protocol/sync.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { objectRow } from '../../storage/row-keys.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { Walks } from './walks.js'
 
 const answerAfterMs: Millis = 1_000
@@ -39,11 +39,11 @@ export interface ListingsParts {
 }
 
 export class Listings {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly parts: ListingsParts
 
-  constructor(ports: HostPorts, storage: HostStorage, parts: ListingsParts) {
+  constructor(ports: DispatcherPorts, storage: DispatcherStorage, parts: ListingsParts) {
     this.ports = ports
     this.storage = storage
     this.parts = parts

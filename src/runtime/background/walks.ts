@@ -14,10 +14,10 @@ import { isHintKey, keyOfHint } from '../../core/protocol/hint.js'
 import type { ReplicaSum, RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import { hintBounds, hintKeyOfRow, keyOfRow, objectRow } from '../../storage/row-keys.js'
 import type { Row, RowKey } from '../../storage/store.js'
-import { isDamage } from '../../storage/store.js'
+import { isCorruption } from '../../storage/store.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { Admission } from './admission.js'
 import { PartitionedHashes } from './key-hashes.js'
 import { KeyLists, listRows } from './key-lists.js'
@@ -49,8 +49,8 @@ interface StoredRows {
 const rowsMin = 4
 
 export class Walks {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly journal: Journal
   private readonly hashOf: (key: Key) => number
   private readonly deliver: (envelope: Envelope) => void
@@ -71,8 +71,8 @@ export class Walks {
   private readonly keyLists: KeyLists
 
   constructor(
-    ports: HostPorts,
-    storage: HostStorage,
+    ports: DispatcherPorts,
+    storage: DispatcherStorage,
     journal: Journal,
     hashOf: (key: Key) => number,
     deliver: (envelope: Envelope) => void,
@@ -206,7 +206,7 @@ export class Walks {
   }
 
   private failed(error: Error): RowsRead {
-    if (isDamage(error)) this.ports.damaged?.(error)
+    if (isCorruption(error)) this.ports.damaged?.(error)
     return nothingRead
   }
 
@@ -352,7 +352,7 @@ function nextPartition(partition: Partition): string {
 
 /** Of the objects that this node holds of a partition, as replica of a bucket with this n. */
 export function replicaSum(
-  { trees }: HostStorage,
+  { trees }: DispatcherStorage,
   accounts: Accounts | undefined,
   partition: Partition,
   prefix: string,

@@ -14,7 +14,7 @@ import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { type Bounds, hintKeyOfRow, isObjectRow, keyOfRow } from '../../storage/row-keys.js'
 import type { Row, RowKey } from '../../storage/store.js'
 import type { Journal } from '../commit/journal.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { Admission } from './admission.js'
 
 /** The rows of all objects, then those of all hints. */
@@ -35,8 +35,8 @@ const queuedMax = 64
 const roomShare = 1 / 8
 
 export class Warming {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly journal: Journal
   private readonly hashOf: (key: Key) => number
   private readonly admission: Admission
@@ -55,8 +55,8 @@ export class Warming {
   isOver = false
 
   constructor(
-    ports: HostPorts,
-    storage: HostStorage,
+    ports: DispatcherPorts,
+    storage: DispatcherStorage,
     journal: Journal,
     hashOf: (key: Key) => number,
     admission: Admission,

@@ -18,13 +18,13 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { isHintKey } from '../../core/protocol/hint.js'
 import type { Level } from '../../core/protocol/write.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
-import type { Stamp } from '../../core/versions/object.js'
-import { clockStamp } from '../../core/versions/stamp.js'
+import type { Timestamp } from '../../core/versions/object.js'
+import { clockTimestamp } from '../../core/versions/timestamp.js'
 import { encodeMeta, metaRow } from '../../storage/meta.js'
 import { redoKind, redoRow, seal, writeObject, writeSettled } from '../../storage/redo-log/redo-record.js'
 import { objectRow } from '../../storage/row-keys.js'
 import type { CommitLevel, RowKey, Write } from '../../storage/store.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import { prefetchMax } from '../prefetch.js'
 import { Flush } from './flush.js'
 import type { Flushed } from './trees.js'
@@ -88,12 +88,12 @@ interface JournalCounters {
 }
 
 export class Journal {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly release: (envelope: Envelope) => void
   private readonly partitionOf: (hash: number) => Partition
   /** While the node catches up: it may lack writes since this stamp. */
-  private readonly lacksSince: () => Stamp | undefined
+  private readonly lacksSince: () => Timestamp | undefined
   private readonly redo = new RecordEncoder()
   private readonly flush: Flush
   private next = new Batch()
@@ -117,7 +117,7 @@ export class Journal {
    * The next life uses only greater stamps. This is the maximum of all stamps written here and of the latest time that the wall
    * clock has shown, even if it was set back since. It is no greater, because a version with a later stamp wins against others.
    */
-  stampFloor: Stamp
+  stampFloor: Timestamp
   failed: Error | undefined
   /** Rows for the last batch of an orderly end, which has this number. */
   lastRows: (sequence: number) => readonly Write[] = () => []
@@ -125,11 +125,11 @@ export class Journal {
   readonly counters: JournalCounters = { commits: 0, syncs: 0, flushed: 0 }
 
   constructor(
-    ports: HostPorts,
-    storage: HostStorage,
+    ports: DispatcherPorts,
+    storage: DispatcherStorage,
     release: (envelope: Envelope) => void,
     partitionOf: (hash: number) => Partition,
-    lacksSince: () => Stamp | undefined,
+    lacksSince: () => Timestamp | undefined,
   ) {
     this.lacksSince = lacksSince
     this.ports = ports
@@ -155,7 +155,7 @@ export class Journal {
   }
 
   /** Notes the stamp of an object that is written. The next batch stores the greatest. */
-  noteStamp(stamp: Stamp): void {
+  noteStamp(stamp: Timestamp): void {
     if (stamp > this.stampFloor) this.stampFloor = stamp
   }
 
@@ -355,7 +355,7 @@ export class Journal {
   }
 
   private meta(): Uint8Array {
-    this.stampFloor = Math.max(this.stampFloor, clockStamp(this.ports.wall()))
+    this.stampFloor = Math.max(this.stampFloor, clockTimestamp(this.ports.wall()))
     return encodeMeta({
       incarnation: this.ports.life.incarnation,
       sequence: this.sequence,

@@ -9,7 +9,7 @@ import type { Key, Millis, Partition } from '../../base/units.js'
 import { type Signature, sign } from '../../core/merkle/tree.js'
 import { isMortal, isMortalAt, type Located } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import type { HashedKey } from '../../storage/derived-rows.js'
 import type { Write } from '../../storage/store.js'
@@ -112,7 +112,7 @@ export class DerivedRows {
   write(
     sequence: number,
     flushed: readonly FlushedObject[],
-    lacksSince: () => Stamp | undefined,
+    lacksSince: () => Timestamp | undefined,
     writes: Write[],
   ): void {
     const { deleted } = this

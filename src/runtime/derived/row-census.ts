@@ -11,7 +11,7 @@ import { expiryBounds } from '../../storage/derived-rows.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
 import type { Row, RowKey, Store } from '../../storage/store.js'
 import type { Admission } from '../background/admission.js'
-import type { HostPorts } from '../ports.js'
+import type { DispatcherPorts } from '../ports.js'
 import type { DerivedRows } from './derived-rows.js'
 
 /** The pause after a partition could not be read. */
@@ -27,14 +27,14 @@ export interface RowCensusParts {
 }
 
 export class RowCensus {
-  private readonly ports: HostPorts
+  private readonly ports: DispatcherPorts
   private readonly parts: RowCensusParts
   private isRunning = false
   private due: Millis = 0
   /** Few at first, because rows can be large. */
   private pageRows = 16
 
-  constructor(ports: HostPorts, parts: RowCensusParts) {
+  constructor(ports: DispatcherPorts, parts: RowCensusParts) {
     this.ports = ports
     this.parts = parts
   }

@@ -12,10 +12,10 @@ import { modeAt } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { VisitEntry } from '../../storage/buffer/live-entries.js'
 import { keyOfRow, objectRow } from '../../storage/row-keys.js'
-import { isDamage, type Row, type RowKey, type Write } from '../../storage/store.js'
+import { isCorruption, type Row, type RowKey, type Write } from '../../storage/store.js'
 import type { Admission } from '../background/admission.js'
 import type { Journal, JournalFollower } from '../commit/journal.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import { type List, locate } from './list.js'
 import type { Lists } from './lists.js'
 
@@ -53,15 +53,15 @@ export interface ListMakerParts {
 }
 
 export class ListMaker implements JournalFollower {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly parts: ListMakerParts
   private pass: Pass | undefined
   /** Whether admission control has allowed the next step. */
   private slice: 'none' | 'requested' | 'granted' = 'none'
   private due: Millis = 0
 
-  constructor(ports: HostPorts, storage: HostStorage, parts: ListMakerParts) {
+  constructor(ports: DispatcherPorts, storage: DispatcherStorage, parts: ListMakerParts) {
     this.ports = ports
     this.storage = storage
     this.parts = parts
@@ -223,7 +223,7 @@ export class ListMaker implements JournalFollower {
     // A prefix ends in NUL.
     store.walk(pass.after ?? first, `${first.slice(0, -1)}\u0001`, pass.pageRows, (error, rows) => {
       if (this.pass !== pass) return
-      if (error !== undefined && isDamage(error)) this.ports.damaged?.(error)
+      if (error !== undefined && isCorruption(error)) this.ports.damaged?.(error)
       const isIntact = ({ row, value }: Row) => hasValidChecksum(value, this.parts.hashOf(keyOfRow(row)))
       if (error !== undefined || !rows.every(isIntact)) this.postpone(pass)
       else if (pass.isStored && rows.length > 0) pass.page = rows

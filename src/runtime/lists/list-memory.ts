@@ -6,7 +6,7 @@
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Journal } from '../commit/journal.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { List } from './list.js'
 import type { ListReader } from './list-reader.js'
 import type { Lists } from './lists.js'
@@ -29,7 +29,7 @@ export interface ListMemoryParts {
 }
 
 export class ListMemory {
-  private readonly ports: HostPorts
+  private readonly ports: DispatcherPorts
   private readonly lists: Lists
   private readonly reader: ListReader
   private readonly journal: Journal
@@ -49,7 +49,11 @@ export class ListMemory {
   private sweeps = 0
   private due: Millis | undefined
 
-  constructor(ports: HostPorts, { memory }: HostStorage, { lists, reader, journal }: ListMemoryParts) {
+  constructor(
+    ports: DispatcherPorts,
+    { memory }: DispatcherStorage,
+    { lists, reader, journal }: ListMemoryParts,
+  ) {
     this.ports = ports
     this.lists = lists
     this.reader = reader

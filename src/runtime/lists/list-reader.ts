@@ -13,8 +13,8 @@ import type { EntriesFailed, EntriesFetched, EntriesWanted } from '../../core/pr
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { entryBounds, entryOfRow } from '../../storage/list-rows.js'
-import { isDamage, type Row } from '../../storage/store.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import { isCorruption, type Row } from '../../storage/store.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { List } from './list.js'
 import { type Lists, percentBuilt } from './lists.js'
 
@@ -55,15 +55,15 @@ type Found = Pick<EntriesFetched, 'entries' | 'isCut' | 'tally'>
 const nothing: Found = { entries: listOf([]), isCut: false, tally: [] }
 
 export class ListReader {
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly lists: Lists
   private readonly replica: () => Replica
   private readonly loads = new Map<List, Load>()
   /** The longest row of the last load of each list. */
   private readonly rowBytes = new WeakMap<List, number>()
 
-  constructor(ports: HostPorts, storage: HostStorage, lists: Lists, replica: () => Replica) {
+  constructor(ports: DispatcherPorts, storage: DispatcherStorage, lists: Lists, replica: () => Replica) {
     this.ports = ports
     this.storage = storage
     this.lists = lists
@@ -153,7 +153,7 @@ export class ListReader {
   private failLoad(list: List, error: Error, waiting: readonly Waiting[]): void {
     list.endLoad(undefined, [])
     for (const { request } of waiting) request.answer({ type: 'entries-failed', code: 'storage-failed' })
-    if (!isDamage(error) || !this.lists.has(list)) return
+    if (!isCorruption(error) || !this.lists.has(list)) return
     this.ports.damaged?.(error)
     this.lists.rebuild(list, 'its rows are corrupt')
   }

@@ -17,7 +17,7 @@ import { headerWrite, listRow, ownerWrite } from '../../storage/list-rows.js'
 import type { Write } from '../../storage/store.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
-import type { HostPorts, HostStorage } from '../ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import { ClearedKeys } from '../shared/generations.js'
 import { List, locate, nameOf } from './list.js'
 
@@ -40,8 +40,8 @@ export class Lists {
   changes = 0
   /** The lists that are not ready. */
   readonly building = new Set<List>()
-  private readonly ports: HostPorts
-  private readonly storage: HostStorage
+  private readonly ports: DispatcherPorts
+  private readonly storage: DispatcherStorage
   private readonly journal: Journal
   private readonly accounts: Accounts
   private readonly cleared: ClearedKeys | undefined
@@ -62,7 +62,7 @@ export class Lists {
   /** Lists with changes that are forgotten after the next commit. */
   private readonly settling = new Set<List>()
 
-  constructor(ports: HostPorts, storage: HostStorage, journal: Journal, accounts: Accounts) {
+  constructor(ports: DispatcherPorts, storage: DispatcherStorage, journal: Journal, accounts: Accounts) {
     this.ports = ports
     this.storage = storage
     this.journal = journal

@@ -8,7 +8,7 @@ import { copyBytes, Malformed } from '../../base/bytes.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { latestStamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { encodeMeta, type Meta, metaRow } from '../../storage/meta.js'
@@ -20,7 +20,7 @@ import { unsoundRow } from '../../storage/tree-rows.js'
 import { accountsRow, decodeAccounts, type RowAccounts, type StoredAccounts } from '../accounts/account.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
-import type { HostStorage, Life } from '../ports.js'
+import type { DispatcherStorage, Life } from '../ports.js'
 import { DerivedRestore } from './restore-derived.js'
 import { restoreLists } from './restore-lists.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
@@ -43,7 +43,7 @@ export interface RecoverySources {
   /** The last batch of this node that the other nodes remember. */
   readonly peersSaw: number
   /** The greatest stamp that any node has written. */
-  readonly latestStamp: Stamp
+  readonly latestStamp: Timestamp
   readonly wall: Millis
   readonly incarnation: Incarnation
   /** What of the store is known to be lost. */
@@ -66,7 +66,7 @@ export interface Recovered extends Summaries {
   readonly life: Life
   readonly sequence: number
   readonly accounts: StoredAccounts | undefined
-  readonly lists?: HostStorage['lists']
+  readonly lists?: DispatcherStorage['lists']
 }
 
 /** The store could not be read, or not be written. `damage`: what of it is lost, by now. */

@@ -14,7 +14,7 @@ import {
 } from '../../actors/deciders.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 
 /** A cache line for each word: partitions have different deciders. */
 const wordBytes = 64
@@ -41,7 +41,7 @@ export class DeciderTable implements Deciders {
   }
 
   /** Before the first node begins. `stamp`: the greatest that any node has stored. */
-  startAbove(stamp: Stamp): void {
+  startAbove(stamp: Timestamp): void {
     const first = deciderWord(Math.floor(stamp) + 1, noneYet)
     for (let at = 0; at < this.words.length; at++)
       Atomics.store(this.words, at, at % wordsApart === 0 ? first : 0n)
@@ -55,7 +55,7 @@ export class DeciderTable implements Deciders {
     return Atomics.compareExchange(this.words, partition * wordsApart, seen, next) === seen
   }
 
-  publishTerm(partition: Partition, since: Stamp, strayUntil: Millis): void {
+  publishTerm(partition: Partition, since: Timestamp, strayUntil: Millis): void {
     this.raise(partition * wordsApart + sinceOffset, BigInt(since))
     this.raise(partition * wordsApart + strayUntilOffset, BigInt(Math.ceil(strayUntil)))
   }

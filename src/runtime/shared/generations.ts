@@ -10,7 +10,7 @@ import { limits } from '../../base/limits.js'
 import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'
 import type { Key } from '../../base/units.js'
 import { isHintKey } from '../../core/protocol/hint.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 
 const changesWord = 0
 
@@ -114,12 +114,12 @@ export class Homes {
   }
 
   /** True for a dead object, with this latest stamp, that must not be forgotten. */
-  keeps(key: Key, stamp: Stamp): boolean {
+  keeps(key: Key, stamp: Timestamp): boolean {
     return stamp >= Number(Atomics.load(this.stamps, keepFromWord)) && this.has(bucketOf(key))
   }
 
   /** For the opener alone. Dead objects with an earlier stamp may be forgotten. */
-  keepFrom(stamp: Stamp): void {
+  keepFrom(stamp: Timestamp): void {
     Atomics.store(this.stamps, keepFromWord, BigInt(Math.floor(Math.min(stamp, Number.MAX_SAFE_INTEGER))))
   }
 

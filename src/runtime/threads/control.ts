@@ -11,7 +11,7 @@ import { type ErrorDetails, isErrorCode, RingspunError } from '../../base/errors
 import type { Millis, NodeId } from '../../base/units.js'
 import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
 import type { DeclaredIndexes } from '../../core/protocol/range.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import type { Meta } from '../../storage/meta.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { KeptHints } from '../node-actors.js'
@@ -24,7 +24,7 @@ export interface OpenReport {
   readonly meta: Meta | undefined
   readonly highWater: number | undefined
   /** The greatest stamp in memory that the node has taken over from the last holder. */
-  readonly latestStamp: Stamp
+  readonly latestStamp: Timestamp
   /** The memory that the last holder has left is of no use: the node needs new memory. */
   readonly needsMemory: boolean
   /** The disk is full: the store was opened for reading. */
@@ -50,7 +50,11 @@ export interface NodeControl {
    * Recovers the data and takes up work. `sequenceSeen`: the last batch of this node that the other nodes remember.
    * `latestStamp`: the greatest stamp that any node has written. `memory`: an object buffer in place of the task's.
    */
-  start(sequenceSeen: number, latestStamp: Stamp, memory: SharedArrayBuffer | undefined): Promise<StartReport>
+  start(
+    sequenceSeen: number,
+    latestStamp: Timestamp,
+    memory: SharedArrayBuffer | undefined,
+  ): Promise<StartReport>
   /** Flushes and closes the store. Then the thread ends. */
   drain(): Promise<void>
   /** Connects the node to a new thread. */

@@ -5,7 +5,7 @@
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import type { RingJson } from '../../core/ring/ring.js'
 import { hasDiskSpace } from '../../storage/directories.js'
-import type { HostPorts } from '../ports.js'
+import type { DispatcherPorts } from '../ports.js'
 import type { StatusTable, ThreadState } from '../shared/status-table.js'
 import { clearInterval, setInterval, setTimeout } from './clock.js'
 
@@ -82,7 +82,7 @@ export function obstacleToNewStore(
 }
 
 /** Reports damaged stores that are kept, each reason once: a node meets the same damage again and again. */
-export class DamageReports {
+export class CorruptionReports {
   private readonly status: StatusTable
   private readonly report: (node: NodeId, reason: string) => void
   /** How often each node had met damage at the last check. */
@@ -129,7 +129,7 @@ export function storeFailures(
   ring: RingJson,
   held: HeldObjects,
   fail: (error: Error) => void,
-): Required<Pick<HostPorts, 'fatal' | 'damaged'>> {
+): Required<Pick<DispatcherPorts, 'fatal' | 'damaged'>> {
   const notePartitionsAlone = () => {
     let alone = 0
     for (let partition = 0; partition < ring.partitions; partition++) if (held.holds(partition, 1, 1)) alone++

@@ -5,7 +5,7 @@
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import type { Host } from '../host.js'
+import type { Dispatcher } from '../dispatcher.js'
 import { clearTimeout, now, queueMicrotask, setImmediate, setTimeout } from './clock.js'
 import { Bell } from './doorbell.js'
 import type { Pulse } from './pulse.js'
@@ -20,7 +20,7 @@ const backlogTriesMax = 200
 const backlogMs = 1
 
 export class Loop {
-  private readonly host: Host
+  private readonly dispatcher: Dispatcher
   private readonly transport: Transport
   private readonly bell: Bell
   private readonly pulse: Pulse | undefined
@@ -41,18 +41,18 @@ export class Loop {
   constructor(
     shared: SharedState,
     thread: NodeId,
-    host: Host,
+    dispatcher: Dispatcher,
     transport: Transport,
     onError: (error: Error) => void,
     pulse?: Pulse,
   ) {
     this.pulse = pulse
-    this.host = host
+    this.dispatcher = dispatcher
     this.transport = transport
     this.onError = onError
     this.receive = (envelope) => {
       if (envelope.from.kind === 'gateway') this.requestsGathered++
-      host.receive(envelope)
+      dispatcher.receive(envelope)
     }
     this.bell = new Bell(shared.bells, thread, transport.generation, this.onRing, () => this.wake())
     transport.exchange?.onPort((line) => this.bell.listen(line))
@@ -78,7 +78,7 @@ export class Loop {
   /** Runs turns until all messages sent to this thread are decided, or `msMax` are over. For an orderly end. */
   async settle(msMax: Millis): Promise<void> {
     const until = now() + msMax
-    while (!this.isStopped && now() < until && (this.host.queued > 0 || !this.transport.isEmpty())) {
+    while (!this.isStopped && now() < until && (this.dispatcher.queued > 0 || !this.transport.isEmpty())) {
       this.wake()
       await new Promise((resolve) => setImmediate(resolve))
     }
@@ -117,9 +117,9 @@ export class Loop {
       let turns = 0
       let backlog: boolean
       do {
-        this.host.step()
+        this.dispatcher.step()
         backlog = this.transport.publish()
-      } while (++turns < turnsMax && this.host.hasWork())
+      } while (++turns < turnsMax && this.dispatcher.hasWork())
       this.scheduleNext(backlog)
     } catch (error) {
       this.stop()
@@ -136,7 +136,7 @@ export class Loop {
     if (this.requestsGathered === 0) return
     this.transport.noteRequests(this.gatheredAt)
     // The requests have arrived since then, most of them later: this is an upper bound of their wait.
-    this.host.admission.noteRequests(this.requestsGathered, isKnown ? this.gatheredAt - since : 0)
+    this.dispatcher.admission.noteRequests(this.requestsGathered, isKnown ? this.gatheredAt - since : 0)
     this.requestsGathered = 0
   }
 
@@ -145,8 +145,8 @@ export class Loop {
     if (this.isScheduled) return
     this.backlogTries = backlog ? this.backlogTries + 1 : 0
     const tryAgain = backlog && this.backlogTries <= backlogTriesMax
-    if (tryAgain || this.host.hasWork() || !this.transport.isEmpty()) return this.wake()
-    const due = this.host.nextDue() ?? Number.POSITIVE_INFINITY
+    if (tryAgain || this.dispatcher.hasWork() || !this.transport.isEmpty()) return this.wake()
+    const due = this.dispatcher.nextDue() ?? Number.POSITIVE_INFINITY
     this.armTimer(backlog ? Math.min(due, now() + backlogMs) : due)
     this.hasSlept = true
     this.bell.sleep(() => !this.transport.isEmpty() || this.pulse?.isLate === true)

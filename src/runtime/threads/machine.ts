@@ -6,19 +6,19 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { ringToJson } from '../../core/ring/ring.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import { createObjectBuffer, ownerOf } from '../../storage/buffer/layout.js'
 import { removeDirectory } from '../../storage/directories.js'
 import { setAside } from '../../storage/missing-store.js'
 import { stampFloorOf } from '../../storage/recovery.js'
-import { isDamage } from '../../storage/store.js'
+import { isCorruption } from '../../storage/store.js'
 import { DeciderTable } from '../shared/decider-table.js'
 import { ServingTable } from '../shared/serving-table.js'
 import { StatusTable, type ThreadState } from '../shared/status-table.js'
 import { now, setTimeout, wall } from './clock.js'
 import type { OpenReport, RemoteControl } from './control.js'
 import { Switchboard } from './exchange.js'
-import { DamageReports, hasFullDisk, obstacleToNewStore } from './full-disk.js'
+import { CorruptionReports, hasFullDisk, obstacleToNewStore } from './full-disk.js'
 import {
   endThread,
   type Life,
@@ -55,7 +55,7 @@ export class Machine {
   private readonly wiped = new Set<NodeId>()
   /** Nodes whose last life found its store damaged. */
   private readonly damaged = new Set<NodeId>()
-  private readonly damages: DamageReports
+  private readonly damages: CorruptionReports
   /** Nodes that joined the cluster in this process. */
   private readonly joined = new Set<NodeId>()
   /** Once true, only `drainAll` starts nodes. */
@@ -66,7 +66,7 @@ export class Machine {
     this.status = new StatusTable(shared.status, shared.counters)
     this.options = options
     this.events = events
-    this.damages = new DamageReports(this.status, events.storeKept)
+    this.damages = new CorruptionReports(this.status, events.storeKept)
     this.watch = new NodeWatch(this.status, this.lives, events, this.damages)
   }
 
@@ -153,7 +153,7 @@ export class Machine {
   private async startNode(
     node: NodeId,
     sequenceSeen: number,
-    latestStamp: Stamp = this.status.greatest('stampFloor'),
+    latestStamp: Timestamp = this.status.greatest('stampFloor'),
     memory?: SharedArrayBuffer,
   ): Promise<void> {
     const life = this.lives.get(node) as Life
@@ -234,7 +234,7 @@ export class Machine {
     await endThread(life)
     await life.exited
     this.watch.forget(node)
-    if (reason !== undefined && isDamage(reason)) this.damaged.add(node)
+    if (reason !== undefined && isCorruption(reason)) this.damaged.add(node)
     this.events.exited(node, life.generation, reason)
   }
 

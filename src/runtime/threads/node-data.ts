@@ -13,7 +13,7 @@ import { hostsOwner } from '../../core/protocol/hint.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import { ownerOf, setOwner } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
@@ -28,9 +28,9 @@ import {
   type RocksOptions,
 } from '../../storage/rocksdb/rocksdb-store.js'
 import { hintBounds } from '../../storage/row-keys.js'
-import { isDamage, isDiskFull, type Store } from '../../storage/store.js'
+import { isCorruption, isDiskFull, type Store } from '../../storage/store.js'
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
-import type { HostStorage, Life } from '../ports.js'
+import type { DispatcherStorage, Life } from '../ports.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
 import { setImmediate, setTimeout, wall } from './clock.js'
 import type { OpenReport } from './control.js'
@@ -49,7 +49,7 @@ const noHighWater: HighWater = {
 export interface BegunLife {
   readonly verdict: Verdict
   readonly life: Life
-  readonly storage: HostStorage
+  readonly storage: DispatcherStorage
   /** The modes of all buckets that the node has objects of, when the task asks for them. */
   readonly modes: readonly BucketMode[]
 }
@@ -150,7 +150,7 @@ export class NodeData {
    * Restores memory, redo log and trees, and writes the incarnation of this life. `sequenceSeen`: the last batch of this node
    * that the other nodes remember. `latestStamp`: the greatest stamp that any node has written.
    */
-  async recover(sequenceSeen: number, latestStamp: Stamp): Promise<BegunLife> {
+  async recover(sequenceSeen: number, latestStamp: Timestamp): Promise<BegunLife> {
     const { task, ring, memory } = this
     const hadAllRows = memory.hasAllRows
     for (;;) {
@@ -210,7 +210,7 @@ export class NodeData {
     const { dir } = this.task
     if (dir === undefined || this.damage !== undefined) throw error
     await closeStore(this.store as Store)
-    const { store, damage } = await replaceDamagedStore(dir, this.storeOptions, error)
+    const { store, damage } = await replaceCorruptStore(dir, this.storeOptions, error)
     this.store = store
     this.damage = damage
     this.meta = undefined
@@ -270,7 +270,7 @@ export async function openStore(dir: string, options: RocksOptions): Promise<Ope
   try {
     return await openExisting(dir, options)
   } catch (error) {
-    return replaceDamagedStore(dir, options, error as Error)
+    return replaceCorruptStore(dir, options, error as Error)
   }
 }
 
@@ -280,8 +280,8 @@ function openStoreToRead(dir: string, options: RocksOptions, full: Error): Promi
 }
 
 /** If `error` says that the store is damaged, sets it aside and opens an empty one. Otherwise throws `error`. */
-async function replaceDamagedStore(dir: string, options: RocksOptions, error: Error): Promise<OpenedStore> {
-  const aside = isDamage(error) ? setAside(dir) : undefined
+async function replaceCorruptStore(dir: string, options: RocksOptions, error: Error): Promise<OpenedStore> {
+  const aside = isCorruption(error) ? setAside(dir) : undefined
   if (aside === undefined) throw error
   const { store } = await openExisting(dir, options)
   const reason = `${error.message}; it was set aside as ${aside}`

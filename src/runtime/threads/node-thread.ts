@@ -15,13 +15,13 @@ import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Protocol } from '../../core/protocol/envelope.js'
 import { travelMsOf } from '../../core/protocol/reap.js'
 import { ringFromJson } from '../../core/ring/ring.js'
-import type { Stamp } from '../../core/versions/object.js'
+import type { Timestamp } from '../../core/versions/object.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { guardNativeCalls } from '../../storage/rocksdb/binding.js'
 import { isDiskFull } from '../../storage/store.js'
 import { type Lateness, sliceReasons } from '../background/admission.js'
-import { Host } from '../host.js'
-import type { HostPorts } from '../ports.js'
+import { Dispatcher } from '../dispatcher.js'
+import type { DispatcherPorts } from '../ports.js'
 import type { CounterName } from '../shared/counters.js'
 import { DeciderTable } from '../shared/decider-table.js'
 import { Decisions, withDecisions } from '../shared/decisions.js'
@@ -65,7 +65,7 @@ class NodeThread {
   private readonly data: NodeData
   private readonly onDrained: () => void
   private readonly onFailed: (error: Error) => void
-  private host: Host | undefined
+  private dispatcher: Dispatcher | undefined
   private loop: Loop | undefined
   private transport: Transport | undefined
   /** Mailboxes of threads that were connected before the host ran. */
@@ -93,10 +93,10 @@ class NodeThread {
       drain: () => this.drain(),
       flush: () => this.flush(),
       connect: async (wire) => this.connect(wire),
-      hints: async () => this.host?.hints ?? [],
+      hints: async () => this.dispatcher?.hints ?? [],
       operateHints: async (owner, what) => this.operateHints(owner, what),
       limitMemory: (limits) => this.limitMemory(limits),
-      declareIndexes: async (declared) => this.host?.lists?.declare(declared),
+      declareIndexes: async (declared) => this.dispatcher?.lists?.declare(declared),
       wantCopies: async (wanted) => this.send('anti-entropy', wanted),
       timePuts: async (times) =>
         notePutTimes(this.data.memory, new Float64Array(times, 0, times.byteLength / 8)),
@@ -104,7 +104,7 @@ class NodeThread {
     }
   }
 
-  private async start(sequenceSeen: number, latestStamp: Stamp): Promise<StartReport> {
+  private async start(sequenceSeen: number, latestStamp: Timestamp): Promise<StartReport> {
     const recovered = await this.data.recover(sequenceSeen, latestStamp)
     this.run(recovered)
     const { verdict, modes } = recovered
@@ -120,30 +120,36 @@ class NodeThread {
     this.transport = transport
     for (const wire of this.wires) transport.connect(wire)
     const { status } = transport
-    const host = new Host(this.portsOf(transport, recovered), { supervisor: false })
+    const dispatcher = new Dispatcher(this.portsOf(transport, recovered), { supervisor: false })
     const self = singleAddress('host', node)
     const ring = ringFromJson(task.ring)
-    host.receive({ to: self, from: self, request: 0, deadline: 0, message: { type: 'ring-changed', ring } })
+    dispatcher.receive({
+      to: self,
+      from: self,
+      request: 0,
+      deadline: 0,
+      message: { type: 'ring-changed', ring },
+    })
     // Requests may arrive before the supervisor's news, which has another mailbox. So a node starts with the status table's.
     const nodes = status.runningNodes().map((view) => ({ ...view, state: 'up' }) as const)
     const message = { type: 'nodes-changed', version: 0, nodes } as const
-    host.receive({ to: self, from: self, request: 0, deadline: 0, message })
+    dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
     status.setCounter(node, 'ringEpoch', ring.epoch)
     status.setCounter(node, 'incarnation', recovered.life.incarnation)
     status.setCounter(node, 'full', 0)
-    this.host = host
+    this.dispatcher = dispatcher
     const sync = () => void data.syncHighWater().catch((error: Error) => this.fail(error))
-    this.pulse = startReporting(status, node, host, data.memory, sync)
+    this.pulse = startReporting(status, node, dispatcher, data.memory, sync)
     const failed = (error: Error) => {
       error.message = withDecisions(error.message, new Decisions(shared.decisions))
       this.fail(error)
     }
-    this.loop = new Loop(shared, node, host, transport, failed, this.pulse)
+    this.loop = new Loop(shared, node, dispatcher, transport, failed, this.pulse)
     this.loop.wake()
     if (recovered.storage.full !== undefined) this.storeFailed(recovered.storage.full)
   }
 
-  private portsOf(transport: Transport, { life, storage }: BegunLife): HostPorts {
+  private portsOf(transport: Transport, { life, storage }: BegunLife): DispatcherPorts {
     const { task } = this
     const { shared, node, generation, ring } = task
     const { status } = transport
@@ -206,7 +212,7 @@ class NodeThread {
    * earlier life is still to be adopted: the caller repeats it when the node is ready.
    */
   private async limitMemory(limits: readonly (readonly [bucket: string, bytes: number])[]): Promise<void> {
-    if (this.host === undefined) return
+    if (this.dispatcher === undefined) return
     const { memory } = this.data
     memory.limits.set(limits)
     let cursor = memory.limits.settle(0, settledAtOnce)
@@ -219,16 +225,16 @@ class NodeThread {
   /** Does nothing before the host runs: the caller repeats it when the node is ready. */
   private send<K extends 'hinted-handoff' | 'anti-entropy'>(kind: K, message: Protocol[K]): void {
     const to = singleAddress(kind, this.task.node)
-    this.host?.receive({ to, from: to, request: 0, deadline: 0, message })
+    this.dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })
     this.loop?.wake()
   }
 
   /** False before the host runs: the node does not know yet which objects are unflushed. */
   private async flush(): Promise<boolean> {
-    const { host, openFlushes } = this
-    const journal = host?.journal
+    const { dispatcher, openFlushes } = this
+    const journal = dispatcher?.journal
     if (journal?.failed !== undefined) throw journal.failed
-    if (journal === undefined) return host !== undefined
+    if (journal === undefined) return dispatcher !== undefined
     await new Promise<void>((resolve, reject) => {
       openFlushes.add(reject)
       journal.flushAll(() => {
@@ -243,7 +249,7 @@ class NodeThread {
   private async drain(): Promise<void> {
     // A client has its answer after w replicas: the message for the last replica may still be on its way.
     await this.loop?.settle(settleMsMax)
-    const journal = this.host?.journal
+    const journal = this.dispatcher?.journal
     if (journal !== undefined && !this.data.onlyReads) {
       await new Promise<void>((resolve, reject) => {
         journal.drain((error) => (error === undefined ? resolve() : reject(error)))
@@ -343,18 +349,18 @@ function latenessOf(status: StatusTable, node: NodeId): Lateness {
   }
 }
 
-function reportHints(status: StatusTable, node: NodeId, host: Host): void {
+function reportHints(status: StatusTable, node: NodeId, dispatcher: Dispatcher): void {
   let count = 0
   let bytes = 0
-  for (const kept of host.hints) {
+  for (const kept of dispatcher.hints) {
     count += kept.count
     bytes += kept.bytes
   }
   status.setCounter(node, 'hints', count)
   status.setCounter(node, 'hintBytes', bytes)
-  status.setCounter(node, 'hintsLost', host.hintsLost)
-  status.setCounter(node, 'reaped', host.reaped)
-  const { antiEntropy } = host
+  status.setCounter(node, 'hintsLost', dispatcher.hintsLost)
+  status.setCounter(node, 'reaped', dispatcher.reaped)
+  const { antiEntropy } = dispatcher
   if (antiEntropy === undefined) return
   status.setCounter(node, 'compared', antiEntropy.compared)
   status.setCounter(node, 'mended', antiEntropy.total.pulled + antiEntropy.total.pushed)
@@ -364,7 +370,7 @@ function reportHints(status: StatusTable, node: NodeId, host: Host): void {
 function startReporting(
   status: StatusTable,
   node: NodeId,
-  host: Host,
+  dispatcher: Dispatcher,
   memory: ObjectBuffer,
   sync: () => void,
 ): Pulse {
@@ -382,17 +388,17 @@ function startReporting(
     delayMax = Math.max(delayMax, at - expected)
     expected = at + pulse.everyMs
     status.beat(node, at)
-    memory.isNodeComplete = !host.catchingUp
+    memory.isNodeComplete = !dispatcher.catchingUp
     status.setComplete(node, memory.isNodeComplete)
-    const { counters, journal } = host
+    const { counters, journal } = dispatcher
     status.setCounter(node, 'loopDelayMs', Math.round(delayMax))
-    status.setCounter(node, 'ringEpoch', host.ringEpoch)
+    status.setCounter(node, 'ringEpoch', dispatcher.ringEpoch)
     status.setCounter(node, 'stampFloor', journal?.stampFloor ?? 0)
-    status.setCounter(node, 'slices', Math.round(host.admission.slices))
-    status.setCounter(node, 'slicesTaken', host.admission.taken)
-    status.setCounter(node, 'slicesWaiting', host.admission.tasksWaiting)
-    status.setCounter(node, 'slicesReason', sliceReasons.indexOf(host.admission.reason))
-    status.setCounter(node, 'queued', host.queued)
+    status.setCounter(node, 'slices', Math.round(dispatcher.admission.slices))
+    status.setCounter(node, 'slicesTaken', dispatcher.admission.taken)
+    status.setCounter(node, 'slicesWaiting', dispatcher.admission.tasksWaiting)
+    status.setCounter(node, 'slicesReason', sliceReasons.indexOf(dispatcher.admission.reason))
+    status.setCounter(node, 'queued', dispatcher.queued)
     status.setCounter(node, 'turns', counters.turns)
     status.setCounter(node, 'puts', counters.puts)
     status.setCounter(node, 'gets', counters.gets)
@@ -404,9 +410,9 @@ function startReporting(
     status.setCounter(node, 'bufferBytes', memory.liveBytes)
     status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
     status.setCounter(node, 'evictions', memory.evictions)
-    for (const [name, value] of Object.entries(host.lists?.report() ?? {}))
+    for (const [name, value] of Object.entries(dispatcher.lists?.report() ?? {}))
       status.setCounter(node, name as CounterName, value)
-    reportHints(status, node, host)
+    reportHints(status, node, dispatcher)
     if (at > syncDue) {
       syncDue = at + syncEveryMs
       // `process.memoryUsage` opens a file. With no file descriptor left it would throw and end the node.

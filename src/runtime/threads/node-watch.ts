@@ -4,7 +4,7 @@
 import type { Millis, NodeId } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { now } from './clock.js'
-import { type DamageReports, hasFullDisk } from './full-disk.js'
+import { type CorruptionReports, hasFullDisk } from './full-disk.js'
 import type { Life, MachineEvents } from './machine-options.js'
 import { Pulse, silenceMax } from './pulse.js'
 
@@ -37,7 +37,7 @@ export class NodeWatch {
   private readonly status: StatusTable
   private readonly lives: ReadonlyMap<NodeId, Life>
   private readonly events: MachineEvents
-  private readonly damages: DamageReports
+  private readonly damages: CorruptionReports
   private readonly slow = new Map<NodeId, Silence>()
   /** Lost hints of each node in its present life, as reported last, and the time of that report. */
   private readonly hintsLost = new Map<NodeId, number>()
@@ -55,7 +55,7 @@ export class NodeWatch {
     status: StatusTable,
     lives: ReadonlyMap<NodeId, Life>,
     events: MachineEvents,
-    damages: DamageReports,
+    damages: CorruptionReports,
   ) {
     this.status = status
     this.lives = lives

@@ -10,7 +10,7 @@ import type { Envelope, Message } from '../../core/protocol/envelope.js'
 import type { Explain, Step, Version } from '../../core/protocol/explain.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
-import { stampMillis } from '../../core/versions/stamp.js'
+import { timestampMillis } from '../../core/versions/timestamp.js'
 import { now } from './clock.js'
 import type { Transport } from './transport.js'
 
@@ -109,7 +109,7 @@ function versionsIn(message: Message, hash: number): readonly Version[] {
   try {
     const { siblings } = object instanceof Uint8Array ? decodeObject(object, hash) : object
     return siblings.map(({ dot, stamp, deleted, expires, value }) => ({
-      writtenAt: stampMillis(stamp),
+      writtenAt: timestampMillis(stamp),
       id: `${dot.actor.toString(36)}:${dot.counter}`,
       isDeleted: deleted,
       expiresAt: expires,

@@ -12,7 +12,7 @@ import { isHintKey, keyOfHint, ownerOfHint } from '../../core/protocol/hint.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'
 import { latestStamp, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
-import { stampMillis } from '../../core/versions/stamp.js'
+import { timestampMillis } from '../../core/versions/timestamp.js'
 import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 
 /** The end of an object without a value. Given to `endOf`, it makes tombstones end at once. */
@@ -90,7 +90,7 @@ export class ChangeLog {
     const { events, copies } = this.matchesOf(own)
     if (events.length + copies.length === 0) return
     const stamp = latestStamp(object)
-    const isOld = wall - stampMillis(stamp) > this.oldAfterMs
+    const isOld = wall - timestampMillis(stamp) > this.oldAfterMs
     // A repair is news when several replicas tell of it. Only the client knows that.
     if (!isOld)
       for (const match of copies) if (this.isWanted(match, own)) writeCopy(match.watcher.writer, own, stamp)

@@ -61,7 +61,7 @@ export interface FoundLog<Note = unknown> {
   /** The last entry that is known to be on disk, by marks and entries. */
   readonly syncedTo: number
   /** Entries are missing that were on disk, and this has not been reported. */
-  readonly isDamaged: boolean
+  readonly isCorrupt: boolean
 }
 
 /**
@@ -143,18 +143,18 @@ function selectEntries<Note>(found: readonly Entry<Note>[], { neededFrom, synced
   for (const { synced } of found) lastSynced = Math.max(lastSynced, synced)
   const entries: Entry<Note>[] = []
   let end = neededFrom - 1
-  let isDamaged = false
+  let isCorrupt = false
   for (const entry of [...found].sort((a, b) => a.number - b.number)) {
     const { number } = entry
     if (number <= end) continue
     if (number > end + 1) {
       if (number > lastSynced + 1) break
-      if (number > reportedTo) isDamaged = true
+      if (number > reportedTo) isCorrupt = true
     }
     entries.push(entry)
     end = number
   }
-  return { entries, syncedTo: lastSynced, isDamaged: isDamaged || end < lastSynced }
+  return { entries, syncedTo: lastSynced, isCorrupt: isCorrupt || end < lastSynced }
 }
 
 interface Segment {

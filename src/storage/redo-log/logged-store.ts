@@ -64,7 +64,7 @@ export async function openLoggedStore(rows: Rows, files: LogFiles, fileBytes?: n
   let { rowBatches } = marks
   for (const { note } of found.found) rowBatches = Math.max(rowBatches, note.rowBatches)
   let reason: string | undefined
-  if (found.isDamaged) reason = 'entries of the redo log are missing'
+  if (found.isCorrupt) reason = 'entries of the redo log are missing'
   else if (rowBatches > marks.rowBatches)
     reason = `RocksDB ends at batch ${marks.rowBatches}, but had batch ${rowBatches}`
   if (reason !== undefined && found.syncedTo > marks.syncedTo) {
@@ -87,7 +87,7 @@ export async function openLoggedStore(rows: Rows, files: LogFiles, fileBytes?: n
 export async function openToRead(rows: Rows, files: LogFiles, full: Error): Promise<Store> {
   const marks = readMarks(await readRow(rows, marksRow))
   const found = findLog(files, marks, readEntryNote)
-  if (found.isDamaged || found.found.some(({ note }) => note.rowBatches > marks.rowBatches)) throw full
+  if (found.isCorrupt || found.found.some(({ note }) => note.rowBatches > marks.rowBatches)) throw full
   const store = new LoggedStore(
     rows,
     viewLog(files, found, marks.neededFrom),

@@ -17,7 +17,7 @@ import {
   type Rows,
   reasonOf,
 } from '../redo-log/logged-store.js'
-import { type CommitLevel, isDamage, type Row, type RowKey, type Store, type Write } from '../store.js'
+import { type CommitLevel, isCorruption, type Row, type RowKey, type Store, type Write } from '../store.js'
 import { type Database, type DatabaseOptions, iterate, rocksDB } from './binding.js'
 import { trimManifest, trimWal } from './preallocation.js'
 
@@ -91,7 +91,7 @@ async function open(dir: string, options: RocksOptions): Promise<OpenedStore> {
   try {
     await database.ready()
   } catch (error) {
-    if (!isDamage(error as Error)) throw error
+    if (!isCorruption(error as Error)) throw error
     damage = error as Error
     database = new RocksDB(dir, settings(options, POINT_IN_TIME))
     await database.ready()

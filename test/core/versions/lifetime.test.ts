@@ -5,12 +5,12 @@ import { expect, it } from 'vitest'
 import { endOf } from '../../../src/core/versions/lifetime.js'
 import type { StoredObject } from '../../../src/core/versions/object.js'
 import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { stampMillis } from '../../../src/core/versions/stamp.js'
+import { timestampMillis } from '../../../src/core/versions/timestamp.js'
 import { object } from './arbitrary.js'
 
 function endOfDecoded({ siblings }: StoredObject, mourningMs: number): number {
   const ends = siblings.map(({ deleted, expires, stamp }) => {
-    if (deleted) return stampMillis(stamp) + mourningMs
+    if (deleted) return timestampMillis(stamp) + mourningMs
     return expires === 0 ? Number.POSITIVE_INFINITY : expires
   })
   return Math.max(...ends)

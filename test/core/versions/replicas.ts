@@ -6,7 +6,7 @@ import { merge } from '../../../src/core/versions/merge.js'
 import { withMode } from '../../../src/core/versions/mode.js'
 import type { Conflicts, Context, Sibling, StoredObject } from '../../../src/core/versions/object.js'
 import { contextOf, inLine, type LineEnds } from '../../../src/core/versions/read.js'
-import { contextAfter, nextWriteStamp, write } from '../../../src/core/versions/write.js'
+import { contextAfter, nextWriteTimestamp, write } from '../../../src/core/versions/write.js'
 
 /** The context of a reader, and for the oracle the ids that it covers. */
 export interface Seen {
@@ -31,7 +31,7 @@ export class Replica {
 
   /** Coordinates a put of `id` and answers the writer's new context; `wall` may be wrong by any amount. */
   put(id: string, seen?: Seen, wall = 1_700_000_000_000): Seen {
-    this.lastStamp = nextWriteStamp(this.object, seen?.context, this.lastStamp, wall)
+    this.lastStamp = nextWriteTimestamp(this.object, seen?.context, this.lastStamp, wall)
     const event = { actor: this.actor, counter: ++this.counter }
     const sibling: Sibling = {
       dot: this.conflicts === 'siblings' ? inLine(this.lineEnds, event, this.object, seen?.context) : event,

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
 import { merge } from '../../../src/core/versions/merge.js'
 import type { Context, Sibling, StoredObject } from '../../../src/core/versions/object.js'
-import { contextAfter, nextWriteStamp, write } from '../../../src/core/versions/write.js'
+import { contextAfter, nextWriteTimestamp, write } from '../../../src/core/versions/write.js'
 import { clockOf, made } from './arbitrary.js'
 
 const dotsOf = ({ siblings }: StoredObject) => siblings.map(({ dot }) => [dot.actor, dot.counter])
@@ -222,6 +222,6 @@ describe('the stamp of a write', () => {
     ['what the writer had seen', local, { clock: [], stamp: 1000 }, 0, 0, 1001],
     ['all of it', local, { clock: [], stamp: 1000 }, 2000, 1, 2048],
   ])('is later than %s', (_name, object, context, last, wall, expected) => {
-    expect(nextWriteStamp(object, context, last, wall)).toBe(expected)
+    expect(nextWriteTimestamp(object, context, last, wall)).toBe(expected)
   })
 })

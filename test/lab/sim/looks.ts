@@ -9,12 +9,12 @@ import { hintKey } from '../../../src/core/protocol/hint.js'
 import { hashOf, type Ring } from '../../../src/core/ring/ring.js'
 import { internalKey } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
-import type { Host } from '../../../src/runtime/host.js'
+import type { Dispatcher } from '../../../src/runtime/dispatcher.js'
 import type { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { nodeOf, partitionOfKey } from './helpers.js'
 
 /** The host of a node that is up. */
-function hostOf(world: World, node: NodeId): Host {
+function hostOf(world: World, node: NodeId): Dispatcher {
   const { host } = nodeOf(world, node)
   if (host === undefined) throw new Error(`node ${node} is down`)
   return host

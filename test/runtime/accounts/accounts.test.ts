@@ -10,8 +10,8 @@ import { withMode } from '../../../src/core/versions/mode.js'
 import { encodeObject } from '../../../src/core/versions/object-codec.js'
 import { decodeAccounts } from '../../../src/runtime/accounts/account.js'
 import { Accounts } from '../../../src/runtime/accounts/accounts.js'
-import { Host } from '../../../src/runtime/host.js'
-import type { HostTurn } from '../../../src/runtime/turn.js'
+import { Dispatcher } from '../../../src/runtime/dispatcher.js'
+import type { DispatcherTurn } from '../../../src/runtime/turn.js'
 import { handDriven } from '../hand-driven.js'
 
 const partitions = 16
@@ -25,9 +25,9 @@ interface PutOptions {
 
 function bench(memoryBytes?: number) {
   const driven = handDriven({ memoryBytes, lifetimes: { wall: () => driven.clock.wall, endOf } })
-  const host = new Host(driven.ports, { supervisor: false })
+  const host = new Dispatcher(driven.ports, { supervisor: false })
   const accounts = host.accounts as Accounts
-  const turn = host['turn'] as HostTurn
+  const turn = host['turn'] as DispatcherTurn
   let counter = 0
   const put = (name: string, { deleted = false, expires = 0, volatile = false }: PutOptions = {}) => {
     const key = name as Key

@@ -9,7 +9,7 @@ import { Admission } from '../../../src/runtime/background/admission.js'
 import { Drops } from '../../../src/runtime/background/drops.js'
 import type { Journal } from '../../../src/runtime/commit/journal.js'
 import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
-import type { HostTurn } from '../../../src/runtime/turn.js'
+import type { DispatcherTurn } from '../../../src/runtime/turn.js'
 import type { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { handDriven } from '../hand-driven.js'
 
@@ -29,7 +29,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
   const admission = new Admission(ports.now, lateness)
   const drops = new Drops(ports, storage, {
     journal: { isEnding: false } as Journal,
-    turn: { delete: (_partition, key, hash) => memory.remove(key, hash) } as HostTurn,
+    turn: { delete: (_partition, key, hash) => memory.remove(key, hash) } as DispatcherTurn,
     admission,
     accounts: { prefixes: () => undefined } as unknown as Accounts,
     hashOf,

@@ -9,7 +9,7 @@ import { isVolatile, withMode } from '../../../src/core/versions/mode.js'
 import { decodeVerified, encodeObject } from '../../../src/core/versions/object-codec.js'
 import { Journal } from '../../../src/runtime/commit/journal.js'
 import { Trees } from '../../../src/runtime/commit/trees.js'
-import type { HostPorts } from '../../../src/runtime/ports.js'
+import type { DispatcherPorts } from '../../../src/runtime/ports.js'
 import { restoreRedo } from '../../../src/runtime/restart/recover.js'
 import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
@@ -93,7 +93,7 @@ export class RedoStory {
 
   private begin(logged: boolean): void {
     const { ports, storage, marks } = handDriven()
-    const own: HostPorts = { ...ports, now: () => this.now, wall: () => this.now, fatal: () => {} }
+    const own: DispatcherPorts = { ...ports, now: () => this.now, wall: () => this.now, fatal: () => {} }
     // The last batch may still have been in progress.
     this.sequence = Math.max(this.sequence, ...this.marks) + 2
     this.marks = marks

@@ -8,11 +8,11 @@ import { withMode } from '../../../src/core/versions/mode.js'
 import { encodeObject } from '../../../src/core/versions/object-codec.js'
 import { Journal } from '../../../src/runtime/commit/journal.js'
 import { Trees } from '../../../src/runtime/commit/trees.js'
-import type { HostPorts, HostStorage } from '../../../src/runtime/ports.js'
+import type { DispatcherPorts, DispatcherStorage } from '../../../src/runtime/ports.js'
 import { restoreRedo } from '../../../src/runtime/restart/recover.js'
 import { restoreTrees } from '../../../src/runtime/restart/restore-trees.js'
 import { Timers } from '../../../src/runtime/timers.js'
-import { HostTurn } from '../../../src/runtime/turn.js'
+import { DispatcherTurn } from '../../../src/runtime/turn.js'
 import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { createMemoryStore, type MemoryStore } from '../../../src/storage/memory-store.js'
@@ -38,7 +38,7 @@ class Story {
   trees = new Trees(partitions)
   private bytes = createObjectBuffer(memoryBytes)
   private journal!: Journal
-  private turn!: HostTurn
+  private turn!: DispatcherTurn
   private now = 1_000
   private life = 0
   private sequence = 0
@@ -58,7 +58,7 @@ class Story {
     const { ports, storage } = handDriven()
     const { memory, trees } = this
     this.sequence += 100_000
-    const own: HostStorage = {
+    const own: DispatcherStorage = {
       ...storage,
       memory,
       trees,
@@ -66,7 +66,7 @@ class Story {
       sequence: this.sequence,
       logged,
     }
-    const all: HostPorts = { ...ports, now: () => this.now, wall: () => this.now, storage: own }
+    const all: DispatcherPorts = { ...ports, now: () => this.now, wall: () => this.now, storage: own }
     this.journal = new Journal(
       all,
       own,
@@ -74,7 +74,7 @@ class Story {
       (hash) => trees.partitionOf(hash),
       () => undefined,
     )
-    this.turn = new HostTurn(all, new Timers(), this.journal, undefined, undefined)
+    this.turn = new DispatcherTurn(all, new Timers(), this.journal, undefined, undefined)
   }
 
   /** The jobs of the disk in this life, which `run` executes. */

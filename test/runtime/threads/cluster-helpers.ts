@@ -32,7 +32,7 @@ export async function openCluster(options: ClusterOptions = {}): Promise<LocalCl
 
 /** The states of all nodes as this thread knows them: by these it chooses the nodes that it asks. */
 export function statesSeen(cluster: LocalCluster): Readonly<Record<number, string>> {
-  return Object.fromEntries(cluster.host.nodesSeen().map(({ node, state }) => [node, state]))
+  return Object.fromEntries(cluster.dispatcher.nodesSeen().map(({ node, state }) => [node, state]))
 }
 
 /** The error of opening a cluster; nothing stays open in any case. */

@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { loggedEvents } from '../../../src/client/operator/logged-events.js'
 import type { StatusTable } from '../../../src/runtime/shared/status-table.js'
-import type { DamageReports } from '../../../src/runtime/threads/full-disk.js'
+import type { CorruptionReports } from '../../../src/runtime/threads/full-disk.js'
 import type { Life, MachineEvents } from '../../../src/runtime/threads/machine-options.js'
 
 // The watch takes Node's own timers, which a test cannot move. Paths from the root name the sources themselves, which Vitest can mock.
@@ -41,7 +41,7 @@ function watchNode() {
     responsive: () => told.push('responsive'),
   }
   const lives = new Map([[2, { hasStarted: true, isEnding: false, killed: undefined } as unknown as Life]])
-  const damages = { check() {} } as unknown as DamageReports
+  const damages = { check() {} } as unknown as CorruptionReports
   const watch = new NodeWatch(
     status as unknown as StatusTable,
     lives,

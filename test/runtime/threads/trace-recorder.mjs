@@ -44,7 +44,7 @@ export function plants(dir) {
     })
   return {
     'runtime/threads/node-data.js': { 'NodeData.recover': recover },
-    'runtime/host.js': { Host: host },
+    'runtime/dispatcher.js': { Dispatcher: host },
     'storage/buffer/object-buffer.js': { ObjectBuffer: buffer },
   }
 }

@@ -5,9 +5,9 @@ import type { Key } from '../../../src/base/units.js'
 import { type BucketWatch, BucketWatches, type KeyEvent } from '../../../src/client/watch/bucket-watches.js'
 import type { Changes } from '../../../src/core/protocol/watch.js'
 import { withPlace } from '../../../src/core/versions/mode.js'
-import type { Stamp } from '../../../src/core/versions/object.js'
+import type { Timestamp } from '../../../src/core/versions/object.js'
 import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { clockStamp } from '../../../src/core/versions/stamp.js'
+import { clockTimestamp } from '../../../src/core/versions/timestamp.js'
 import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
 import { ChangeLog } from '../../../src/runtime/watch/change-log.js'
 
@@ -16,7 +16,7 @@ const hash = 7
 const oldAfterMs = 60_000
 const client = 200
 
-function objectOf(stamp: Stamp) {
+function objectOf(stamp: Timestamp) {
   const dot = { actor: 1, counter: 1 }
   const value = Buffer.from('milk')
   const sibling = { dot, stamp, value, encoding: 0, expires: 0 }
@@ -46,7 +46,7 @@ const key = (name: string) => `carts\0${name}` as Key
 test('a watch on copies hears each new one by its key, in one message for several turns', () => {
   const heard: string[] = []
   const { log, flush, sent, events } = watching({ copied: (name) => heard.push(name) })
-  const stamp = clockStamp(wall)
+  const stamp = clockTimestamp(wall)
   log.stored(key('ann'), hash, objectOf(stamp), wall)
   expect(flush(100)).toBe(undefined)
   log.stored(key('bob'), hash, objectOf(stamp), wall)
@@ -61,7 +61,7 @@ test('a watch on copies hears each new one by its key, in one message for severa
 test('it hears of a repair when several replicas have told, like all others', () => {
   const heard: string[] = []
   const { log, flush, events } = watching({ copied: (name) => heard.push(name) })
-  const old = objectOf(clockStamp(wall - 2 * oldAfterMs))
+  const old = objectOf(clockTimestamp(wall - 2 * oldAfterMs))
   log.stored(key('ann'), hash, old, wall)
   flush(100)
   expect([heard, events]).toEqual([[], []])
@@ -70,7 +70,7 @@ test('it hears of a repair when several replicas have told, like all others', ()
 test('a watch on events of the same bucket hears of them at once', () => {
   const { log, flush, sent } = watching({})
   for (const turn of [1, 2, 3]) {
-    log.stored(key('ann'), hash, objectOf(clockStamp(wall + turn)), wall)
+    log.stored(key('ann'), hash, objectOf(clockTimestamp(wall + turn)), wall)
     expect(flush(100)).toBe(undefined)
   }
   expect(sent).toHaveLength(3)

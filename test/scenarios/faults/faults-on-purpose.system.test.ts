@@ -65,7 +65,7 @@ test('no node counts as slow in the moment in which a request ends the rest', as
 test('a node that hangs while the cluster rests is noticed; a request ends the rest', async () => {
   const cluster = await openCluster()
   const { status } = cluster.machine
-  const seen = (node: number) => cluster.host.nodesSeen().find((view) => view.node === node)?.state
+  const seen = (node: number) => cluster.dispatcher.nodesSeen().find((view) => view.node === node)?.state
   const beats = () => status.counter(1, 'beats')
   // As after a minute without writes.
   status.isResting = true

@@ -6,7 +6,7 @@ import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import type { NodeId } from '../../../src/base/units.js'
 import { keysIn } from '../../../src/core/protocol/key-list.js'
 import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
-import type { Stamp } from '../../../src/core/versions/object.js'
+import type { Timestamp } from '../../../src/core/versions/object.js'
 import { internalKey } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import { answerOf, mustPut, startWorld } from '../../lab/sim/helpers.js'
@@ -15,7 +15,7 @@ import { seeds } from '../../support/runs.js'
 const nodes = 5
 
 /** As client/home/local-copies.ts: a page that fails is asked for again. */
-function walk(world: World, since: Stamp, between: () => void): string[] {
+function walk(world: World, since: Timestamp, between: () => void): string[] {
   const found: string[] = []
   for (let partition = 0; partition < world.ring.partitions; partition++) {
     const begunAt = world.now()

@@ -26,7 +26,7 @@ test('one node has a stamp of an hour from now, and all others continue from the
   const cluster = await openCluster({ dir })
   const { status } = cluster.machine
   for (const node of [1, 2, 3]) expect(status.counter(node, 'stampFloor')).toBeGreaterThanOrEqual(stampFloor)
-  expect(cluster.host.gateway.lastStamp).toBeGreaterThanOrEqual(stampFloor)
+  expect(cluster.dispatcher.gateway.lastStamp).toBeGreaterThanOrEqual(stampFloor)
   await cluster.bucket('default').put('k', 'after')
   expect((await cluster.bucket('default').get('k', { r: 3 })).values).toEqual(['after'])
 })

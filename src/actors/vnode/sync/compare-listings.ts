@@ -130,15 +130,15 @@ function compareKey(
   }
   // Each replica drops it by itself, one sooner than the other.
   if (turn.isCleared(key)) return
-  const isDamaged = ownIndex >= 0 && own.damaged.includes(ownIndex)
-  const isPeerDamaged = theirIndex >= 0 && theirs.damaged.includes(theirIndex)
-  if (isDamaged || isPeerDamaged) counts.damaged++
-  const high = theirIndex < 0 || isPeerDamaged ? 0 : (theirs.signatures[2 * theirIndex] as number)
-  const low = theirIndex < 0 || isPeerDamaged ? 0 : (theirs.signatures[2 * theirIndex + 1] as number)
+  const isCorrupt = ownIndex >= 0 && own.damaged.includes(ownIndex)
+  const isPeerCorrupt = theirIndex >= 0 && theirs.damaged.includes(theirIndex)
+  if (isCorrupt || isPeerCorrupt) counts.damaged++
+  const high = theirIndex < 0 || isPeerCorrupt ? 0 : (theirs.signatures[2 * theirIndex] as number)
+  const low = theirIndex < 0 || isPeerCorrupt ? 0 : (theirs.signatures[2 * theirIndex + 1] as number)
   const isSame = high === ownHigh && low === ownLow
-  if (isSame && !isDamaged) return
+  if (isSame && !isCorrupt) return
   // Neither replica has a readable copy.
-  if (isDamaged && high === 0 && low === 0) return
+  if (isCorrupt && high === 0 && low === 0) return
   counts.differing++
   if (run.keys.length < keysMax) run.keys.push(key)
   if (!run.wanted.sync.repairs) return

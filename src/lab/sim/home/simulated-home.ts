@@ -4,7 +4,7 @@
 import type { Random } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../../../replication/home.js'
-import type { CarrierClock } from '../../../replication/owed-keys.js'
+import type { ReplicatorClock } from '../../../replication/owed-keys.js'
 
 // What a simulated home does wrong, each as the probability that it happens to one call. All of it was seen on real engines.
 
@@ -54,7 +54,7 @@ const justMs: Millis = 2_000
 const retryMs: Millis = 50
 
 interface SimulatedHomeOptions {
-  readonly clock: CarrierClock
+  readonly clock: ReplicatorClock
   readonly random: Random
   readonly faults?: HomeFaults
   readonly entryBytesMax?: number
@@ -64,7 +64,7 @@ export class SimulatedHome {
   faults: HomeFaults
   readonly stored = new StoredHome()
   readonly entryBytesMax: number
-  readonly clock: CarrierClock
+  readonly clock: ReplicatorClock
   private readonly random: Random
   private readonly watches = new Set<SimulatedWatch>()
   private readonly cut = new Set<string>()

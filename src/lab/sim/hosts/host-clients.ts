@@ -48,7 +48,7 @@ export class HostClients {
     const random = seededRandom(this.seed, 50_000 + operation.index)
     const host = this.hosts[operation.host] as SimHost
     // The cluster of this host is not open.
-    if (host.carrier === undefined) return
+    if (host.replicator === undefined) return
     if (operation.style === 'cart')
       return this.read(host, operation, (seen) => this.write(host, operation, { seen }))
     const what = random()

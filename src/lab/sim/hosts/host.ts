@@ -14,10 +14,10 @@ import { supervisorThread } from '../../../core/protocol/address.js'
 import type { GatewayMessage } from '../../../core/protocol/envelope.js'
 import { travelMsOf } from '../../../core/protocol/reap.js'
 import { packAndHash } from '../../../core/ring/ring.js'
-import type { Stamp } from '../../../core/versions/object.js'
-import { Carrier, type CarrierStatus } from '../../../replication/carrier.js'
+import type { Timestamp } from '../../../core/versions/object.js'
 import type { Home, HomedKey, HomeNews } from '../../../replication/home.js'
 import { hostText, parseHostText } from '../../../replication/record.js'
+import { Replicator, type ReplicatorStatus } from '../../../replication/replicator.js'
 import { simBucket } from '../client.js'
 import type { SimulatedHome } from '../home/simulated-home.js'
 import type { World } from '../world.js'
@@ -42,7 +42,7 @@ export class SimHost {
   readonly name: string
   readonly world: World
   /** Undefined while the cluster is not open. */
-  carrier: Carrier | undefined
+  replicator: Replicator | undefined
   private readonly options: SimHostOptions
   private life: Life
   /** The content of home.json. */
@@ -57,8 +57,8 @@ export class SimHost {
     for (const node of this.world.nodes.keys()) this.world.spawn(node)
   }
 
-  get status(): CarrierStatus | undefined {
-    return this.carrier?.status()
+  get status(): ReplicatorStatus | undefined {
+    return this.replicator?.status()
   }
 
   /** Opens the cluster as soon as all nodes are up. Clients may use it when the carrier has begun. */
@@ -93,7 +93,7 @@ export class SimHost {
   private async begin(life: Life, local: ClusterCopies): Promise<void> {
     const { world, options, name, file } = this
     const { timeline, home, random, forgetAfterMs, hostAwayMs } = options
-    const carrier = new Carrier({
+    const replicator = new Replicator({
       home: whileAlive(life, home.connect(name)),
       local,
       host: name,
@@ -113,8 +113,8 @@ export class SimHost {
       join: true,
     })
     try {
-      await carrier.start()
-      this.carrier = carrier
+      await replicator.start()
+      this.replicator = replicator
     } catch (error) {
       world.note(`the cluster does not open: ${String(error)}`)
       timeline.after(againMs, () => life.wake(() => void this.begin(life, local)))
@@ -124,7 +124,7 @@ export class SimHost {
   /** The process dies or the power fails. `keep`: how much of the data that was not fsynced had reached the disk, 0 to 1. */
   die(kind: 'process' | 'power', keep: number, awayMs: Millis): void {
     this.life.isOver = true
-    this.carrier = undefined
+    this.replicator = undefined
     this.life = new Life(this.options.timeline)
     this.world.crashAndRestart(kind, keep, awayMs)
     this.open()
@@ -137,11 +137,11 @@ export class SimHost {
   }
 
   carried(key: string): Promise<void> | undefined {
-    return this.carrier?.carried(homedKey(key))
+    return this.replicator?.carried(homedKey(key))
   }
 
   refresh(key: string): Promise<void> | undefined {
-    return this.carrier?.refresh(homedKey(key))
+    return this.replicator?.refresh(homedKey(key))
   }
 }
 
@@ -159,11 +159,11 @@ class WakingCopies extends ClusterCopies {
   }
 
   override follow(
-    wrote: (key: HomedKey, stamp: Stamp) => void,
+    wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
   ): { close(): void } {
     const { timeline } = this
-    const hear = (key: HomedKey, stamp: Stamp) => {
+    const hear = (key: HomedKey, stamp: Timestamp) => {
       timeline.wakes()
       wrote(key, stamp)
     }

@@ -8,7 +8,7 @@ export const clearBugs = [
   {
     name: 'nodes store copies of cleared keys that come late',
     file: 'runtime/turn.js',
-    of: 'HostTurn.isCleared',
+    of: 'DispatcherTurn.isCleared',
     plant: () => () => false,
     found: ['cleared keys are left'],
     focus,

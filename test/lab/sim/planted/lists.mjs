@@ -51,7 +51,7 @@ export const listBugs = [
   {
     name: 'lists miss what comes by repair, handoff and hints',
     file: 'runtime/turn.js',
-    of: 'HostTurn.putEncoded',
+    of: 'DispatcherTurn.putEncoded',
     plant: (putEncoded) =>
       function (...args) {
         const { lists } = this

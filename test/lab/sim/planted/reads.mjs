@@ -48,9 +48,9 @@ export const readBugs = [
     name: 'a copy that cannot be read counts as an answer',
     near: 19,
     file: 'actors/gateway/read.js',
-    of: 'noteDamaged',
-    plant: (noteDamaged) => (pending, index) => {
-      noteDamaged(pending, index)
+    of: 'noteCorrupt',
+    plant: (noteCorrupt) => (pending, index) => {
+      noteCorrupt(pending, index)
       noteRead(pending.tally, index, true)
     },
     found: lost,

@@ -149,9 +149,9 @@ export const versionBugs = [
     name: 'a stamp is not later than those that the writer has seen',
     near: 3,
     file: 'core/versions/write.js',
-    of: 'nextWriteStamp',
-    plant: (nextWriteStamp) => (_local, _context, _last, wall) =>
-      nextWriteStamp(undefined, undefined, 0, wall),
+    of: 'nextWriteTimestamp',
+    plant: (nextWriteTimestamp) => (_local, _context, _last, wall) =>
+      nextWriteTimestamp(undefined, undefined, 0, wall),
     found: lost,
   },
   {

@@ -7,7 +7,7 @@ export const writeBugs = [
   {
     name: 'acknowledged before it is durable',
     file: 'runtime/turn.js',
-    of: 'HostTurn.sendDurable',
+    of: 'DispatcherTurn.sendDurable',
     plant: (sendDurable) =>
       function (_level, ...rest) {
         sendDurable.call(this, 'memory', ...rest)

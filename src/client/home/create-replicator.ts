@@ -1,15 +1,15 @@
 // Makes the carrier. Only clusters with a home load this module, and all that it needs.
 
-import { Carrier } from '../../replication/carrier.js'
 import type { LocalCopies } from '../../replication/home.js'
-import type { CarrierOptions } from '../../replication/parts.js'
+import type { ReplicatorOptions } from '../../replication/parts.js'
+import { Replicator } from '../../replication/replicator.js'
 
-export function makeCarrier(options: CarrierOptions): Carrier {
-  return new Carrier({ ...options, local: toldCopies(options.local, options.log) })
+export function createReplicator(options: ReplicatorOptions): Replicator {
+  return new Replicator({ ...options, local: toldCopies(options.local, options.log) })
 }
 
 /** Without counters, maps and sets, which a bucket may have from before it got its home: no other host could take them. */
-function toldCopies(copies: LocalCopies, log: CarrierOptions['log']): LocalCopies {
+function toldCopies(copies: LocalCopies, log: ReplicatorOptions['log']): LocalCopies {
   const logged = new Set<string>()
   return {
     follow: (wrote, missed) => copies.follow(wrote, missed),

@@ -48,11 +48,11 @@ import { ListReader } from './lists/list-reader.js'
 import { Lists } from './lists/lists.js'
 import { type KeptHints, NodeActors, Vnodes } from './node-actors.js'
 import { PendingReads } from './pending-reads.js'
-import type { HostCounters, HostPorts, HostStorage } from './ports.js'
+import type { DispatcherCounters, DispatcherPorts, DispatcherStorage } from './ports.js'
 import { TurnPrefetch } from './prefetch.js'
 import { Inbox, Timers } from './timers.js'
-import { HostTurn } from './turn.js'
-import { WatchHost } from './watch/watch-host.js'
+import { DispatcherTurn } from './turn.js'
+import { WatchService } from './watch/watch-service.js'
 
 const never = Number.POSITIVE_INFINITY
 
@@ -64,15 +64,15 @@ interface Task {
   pump(now: Millis, queued: number): void
 }
 
-export class Host {
-  readonly counters: HostCounters = { turns: 0, messages: 0, puts: 0, gets: 0, replications: 0 }
+export class Dispatcher {
+  readonly counters: DispatcherCounters = { turns: 0, messages: 0, puts: 0, gets: 0, replications: 0 }
   readonly journal: Journal | undefined
   readonly admission: Admission
   readonly accounts: Accounts | undefined
   readonly lists: Lists | undefined
-  private readonly ports: HostPorts
+  private readonly ports: DispatcherPorts
   private readonly timers = new Timers()
-  private readonly turn: HostTurn
+  private readonly turn: DispatcherTurn
   private readonly pendingReads: PendingReads | undefined
   private readonly prefetch: TurnPrefetch | undefined
   private readonly walks: Walks | undefined
@@ -82,18 +82,18 @@ export class Host {
   private readonly inbox = new Inbox()
   private readonly vnodes: Vnodes
   private readonly actors: NodeActors
-  private readonly watch: WatchHost
+  private readonly watch: WatchService
   private ring: RingChanged | undefined
   private nodes: NodesChanged | undefined
   private readonly suspicion = new Suspicion()
   private hasNewSuspicions = false
 
-  constructor(ports: HostPorts, roles: { readonly supervisor: boolean }) {
+  constructor(ports: DispatcherPorts, roles: { readonly supervisor: boolean }) {
     this.ports = ports
     const { storage } = ports
     this.admission = new Admission(ports.now, ports.lateness)
     if (storage === undefined)
-      this.turn = new HostTurn(ports, this.timers, undefined, undefined, undefined, undefined)
+      this.turn = new DispatcherTurn(ports, this.timers, undefined, undefined, undefined, undefined)
     else {
       const deliver = (envelope: Envelope) => this.receive(envelope)
       const journal = new Journal(
@@ -115,7 +115,7 @@ export class Host {
       const parts = { walks, admission: this.admission, hashOf: this.hashOf, isDeleted, deliver }
       const listings = new Listings(ports, storage, parts)
       const lists = new Lists(ports, storage, journal, accounts)
-      const turn = new HostTurn(ports, this.timers, journal, walks, listings, accounts)
+      const turn = new DispatcherTurn(ports, this.timers, journal, walks, listings, accounts)
       turn.lists = lists
       turn.deadObjects = derived && new DeadObjects(ports, storage, { ...parts, derived })
       const { incarnation } = ports.life
@@ -142,14 +142,14 @@ export class Host {
       this.ring,
     ])
     this.actors = new NodeActors(ports, this.turn, this.journal, roles.supervisor)
-    this.watch = new WatchHost(ports.thread, ports.travelMsMax, turn, (log) => {
+    this.watch = new WatchService(ports.thread, ports.travelMsMax, turn, (log) => {
       turn.changes = log
     })
   }
 
   /** In the order in which they work. */
   private tasksOf(
-    storage: HostStorage,
+    storage: DispatcherStorage,
     journal: Journal,
     accounts: Accounts,
     walks: Walks,

@@ -18,13 +18,13 @@ import { Hosts } from './hosts.js'
 import { KnownEntries } from './known-entries.js'
 import { joinFirst } from './meeting.js'
 import { answered, OwedKeys, Pauses } from './owed-keys.js'
-import type { CarrierOptions, CarrierParts } from './parts.js'
+import type { ReplicatorOptions, ReplicatorParts } from './parts.js'
 import { Progress, WallWindow } from './progress.js'
 import type { HostRecord } from './record.js'
 import { randomName } from './record.js'
 import { Comparing, dotsOf, Pacing, Walks } from './walks.js'
 
-export interface CarrierStatus {
+export interface ReplicatorStatus {
   readonly connected: boolean
   readonly owedKeys: number
   readonly oldestOwedMs: Millis
@@ -43,13 +43,13 @@ const toldMsMax: Millis = 50
 
 type AllParts = ContactParts & { readonly walls: WallWindow; readonly contact: Contact }
 
-export class Carrier {
+export class Replicator {
   private readonly parts: AllParts
   private following: { close(): void } | undefined
   private keptFrom = 0
   private lastError: { readonly text: string; readonly at: Millis } | undefined
 
-  constructor(options: CarrierOptions) {
+  constructor(options: ReplicatorOptions) {
     this.parts = newParts(options, (error) => this.failed(error))
   }
 
@@ -187,7 +187,7 @@ export class Carrier {
     void progress.save()
   }
 
-  status(): CarrierStatus {
+  status(): ReplicatorStatus {
     const { lastError } = this
     const { owed, contact, sending, clock } = this.parts
     const now = clock.now()
@@ -229,14 +229,14 @@ export class Carrier {
   }
 }
 
-function newParts(options: CarrierOptions, failed: CarrierParts['failed']): AllParts {
+function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed']): AllParts {
   const { clock, local, random, travelMsMax } = options
   const record = options.record ?? emptyRecord(random)
   const whenOwed = () => {
     parts.progress.isNews = true
     parts.sending.wake()
   }
-  const shared: CarrierParts = {
+  const shared: ReplicatorParts = {
     ...options,
     log: (level, text) => options.log(level, `home: ${text}`),
     nextDot: dotsOf(random),

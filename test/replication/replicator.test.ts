@@ -6,7 +6,7 @@ import type { Host } from './host.js'
 import { at, day, hour, put, Scene } from './scene.js'
 
 const key = 'carts\0ann'
-const statusOf = (host: Host | undefined) => host?.carrier?.status()
+const statusOf = (host: Host | undefined) => host?.replicator?.status()
 
 describe('two hosts', () => {
   it('have what each of them writes and deletes', async () => {
@@ -60,7 +60,7 @@ it('shows a home that has answered as connected, from the start on', async () =>
   const looks: (boolean | undefined)[] = []
   const look = () => looks.push(statusOf(host)?.connected)
   await scene.wait(host.begin().then(look))
-  host.carrier?.bucketJoined()
+  host.replicator?.bucketJoined()
   for (let ms = 0; ms < 3_000; ms += 5) {
     await scene.time.pass(5)
     look()
@@ -118,7 +118,7 @@ describe('while the home is away', () => {
     isAway = false
     scene.home.mend('one')
     put(one, key, 'milk')
-    await scene.wait(one.carrier?.carried(key) as Promise<void>, 2_200)
+    await scene.wait(one.replicator?.carried(key) as Promise<void>, 2_200)
   })
 
   it('a host that it knows starts, and a new one is refused', async () => {
@@ -138,17 +138,17 @@ describe('while the home is away', () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
-    await scene.wait(one?.carrier?.carried(key) as Promise<void>)
+    await scene.wait(one?.replicator?.carried(key) as Promise<void>)
     expect(scene.inHome(key)).toEqual(['milk'])
     scene.home.silence(hour, true)
     put(one as Host, key, 'bread')
-    await scene.wait(one?.carrier?.carried(key) as Promise<void>, 4_000)
+    await scene.wait(one?.replicator?.carried(key) as Promise<void>, 4_000)
     expect(at(two as Host, key)).toEqual(['milk'])
-    await scene.wait(two?.carrier?.refresh(key) as Promise<void>, 4_000)
+    await scene.wait(two?.replicator?.refresh(key) as Promise<void>, 4_000)
     expect(at(two as Host, key)).toEqual(['bread'])
     scene.home.silence(hour)
     put(one as Host, key, 'eggs')
-    const pending = one?.carrier?.carried(key) as Promise<void>
+    const pending = one?.replicator?.carried(key) as Promise<void>
     const told = expect(pending).rejects.toMatchObject({ code: 'home-pending', outcome: 'indeterminate' })
     await scene.wait((one as Host).close())
     await told
@@ -196,14 +196,14 @@ describe('a process', () => {
   it('that closes writes one last record, whatever comes meanwhile', async () => {
     const scene = new Scene()
     const [one] = (await scene.begin('one')) as [Host]
-    const { carrier } = one
+    const { replicator } = one
     const kept: string[] = []
     const keep = (text: string) => {
       kept.push(text)
-      carrier?.carried(key).catch(() => {})
+      replicator?.carried(key).catch(() => {})
     }
     Object.defineProperty(one, 'file', { set: keep })
-    await scene.wait(carrier?.close(1_000) as Promise<void>)
+    await scene.wait(replicator?.close(1_000) as Promise<void>)
     await scene.time.pass(3_000)
     expect(kept).toHaveLength(1)
   })
@@ -266,7 +266,7 @@ describe('clusters that have never met', () => {
     scene.home.silence(3_000)
     await scene.wait(host.begin())
     await scene.time.pass(1_500)
-    await expect(scene.wait(host.carrier?.refresh(key) as Promise<void>)).rejects.toThrow()
+    await expect(scene.wait(host.replicator?.refresh(key) as Promise<void>)).rejects.toThrow()
     expect(at(host, key)).toEqual([])
   })
 

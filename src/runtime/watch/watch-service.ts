@@ -11,15 +11,15 @@ import {
   type WatchMessage,
 } from '../../core/protocol/envelope.js'
 import type { CountSubscribers, Follow, Publish, SubscribersCounted } from '../../core/protocol/watch.js'
-import type { HostTurn } from '../turn.js'
+import type { DispatcherTurn } from '../turn.js'
 import { ChangeLog } from './change-log.js'
 
 /** Pause before a client with a full mailbox is told that it has lost changes. */
 const tellLossesAfterMs: Millis = 50
 
-export class WatchHost {
+export class WatchService {
   private readonly self: Address<'host'>
-  private readonly turn: Pick<HostTurn, 'now' | 'outbox' | 'after'>
+  private readonly turn: Pick<DispatcherTurn, 'now' | 'outbox' | 'after'>
   private readonly noteChanges: (log: ChangeLog | undefined) => void
   private readonly log: ChangeLog
   private readonly subscribers = new SubscriberTable()
@@ -35,7 +35,7 @@ export class WatchHost {
   constructor(
     node: NodeId,
     oldAfterMs: Millis,
-    turn: Pick<HostTurn, 'now' | 'outbox' | 'after'>,
+    turn: Pick<DispatcherTurn, 'now' | 'outbox' | 'after'>,
     noteChanges: (log: ChangeLog | undefined) => void,
   ) {
     this.self = singleAddress('host', node)
