@@ -1,5 +1,6 @@
-// Begins the process that holds the nodes of a data directory: the program holder-program.ts, detached from this process. It writes one
-// line to its standard output when its cluster is open, or cannot be opened; its log goes to a file.
+// Spawns the holder process for a data directory: the program holder-program.ts, detached from this process.
+// The holder writes one line to its standard output once it has opened the cluster or failed to. Its log goes
+// to a file.
 
 import { spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
@@ -12,10 +13,10 @@ import type { ClusterOptions } from '../client/api.js'
 import { findProgram, holderProgram } from '../program.js'
 import { resolverFlags } from '../runtime/threads/thread-flags.js'
 
-/** What the program gets as JSON. */
+/** The options that the holder receives as JSON. */
 export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing'>
 
-/** What it writes. */
+/** The line that the holder writes to its standard output. */
 export type Report =
   | { readonly state: 'open' }
   | {
@@ -26,14 +27,14 @@ export type Report =
     }
 
 const logBytesMax = 1024 * 1024
-/** Of the log, in an error. */
+/** The longest excerpt of the log in an error message. */
 const shownBytesMax = 400
-/** How much of the end of the log is searched for the error of a crash. */
+/** How much of the end of the log is searched for the error that caused a crash. */
 const crashBytesMax = 4_000
 
 /**
- * Resolves when the holder has opened the directory. Fails with the holder's error. False: it has ended without a word, as when it is
- * killed.
+ * Resolves to true when the holder has opened the directory, and rejects with the holder's error if it
+ * cannot. Resolves to false if the holder exits without a report, for example because it was killed.
  */
 export async function beginHolder(folder: string, dir: string, options: HolderOptions): Promise<boolean> {
   const program = fileURLToPath(findProgram(holderProgram))
@@ -47,7 +48,7 @@ export async function beginHolder(folder: string, dir: string, options: HolderOp
   throw holderFailed(folder, reason)
 }
 
-/** `reason`: by default the last words in its log. */
+/** Returns the error for a failed startup. `reason` defaults to the last error in the holder's log. */
 export function holderFailed(folder: string, reason: string = lastWords(logOf(folder))): RingspunError {
   const text = `the holder process exited during startup: ${reason}`
   return new RingspunError('holder-failed', text, { log: logOf(folder) })
@@ -62,7 +63,10 @@ function openLog(path: string): number {
   return openSync(path, 'a', 0o600)
 }
 
-/** The end of a crash is a stack trace, so the last line that names an error says more. */
+/**
+ * Returns the last line of the log that names an error, or else the end of the log. After a crash, the very
+ * end is only a stack trace.
+ */
 function lastWords(log: string): string {
   const tail = readFileSync(log, 'utf8').trimEnd().slice(-crashBytesMax)
   const error = tail.match(/^\w*Error\b.*: .*$/gm)?.at(-1)
@@ -86,8 +90,8 @@ async function start(path: string, args: readonly string[]): Promise<Readable> {
 }
 
 /**
- * A shell begins the program and ends at once, so that the program is no child of this process: process managers such as PM2 end a worker
- * with all its children.
+ * Starts the program through a shell that exits immediately, so that the program is not a child of this
+ * process. Process managers such as PM2 kill a worker along with all its children.
  */
 async function startOrphan(log: number, command: readonly string[]): Promise<Readable> {
   if (process.platform !== 'win32') {
@@ -105,7 +109,7 @@ async function startOrphan(log: number, command: readonly string[]): Promise<Rea
 function launch(program: string, args: readonly string[], log: number): Promise<Readable> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, {
-      // The folder of an application may be deleted while its nodes go on.
+      // The application's directory may be deleted while the holder is still running.
       cwd: '/',
       detached: true,
       env: environment(),
@@ -118,14 +122,18 @@ function launch(program: string, args: readonly string[], log: number): Promise<
   })
 }
 
-/** What is meant for this process alone would trouble the other one: an inspector's port, modules to load first. */
+/**
+ * Returns the holder's environment. It omits NODE_OPTIONS, whose inspector port or preloaded modules are
+ * meant for this process only.
+ */
 function environment(): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _options, ...others } = process.env
-  // All stores share libuv's threads (docs/internals/durability.md). Electron runs a program as Node.js when it is told so.
+  // All stores share the libuv thread pool (docs/internals/durability.md). ELECTRON_RUN_AS_NODE makes
+  // Electron behave as plain Node.js.
   return { UV_THREADPOOL_SIZE: '16', ...others, ELECTRON_RUN_AS_NODE: '1' }
 }
 
-/** Empty when the stream ends before. */
+/** Resolves to the first line, or to an empty string if the stream ends before a line is complete. */
 function firstLine(stream: Readable): Promise<string> {
   return new Promise((resolve) => {
     let text = ''

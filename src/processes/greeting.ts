@@ -1,10 +1,11 @@
-// The first line that each side of a socket sends: JSON, which every version of ringspun can read, earlier or later. So each side can
-// tell its user which versions have met.
+// The greeting: the first line that each side of a holder's socket sends. It is JSON that every past and
+// future version of ringspun can read, so each side can report a version mismatch to its user.
 //
 //     process:  {"ringspun":"0.1.0","format":3,"process":4711,"wants":"attach","lingerMs":60000}
 //     holder:   {"ringspun":"0.1.0","format":3,"process":4712,"state":"open"}
 //
-// Invariant: these fields keep their names and meanings for ever. A version may add fields, and ignores those that it does not know.
+// Invariant: the names and meanings of these fields never change. A version may add fields, and ignores
+// fields that it does not know.
 
 import type { Socket } from 'node:net'
 import { RingspunError } from '../base/errors.js'
@@ -23,26 +24,38 @@ interface Side {
 
 export interface Greeting extends Side {
   /**
-   * 'end': `ringspun serve` asks the holder to end, and takes its place. 'unused': the process opens the directory for itself, if the holder has
-   * no other process. 'answer': the process asks whether the holder still answers. 'operate': what follows are commands of operators, in the
-   * Redis protocol. 'stop': `ringspun stop` asks a holder or a server to shut down gracefully.
+   * The purpose of the connection:
+   * - 'attach': the process wants to use the cluster.
+   * - 'end': `ringspun serve` asks the holder to exit, and takes its place.
+   * - 'unused': the process wants exclusive use of the directory, if the holder has no clients.
+   * - 'answer': the process checks that the holder is still responsive.
+   * - 'operate': operator commands follow, in the Redis protocol.
+   * - 'stop': `ringspun stop` asks a holder or a server to shut down gracefully.
    */
   readonly wants: 'attach' | 'end' | 'unused' | 'answer' | 'operate' | 'stop'
-  /** How long the holder stays when this process was the last to leave. */
+  /** How long the holder keeps running if this process is the last to leave. */
   readonly lingerMs?: number
-  /** The process cannot have the holder's memory, or does not want it. */
+  /** Set if the process cannot map the holder's memory, or does not want to. */
   readonly memory?: 'socket'
-  /** The holder shows its live page at this port. */
+  /** The port on which the holder should serve the dashboard. */
   readonly http?: number
 }
 
 export interface Answer extends Side {
-  /** 'closing': the holder ends soon, and this connection with it. 'refused': `reason` says why. */
+  /**
+   * With 'closing', the holder is about to exit, which closes this connection. With 'refused', `reason` says
+   * why.
+   */
   readonly state: 'open' | 'closing' | 'refused'
   readonly reason?: string
-  /** With 'open': it takes the commands. A holder of an earlier version has taken the process for one that attaches. */
+  /**
+   * Set with 'open' if the holder accepts operator commands. An older holder omits it, and treats the
+   * connection as a request to attach.
+   */
   readonly takesCommands?: true
-  /** A piece of the holder's memory. A process that cannot open it asks again, with `memory: 'socket'`. */
+  /**
+   * A sample of the holder's shared memory. A process that cannot map it reconnects with `memory: 'socket'`.
+   */
   readonly memory?: MemoryName
 }
 
@@ -59,7 +72,10 @@ export function lineOf(what: Omit<Greeting, keyof Side> | Omit<Answer, keyof Sid
   return `${JSON.stringify({ ...self, ...what })}\n`
 }
 
-/** Reads one line and leaves the rest in the socket, which is paused. Undefined: the other side has said nothing that can be read. */
+/**
+ * Reads one line, pauses the socket and leaves any further data in it. Resolves to undefined if the other
+ * side did not send a valid line.
+ */
 export function readLine<S extends Side>(socket: Socket): Promise<S | undefined> {
   return new Promise((resolve) => {
     let read = Buffer.alloc(0)
@@ -96,7 +112,7 @@ export function isSameVersion(other: Side): boolean {
   return other.ringspun === version && other.format === format && (other.runtime ?? 'node') === runtime
 }
 
-/** The error of a process that cannot attach to this holder. */
+/** Returns the error for a process whose request the holder has refused. */
 export function refusedBy(dir: string, answer: Answer): RingspunError {
   const { ringspun, process: holder, reason } = answer
   if (isSameVersion(answer)) {

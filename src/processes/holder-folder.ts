@@ -1,13 +1,13 @@
-// The folder DIR/processes of a data directory, by which processes find the holder: the process that has the directory open.
+// Manages the folder DIR/processes, through which processes find the holder of a data directory.
 //
-//     socket    the holder listens here; on Windows, a file with the name of its pipe
-//     pid       its number
-//     begin     locked by the process that begins a holder
-//     log       what holders have logged, with the last words of one that has crashed
-//     alone/    socket and pid of an application that has the directory for itself. It is there while that has it open
-//     code-*    what V8 has compiled for the nodes, so that the next holder begins sooner (src/base/system/kept-code.ts)
+//     socket    the holder's socket; on Windows, a file that contains the name of its pipe
+//     pid       the holder's process ID
+//     begin     locked by the process that is spawning a holder
+//     log       the log of all holders, including the last output of one that crashed
+//     alone/    socket and pid of an application that uses the directory exclusively, while it is open
+//     code-*    V8's code cache, so that the next holder starts faster (src/base/system/kept-code.ts)
 //
-// Invariant: only the user who owns the folder can enter it.
+// Invariant: only the user who owns the folder can access it.
 
 import { randomBytes } from 'node:crypto'
 import {
@@ -31,10 +31,10 @@ import { checkDataDirectory, processesDirectory } from '../storage/data-director
 import { makeDirectory } from '../storage/directories.js'
 import { version } from '../version.js'
 
-/** The address of a socket has no room for more. */
+/** The longest path that fits in a socket address. */
 const socketPathBytesMax = 103
 
-/** Makes the folder when it is missing, and returns its path. */
+/** Creates the folder if it is missing, and returns its path. */
 export function openHolderFolder(dir: string): string {
   const folder = processesDirectory(dir)
   try {
@@ -49,7 +49,10 @@ export function openHolderFolder(dir: string): string {
 
 const aloneFolder = 'alone'
 
-/** Where an application listens that has the directory for itself. No process takes it for a holder. */
+/**
+ * Returns the folder in which an application with exclusive use of the directory listens. It is separate so
+ * that no process mistakes the application for a holder.
+ */
 export function aloneFolderOf(dir: string): string {
   return join(processesDirectory(dir), aloneFolder)
 }
@@ -61,23 +64,23 @@ export function openAloneFolder(dir: string): string {
   return folder
 }
 
-/** A tool that copies the closed directory may not know what to do with a socket. */
+/** Removes the folder, because a tool that copies the closed directory may not be able to handle a socket. */
 export function removeAloneFolder(dir: string): void {
   const folder = aloneFolderOf(dir)
   try {
     rmSync(folder, { recursive: true, force: true })
     rmdirSync(dirname(folder))
   } catch {
-    // Holders have left files there.
+    // The parent folder still contains files from earlier holders.
   }
 }
 
-/** The data directory of either folder. */
+/** Returns the data directory of a holder's folder or of an `alone` folder. */
 export function directoryOf(folder: string): string {
   return dirname(basename(folder) === aloneFolder ? dirname(folder) : folder)
 }
 
-/** Undefined when there is none, also because `path` leads through a file. */
+/** Returns the user ID of the owner, or undefined if the path does not exist or leads through a file. */
 function ownerOf(path: string): number | undefined {
   try {
     return lstatSync(path).uid
@@ -86,7 +89,7 @@ function ownerOf(path: string): number | undefined {
   }
 }
 
-/** Refuses processes of another user, who could enter neither the folder nor the memory of the holder. */
+/** Refuses a process of another user, which could access neither the folder nor the holder's memory. */
 export function checkOwner(dir: string): void {
   const uid = ownerOf(processesDirectory(dir))
   const own = process.getuid?.()
@@ -95,9 +98,9 @@ export function checkOwner(dir: string): void {
   throw new RingspunError('data-dir-invalid', reason, { dir, owner: uid })
 }
 
-// Windows has named pipes instead of sockets, in one namespace for all users. Each listener takes a random name
-// and writes it into the file `socket`. So no other program can take the name beforehand, and every spelling of
-// the directory's path leads to the same pipe.
+// Windows has named pipes instead of sockets, in one namespace for all users. Each listener takes a random
+// name and writes it into the file `socket`. So no other program can take the name beforehand, and every
+// spelling of the directory's path leads to the same pipe.
 
 const pipePrefix = '\\\\.\\pipe\\ringspun-'
 
@@ -105,14 +108,14 @@ export function newPipe(): string {
   return pipePrefix + randomBytes(16).toString('hex')
 }
 
-/** Call it when the pipe is listening. */
+/** Publishes the name of a pipe. Call this once the pipe is listening. */
 export function publishPipe(folder: string, pipe: string): void {
   const fresh = join(folder, `socket-${process.pid}`)
   writeFileSync(fresh, pipe.slice(pipePrefix.length))
   renamePatiently(fresh, join(folder, 'socket'))
 }
 
-/** The pipe of the last process that listened for this folder. Undefined if there was none. */
+/** Returns the pipe of the last process that listened for this folder, or undefined if there was none. */
 export function publishedPipe(folder: string): string | undefined {
   try {
     const name = readFileSync(join(folder, 'socket'), 'latin1')
@@ -123,7 +126,10 @@ export function publishedPipe(folder: string): string | undefined {
   }
 }
 
-/** Calls `use` with a path of a socket in the folder that is short enough. */
+/**
+ * Calls `use` with a path to the named socket that fits in a socket address, through a temporary symlink if
+ * necessary.
+ */
 export async function withSocketPath<T>(
   folder: string,
   name: string,
@@ -142,7 +148,10 @@ export async function withSocketPath<T>(
   }
 }
 
-/** Refuses wrong options, and settings with which the directory was not made, before a holder is asked. Makes a missing directory. */
+/**
+ * Refuses invalid options, and settings that differ from those the directory was created with, before any
+ * holder is contacted. Creates the directory if it is missing.
+ */
 export function checkOpening(
   options: ClusterOptions & Required<Pick<ClusterOptions, 'dir'>>,
 ): ClusterSettings {

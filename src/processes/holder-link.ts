@@ -1,8 +1,9 @@
 // The attachment of one thread to the holder process, shared by all handles (`SharedCluster`) that the thread
-// has opened on one directory. When the holder exits, the link attaches to the next one and moves every handle.
+// has opened on one directory. When the holder exits, the link attaches to the next one and moves every
+// handle.
 //
-// Invariants: while there are no nodes, a request waits until its deadline. A write that was in flight when the
-// holder exited is never sent again. The link detaches when its last handle is closed.
+// Invariants: while there are no nodes, a request waits until its deadline. A write that was in flight when
+// the holder exited is never sent again. The link detaches when its last handle is closed.
 
 import { existsSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
@@ -20,10 +21,10 @@ import { missingMemoryWarning } from './mapped-memories.js'
 import { attachToHolder } from './reach-holder.js'
 import { type HandleOwner, SharedCluster } from './shared-cluster.js'
 
-/** Pauses between attempts to attach, when they fail. */
+/** The initial and maximum backoff between failed attempts to attach. */
 const firstPauseMs: Millis = 20
 const pauseMsMax: Millis = 1_000
-/** How long `close` waits for the next holder, when requests need it. */
+/** How long `close` waits for the next holder if requests are pending. */
 const closeMsMax: Millis = 10_000
 
 /** The checked options of one `Cluster.open` call. */
@@ -33,7 +34,7 @@ export interface Opening {
   /** DIR/processes. */
   readonly folder: string
   readonly lingerMs: Millis
-  /** 'socket': this process does not want the holder's memory. */
+  /** Set if this process does not want to map the holder's memory. */
   readonly memory: 'socket' | undefined
   /** The port of the dashboard. */
   readonly http: number | undefined
@@ -50,7 +51,7 @@ export class HolderLink implements HandleOwner {
   )
   private readonly onClose: () => void
   private attachment: Attachment | undefined
-  /** While there is no holder: resolves when this thread is attached again. */
+  /** Set while there is no holder. Resolves when this thread has reattached. */
   private attaching: Promise<void> | undefined
   private isClosed = false
 
@@ -116,18 +117,22 @@ export class HolderLink implements HandleOwner {
     })
   }
 
-  /** The options that this process has given. All others are taken from the previous holder. */
+  /**
+   * Returns the options for a new holder: the ones that this process gave, with the rest inherited from the
+   * previous holder.
+   */
   private holderOptions(): HolderOptions {
     const { dir, log: _log, routing: _routing, shared: _shared, ...given } = this.opening.given
     if (this.attachment === undefined) return given
-    // The directory knows the number of nodes, which may have changed since.
+    // The number of nodes may have changed since, and is read from the directory.
     const { dir: _sameDir, routing: _ownRouting, nodes: _nodes, ...last } = this.attachment.options
     const all = { ...last, ...given }
     try {
       checkClusterOptions({ ...all, dir })
       return all
     } catch {
-      // Together they contradict each other, as a small `n` of this process and a large `w` of the last holder.
+      // The combined options conflict, such as a small `n` from this process and a large `w` from the
+      // previous holder.
       return given
     }
   }
@@ -139,7 +144,7 @@ export class HolderLink implements HandleOwner {
   }
 
   private async attachAgain(last: Attachment): Promise<void> {
-    // The next holder begins while the last answers of this one are received.
+    // Start the next holder while the last responses of the previous one are still being received.
     const attaching = this.attachAtLast(last)
     await last.loseNodes()
     const next = await attaching
@@ -152,7 +157,7 @@ export class HolderLink implements HandleOwner {
     this.openCaches()
     if (next.welcome.id === last.welcome.id) last.moveTo(next)
     else {
-      // Requests that wait are for the keys of the other cluster.
+      // The waiting requests were meant for the data of the previous cluster.
       log('warn', `${this.opening.given.dir} has another cluster than before`)
       last.end()
     }
@@ -176,7 +181,7 @@ export class HolderLink implements HandleOwner {
     }
   }
 
-  /** Undefined: the cluster was closed meanwhile. */
+  /** Tries to attach until it succeeds. Resolves to undefined if the link is closed first. */
   private async attachAtLast(last: Attachment): Promise<Attachment | undefined> {
     let pauseMs = firstPauseMs
     let told = ''

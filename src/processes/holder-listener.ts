@@ -1,8 +1,9 @@
-// The socket in the data directory: it greets other processes, attaches them to the cluster as soon as that is open, and takes the commands of
-// operators. An application that has the directory for itself has one as well, and attaches none.
+// Listens on the socket in the data directory. It greets other processes, attaches them as soon as the
+// cluster is open, and accepts operator commands. An application with exclusive use of the directory also has
+// a listener, which attaches no processes.
 //
-// Invariant: the socket is in its place only while this process has the directory, or after its end, when nothing answers there. So a
-// process that finds no answer may begin a holder.
+// Invariant: the socket file exists only while this process has the directory locked, or after it has exited,
+// when nothing accepts connections on it. A process that cannot connect may therefore spawn a holder.
 
 import { chmodSync, existsSync, renameSync, unlinkSync, writeFileSync } from 'node:fs'
 import { createServer, type Server, type Socket } from 'node:net'
@@ -20,35 +21,41 @@ import { SocketPort } from './socket-port.js'
 export interface ListenerEvents {
   /** A process has attached. */
   readonly came: () => void
-  /** The last process has left. It has asked the holder to stay for so long. */
+  /** The last process has left, and asked the holder to keep running for `lingerMs`. */
   readonly left: (lingerMs: Millis) => void
-  /** `ringspun serve` or another version of ringspun wants the directory. Undefined refuses it. */
+  /**
+   * Another process, such as `ringspun serve` or a different version of ringspun, wants the directory. If
+   * this callback is undefined, the request is refused.
+   */
   readonly asked: (() => void) | undefined
   /** `ringspun stop` asks this process to shut down gracefully. */
   readonly stop: () => void
 }
 
-/** What the listener uses of a cluster. */
+/** The part of a cluster that the listener uses. */
 export interface HeldCluster extends Cluster {
   attachProcess(port: AttachPort, isRelayed: boolean): void
 }
 
-/** Lines of the log that wait for a process. */
+/** The maximum number of log lines that are buffered until a process attaches. */
 const linesMax = 200
 
 export class HolderListener {
-  /** Undefined: this process has the directory for itself. */
+  /** Undefined if this process uses the directory exclusively. */
   private readonly events: ListenerEvents | undefined
   private readonly server: Server
   private readonly sockets = new Set<Socket>()
-  /** In the order in which they came; true for processes without the memory of this one. */
+  /**
+   * The ports of the attached processes, in order of arrival. The value is true for a process that does not
+   * share this one's memory.
+   */
   private readonly ports = new Map<SocketPort, boolean>()
   private memory: OfferedMemory | undefined
   private cluster: HeldCluster | undefined
   private operator: Operator | undefined
-  /** They have come while the cluster opens. */
+  /** The operator connections that arrived while the cluster was opening. */
   private readonly operators: Socket[] = []
-  /** Where a process wants the live page. */
+  /** The port on which a process has requested the dashboard. */
   private http: number | undefined
   private isClosing = false
   private readonly untold: { readonly level: LogLevel; readonly text: string }[] = []
@@ -58,7 +65,10 @@ export class HolderListener {
     this.server = createServer((socket) => void this.greet(socket))
   }
 
-  /** Call it when the directory is locked. Processes that come now wait for `open`. Undefined `memory`: none is offered. */
+  /**
+   * Starts listening. Call this once the directory is locked. Processes that connect then wait for `open`. If
+   * `memory` is undefined, no shared memory is offered.
+   */
   async listen(folder: string, memory: OfferedMemory | undefined): Promise<void> {
     this.memory = memory
     if (process.platform === 'win32') {
@@ -79,18 +89,19 @@ export class HolderListener {
 
   private listenAt(path: string): Promise<void> {
     return new Promise((resolve, reject) => {
-      // The listener stays: a later error, such as too many open files, must not end the process.
+      // The handler stays installed, because a later error such as too many open files must not terminate the
+      // process.
       this.server.on('error', reject)
       this.server.listen(path, resolve)
     })
   }
 
-  /** Whether a process is attached, or waits for that. */
+  /** Whether any process is attached or waiting to attach. */
   get isUsed(): boolean {
     return this.ports.size > 0
   }
 
-  /** Attaches the processes that wait, and those that come later. */
+  /** Attaches the waiting processes, and all that connect later. */
   open(cluster: HeldCluster, log: (level: LogLevel, text: string) => void): void {
     this.cluster = cluster
     this.operator = new Operator(cluster, log)
@@ -100,12 +111,12 @@ export class HolderListener {
     this.tellLines()
   }
 
-  /** From now on processes wait for the end of this one. */
+  /** Stops accepting clients. Processes that connect later wait for this one to exit. */
   refuse(): void {
     this.isClosing = true
   }
 
-  /** Call it when the directory is unlocked. */
+  /** Closes all connections. Call this once the directory is unlocked. */
   close(): void {
     this.operator?.close()
     this.server.close()
@@ -134,7 +145,10 @@ export class HolderListener {
     else refuse(socket, `it shares no memory with ringspun ${greeting.ringspun}`)
   }
 
-  /** The holder only lingers. It makes way for a process that opens the directory alone, and after an update for the new version. */
+  /**
+   * True if the holder is only lingering. It then yields the directory to a process that wants exclusive use,
+   * or to a new version after an upgrade.
+   */
   private get isIdle(): boolean {
     return this.cluster !== undefined && !this.isUsed && this.events?.asked !== undefined
   }
@@ -171,7 +185,10 @@ export class HolderListener {
     this.tellLines()
   }
 
-  /** Tells one process: several may write into the same log. Lines wait until there is one. */
+  /**
+   * Forwards a log line to just one process, because several may write to the same log. Lines are buffered
+   * until a process attaches.
+   */
   log(level: LogLevel, text: string): void {
     this.untold.push({ level, text })
     if (this.untold.length > linesMax) this.untold.shift()
@@ -185,7 +202,7 @@ export class HolderListener {
   }
 }
 
-/** For users, and for messages. On a full disk the file stays empty. */
+/** Writes the process ID, for users and for error messages. If the disk is full, the file stays empty. */
 function writeNumber(path: string): void {
   try {
     writeFileSync(path, `${process.pid}\n`)
@@ -194,10 +211,10 @@ function writeNumber(path: string): void {
   }
 }
 
-/** The end of this process closes the connection. */
+/** Reports that this process is shutting down. The connection stays open until it exits. */
 function sayClosing(socket: Socket): void {
   socket.write(lineOf({ state: 'closing' }))
-  // Its end is noticed only while it is read.
+  // A socket only notices that the other side has closed while it is being read.
   socket.resume()
 }
 

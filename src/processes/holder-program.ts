@@ -1,5 +1,6 @@
-// The program that a process begins when no process holds the nodes of its data directory: node holder.cjs DIR OPTIONS. Requests of all
-// processes may wait for it. So it begins the threads of the nodes first, and loads everything else meanwhile.
+// The entry point of the holder process, run as `node holder.cjs DIR OPTIONS` when a data directory has no
+// holder. Requests from all processes may be waiting for it, so it starts the node threads first and loads
+// everything else while they boot.
 
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -12,7 +13,7 @@ import type { HolderOptions } from './begin-holder.js'
 
 const [dir = '', given = '{}'] = process.argv.slice(2)
 const options = JSON.parse(given) as HolderOptions
-// Only the user of these processes can write here.
+// Only the user who runs these processes can write to this folder.
 setCodeFolder(join(dir, 'processes'))
 const threads = Array.from({ length: nodesExpected() }, beginThread)
 const { holdDirectory } = createRequire(import.meta.url)(
@@ -27,7 +28,10 @@ holdDirectory(dir, options, threads).then(
   },
 )
 
-/** Of the cluster in the directory. The opening checks that file, and begins threads that are missing. */
+/**
+ * Returns the number of nodes recorded in the directory. This is only an estimate: opening the cluster
+ * validates the file, and starts any missing threads.
+ */
 function nodesExpected(): number {
   try {
     const { nodes } = JSON.parse(readFileSync(join(dir, 'ringspun.json'), 'utf8')) as { nodes: number }

@@ -1,8 +1,10 @@
-// The life of a holder: a process that has the nodes of a data directory, for the processes that are attached. It ends some time after the
-// last of them has left.
+// The lifecycle of the holder process, the daemon that runs the nodes of a data directory for all attached
+// processes. It exits some time after the last of them has left.
 //
-//     SIGTERM    it ends as soon as the last process has left: supervisors of services stop the application and its holder together
-//     SIGINT     it ends now, in order, and the processes begin another holder. So does a second SIGTERM
+// - On SIGTERM, it exits as soon as the last process has left, because service managers signal the
+//   application and its holder together.
+// - On SIGINT or a second SIGTERM, it shuts down gracefully at once, and the attached processes spawn a new
+//   holder.
 
 import { writeSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
@@ -22,14 +24,14 @@ import { HolderListener } from './holder-listener.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
 
-/** How long a new holder waits for the process that has begun it. */
+/** How long a new holder waits for the process that spawned it to connect. */
 const firstMsMax: Millis = 10_000
 
 const standardOutput = 1
 
 /**
- * Resolves when the cluster is closed. Fails when the directory was deleted: then the process must end at once. `threads` have begun for its
- * nodes.
+ * Runs the holder, and resolves when the cluster has closed. Rejects if the directory was deleted, and the
+ * process must then exit immediately. `threads` have already been started for the nodes.
  */
 export async function holdDirectory(
   dir: string,
@@ -73,7 +75,10 @@ export async function holdDirectory(
   await cluster.close().finally(() => listener.close())
 }
 
-/** A thread that makes a backup loads this program too, because it has all that such a thread needs. */
+/**
+ * The entry point of a backup thread, which loads this program because it contains everything that the thread
+ * needs.
+ */
 export function makeBackup(task: Parameters<typeof giveBackup>[0]): Promise<void> {
   return giveBackup(task, (source) =>
     'kind' in source ? attach(source) : openShared({ ...(source as SharedClusterOptions), log: () => {} }),
@@ -85,7 +90,7 @@ function failureOf(error: unknown): Report {
   return { state: 'failed', code: error.code, reason: error.message, details: error.details }
 }
 
-/** To the process that has begun this one. False: it has ended. */
+/** Reports to the process that spawned this one. Returns false if that process has exited. */
 function report(what: Report): boolean {
   try {
     writeSync(standardOutput, `${JSON.stringify(what)}\n`)
@@ -95,7 +100,7 @@ function report(what: Report): boolean {
   }
 }
 
-/** When the holder ends, and why. */
+/** Decides when the holder shuts down, and records the reason. */
 class End {
   readonly reason: Promise<string>
   private resolve: (reason: string) => void = () => {}

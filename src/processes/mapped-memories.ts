@@ -1,4 +1,5 @@
-// Names shared memory by its place in the process that has made it (src/base/system/shared-memory.ts).
+// Passes shared memory between processes by name. A name identifies the memory within the process that
+// created it (src/base/system/shared-memory.ts).
 
 import { statSync } from 'node:fs'
 import { assert } from '../base/assert.js'
@@ -25,26 +26,32 @@ export const mappedMemories: MemoryNames = {
   memoryOf: (name) => openMemory(name as MemoryName),
 }
 
-/** A piece of the holder's memory, by which other processes try whether they can open it. */
+/** A sample of the holder's shared memory, with which other processes test whether they can map it. */
 export interface OfferedMemory {
   readonly name: MemoryName
-  /** Keeps the piece. */
+  /** This reference keeps the sample alive. */
   readonly memory: SharedArrayBuffer
 }
 
-/** From now on other processes can open the memory that this one makes. Throws the reason where that is not possible. */
+/**
+ * Lets other processes map the shared memory that this process creates from here on. Throws if that is not
+ * possible.
+ */
 export function offerMemories(folder: string): OfferedMemory {
   offerMemory(folder, statusTableBytes)
   const memory = createSharedMemory('clock', 8)
   return { memory, name: describeMemory(memory) as MemoryName }
 }
 
-/** Why this process cannot have the memory of a holder; undefined when it can. `name`: of its `OfferedMemory`. */
+/**
+ * Returns the reason why this process cannot map a holder's memory, or undefined if it can. `name` comes from
+ * the holder's `OfferedMemory`.
+ */
 export function obstacleTo(name: MemoryName): string | undefined {
   const obstacle = canMapMemory()
   if (obstacle !== undefined) return obstacle
   try {
-    // Root could use the memory of every user, but only root can open the pipe by which root's threads are woken.
+    // Root could map any user's memory, but the holder could not open the pipe that wakes root's threads.
     if (statSync(name.path).uid !== process.geteuid?.()) return 'the holder belongs to another user'
     openMemory(name)
   } catch (error) {
@@ -53,7 +60,10 @@ export function obstacleTo(name: MemoryName): string | undefined {
   return undefined
 }
 
-/** The warning for a process that reads by messages without having asked for it. Undefined where that is normal. */
+/**
+ * Returns the warning for a process that reads with messages although it did not ask to, or undefined on
+ * platforms where that is normal.
+ */
 export function missingMemoryWarning(): string | undefined {
   if (process.platform !== 'linux' || runtime !== 'node') return undefined
   const elsewhere =

@@ -1,4 +1,5 @@
-// `Cluster` as applications have it, alone or shared. Its types name only those of api.ts, so that a program needs no types of our dependencies.
+// The public `Cluster` object, which opens exclusive and shared clusters. Its types refer only to those in
+// api.ts, so that applications do not need the types of our dependencies.
 
 import { resolve } from 'node:path'
 import { RingspunError } from '../base/errors.js'
@@ -70,7 +71,9 @@ async function openAlone(options?: ClusterOptions): Promise<ClusterApi> {
   return cluster
 }
 
-/** The cluster does without, when the file system has no sockets. */
+/**
+ * Listens for operator commands. If the file system does not support sockets, the cluster runs without them.
+ */
 async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['log']): Promise<void> {
   const { dir } = cluster.options
   if (dir === undefined) return
@@ -78,7 +81,7 @@ async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['lo
   try {
     await listener.listen(openAloneFolder(dir), undefined)
   } catch (error) {
-    // A socket that already listens would keep the process alive.
+    // A socket that is already listening would keep the process alive.
     listener.close()
     log('info', `commands cannot reach the cluster by its directory: ${(error as Error).message}`)
     return
@@ -91,7 +94,9 @@ async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['lo
   cluster.directoryLost = () => listener.close()
 }
 
-/** A holder may linger in the directory, without a process that uses it. It makes way. */
+/**
+ * Opens the cluster. If a holder without clients is lingering in the directory, it is asked to exit first.
+ */
 async function openFree(options?: ClusterOptions): Promise<LocalCluster> {
   try {
     return await openCluster(options)
@@ -103,12 +108,16 @@ async function openFree(options?: ClusterOptions): Promise<LocalCluster> {
   }
 }
 
-// Opens a cluster that several processes share: checks the options, attaches to the holder, and compares its options with those given.
+// Opens a cluster that several processes share: validates the options, attaches to the holder, and compares
+// the holder's options with the given ones.
 
-/** Longer than a deploy that ends all workers and then begins new ones. */
+/** Longer than a deployment that stops all workers and then starts new ones. */
 const lingerMsDefault: Millis = 60_000
 
-/** Options that belong to the cluster, and count as the holder has them. The directory fixes the others. */
+/**
+ * The cluster-wide options, for which the holder's values apply. The remaining ones are fixed by the
+ * directory.
+ */
 const commonNames = [
   'memory',
   'valueBytesMax',
@@ -131,7 +140,7 @@ export async function openShared(options: SharedClusterOptions): Promise<SharedC
   }
   const home = moduleOfHome(options)
   const settings = checkOpening(options)
-  // The holder has another working directory.
+  // The holder has a different working directory.
   const given = { ...options, dir: resolve(options.dir), ...(home !== undefined && { home }) }
   const folder = openHolderFolder(given.dir)
   const cluster = await openHandle({ given, settings, folder, ...sharing })
@@ -143,7 +152,10 @@ export async function openShared(options: SharedClusterOptions): Promise<SharedC
   return cluster
 }
 
-/** The process with the nodes loads it: connections cannot pass between processes. */
+/**
+ * Returns the absolute path of the home's module. The holder must load it itself, because connections cannot
+ * be passed between processes.
+ */
 function moduleOfHome({ home }: ClusterOptions): string | undefined {
   if (typeof home === 'string') return absoluteModule(home)
   if (home === undefined) return undefined

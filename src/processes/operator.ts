@@ -1,7 +1,7 @@
-// What a process with nodes offers to the operator: commands over its socket, and a live page. Both are in a program of their own
-// (src/monitor/operator-program.ts), which is loaded when they are first asked for.
+// The operator services of a process that runs nodes: commands over its socket, and the dashboard. Both live
+// in a separate bundle (src/monitor/operator-program.ts), which is loaded on first use.
 //
-// Invariant: nothing here can end the nodes or keep them from starting. What fails is a line in the log.
+// Invariant: nothing here can stop the nodes or prevent them from starting. Failures are only logged.
 
 import { createRequire } from 'node:module'
 import type { Socket } from 'node:net'
@@ -12,16 +12,16 @@ import { findProgram, operatorProgram } from '../program.js'
 
 type Log = (level: LogLevel, text: string) => void
 
-/** Of one cluster. */
+/** The operator services of one cluster. */
 export interface OperatorService {
-  /** Answers the commands that come over this socket. */
+  /** Serves the commands that arrive on this socket. */
   serve(socket: Socket): void
-  /** Shows the live page at this port as soon as it is free. The first port that was asked for counts. */
+  /** Serves the dashboard on this port as soon as it is free. Only the first requested port is used. */
   showPage(port: number): void
   close(): void
 }
 
-/** What the program exports. */
+/** The exports of the operator bundle. */
 export interface OperatorProgram {
   openService(cluster: Cluster, log: Log): OperatorService
 }

@@ -1,7 +1,8 @@
-// Finds the holder of a data directory, or begins one, and attaches to it. Any number of processes and threads may do so at the same
-// moment: a lock lets one of them begin a holder, and the others wait for its socket.
+// Finds or spawns the holder of a data directory, and attaches to it. Any number of processes and threads may
+// do this concurrently: a file lock lets one of them spawn the holder, while the others wait for its socket.
 //
-// Invariant: a process begins a holder only when no process has the directory open. It never waits for one that stands still.
+// Invariant: a process spawns a holder only if no process has the directory open. It never waits indefinitely
+// for a hung process.
 
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -19,18 +20,24 @@ import { mappedMemories, obstacleTo } from './mapped-memories.js'
 import { SocketPort } from './socket-port.js'
 
 const pollMs: Millis = 15
-/** From the beginning of a process until it listens: more than a busy machine needs. */
+/** The longest time from spawning a holder until it listens, with a margin for busy machines. */
 const beginningMsMax: Millis = 30_000
-/** While another process begins a holder. It listens long before its nodes are up, and should have the processors until then. */
+/**
+ * The polling interval while another process is spawning a holder. It is long to leave the CPUs to the
+ * holder, which listens well before its nodes are up.
+ */
 const beginningPollMs: Millis = 50
 const beginningTriesMax = beginningMsMax / beginningPollMs
-/** How long a directory may be locked by a process that does not answer: one that is about to listen, or has just died. */
+/**
+ * How long to tolerate a locked directory without a listener. The process with the lock may be about to
+ * listen, or may have just died.
+ */
 const lockedMsMax: Millis = 2_000
 
-/** How many holders may end without a word while they open. */
+/** How many holders may exit during startup without a report before the call fails. */
 const silentEndsMax = 3
 
-/** How often this process tries to use the holder's memory. After that it does with messages. */
+/** How often this process tries to map the holder's memory before it falls back to messages. */
 const memoryTriesMax = 2
 
 export interface Meeting {
@@ -38,11 +45,11 @@ export interface Meeting {
   /** DIR/processes. */
   readonly folder: string
   readonly lingerMs: Millis
-  /** 'socket': this process does not want the holder's memory. */
+  /** Set if this process does not want to map the holder's memory. */
   readonly memory: 'socket' | undefined
-  /** Port of the live page. */
+  /** The port of the dashboard. */
   readonly http: number | undefined
-  /** For a holder that this process begins. */
+  /** Returns the options to use if this process spawns the holder. */
   readonly holderOptions: () => HolderOptions
 }
 
@@ -56,8 +63,8 @@ export async function attachToHolder(meeting: Meeting, options: AttachmentOption
       port.drop()
       const isRefused = error instanceof RingspunError && error.code !== 'closed'
       if (isRefused || failures > memoryTriesMax) throw error
-      // Otherwise this holder could not open the directory, or was ended. The process that began it knows why; this one tries with its own
-      // options.
+      // Otherwise the holder failed to open the directory, or was terminated. The process that spawned it
+      // reports why, and this one retries with its own options.
       if (port.failure !== undefined || !(error instanceof RingspunError)) failures++
     }
   }
@@ -85,19 +92,23 @@ async function reachHolder(meeting: Meeting): Promise<SocketPort> {
 }
 
 /**
- * Another holder was faster: the process that began it has ended, and its lock with it. `whenFree` tells whether that holder answers.
+ * Ignores `data-dir-locked`, which means that another holder won the race: the process that spawned it has
+ * exited and released the spawn lock. `whenFree` then checks whether that holder responds.
  */
 function unlessLocked(error: unknown): true {
   if (error instanceof RingspunError && error.code === 'data-dir-locked') return true
   throw error
 }
 
-/** Fails when the holder stands still. */
+/** Waits for `awaited`, but fails if the holder hangs. */
 function whileHolder<T>(folder: string, awaited: Promise<T>): Promise<T> {
   return whileAnswering(folder, () => connectToHolder(folder), awaited)
 }
 
-/** Calls `begin` while no other process begins a holder. Undefined when another does, or has: the caller then tries again. */
+/**
+ * Runs the callback while holding the spawn lock. Returns undefined if another process holds the lock, and
+ * the caller should then retry.
+ */
 export async function whileBeginning<R>(
   folder: string,
   tries: number,
@@ -133,7 +144,10 @@ async function whenFree<R>(dir: string, find: () => Promise<R | undefined>): Pro
   }
 }
 
-/** Undefined when no holder listens. Waits for the end of one that is closing. */
+/**
+ * Connects to the holder, or returns undefined if none is listening. If the holder is shutting down, this
+ * waits for it to exit first.
+ */
 export async function findHolder(dir: string, folder: string, wants: Wants): Promise<SocketPort | undefined> {
   const socket = await connectToHolder(folder)
   if (socket === undefined) return undefined
@@ -142,7 +156,8 @@ export async function findHolder(dir: string, folder: string, wants: Wants): Pro
     const { memory } = answer
     if (memory === undefined || obstacleTo(memory) === undefined)
       return new SocketPort(socket, mappedMemories)
-    // Until then this connection keeps the holder from ending.
+    // This connection stays open until the new one is established, so that the holder does not exit in
+    // between.
     return findHolder(dir, folder, { ...wants, memory: 'socket' }).finally(() => socket.destroy())
   }
   if (answer?.state === 'closing') await whileHolder(folder, closed(socket)).finally(() => socket.destroy())
@@ -152,8 +167,8 @@ export async function findHolder(dir: string, folder: string, wants: Wants): Pro
 }
 
 /**
- * Connects to the process that has the directory open, whether it shares it or not. It answers commands of operators on this socket, in the
- * Redis protocol.
+ * Connects to the process that has the directory open, whether shared or exclusively. The returned socket
+ * accepts operator commands in the Redis protocol.
  */
 export async function connectToOperator(dir: string): Promise<Socket> {
   checkOwner(dir)
@@ -171,8 +186,8 @@ export async function connectToOperator(dir: string): Promise<Socket> {
 }
 
 /**
- * Shuts down the holder or server that has the directory open, and resolves with its process ID when it has
- * released the directory. Undefined: no process has the directory open.
+ * Shuts down the holder or server that has the directory open, and resolves to its process ID once it has
+ * released the directory. Resolves to undefined if no process has the directory open.
  */
 export async function stopHolder(dir: string): Promise<number | undefined> {
   checkOwner(dir)
@@ -192,7 +207,7 @@ export async function stopHolder(dir: string): Promise<number | undefined> {
   return undefined
 }
 
-/** Ends a holder that no process uses any more. True: the directory is free. */
+/** Shuts down a holder that has no clients. Returns true if it has released the directory. */
 export async function endUnusedHolder(dir: string): Promise<boolean> {
   const folder = join(dir, 'processes')
   const socket = await connectToHolder(folder)
@@ -218,7 +233,7 @@ function connectTo(path: string): Promise<Socket | undefined> {
       resolve(socket)
     })
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      // ECONNRESET: the holder ends at this moment. EAGAIN: too many processes connect.
+      // ECONNRESET means that the holder is exiting, and EAGAIN that too many processes are connecting.
       if (['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EAGAIN'].includes(error.code ?? ''))
         return resolve(undefined)
       const isForeign = error.code === 'EACCES'
@@ -242,18 +257,22 @@ function pause(ms: Millis): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
-// Notices a process that stands still while others wait for it: a holder that listens and does not answer, or a process that does not get
-// as far as that. Mostly it was stopped (SIGSTOP, a debugger), or it waits for a disk.
+// Detects a hung process that others are waiting for: a holder that listens but does not respond, or one that
+// never starts to listen. Usually it was stopped by SIGSTOP or a debugger, or is waiting for a disk.
 //
-// Invariant: time is counted in rounds of this thread's event loop. So a pause of this process is not taken for silence of the other.
+// Invariant: time is counted in timer ticks of this thread's event loop, so that a pause of this process is
+// not mistaken for a hang of the other.
 
 const roundMs: Millis = 1_000
-/** A holder answers at once, also while it opens or closes the cluster. */
+/** A holder responds immediately, even while it is opening or closing the cluster. */
 const silentRoundsMax = 10
 
 export type Wants = Pick<Greeting, 'wants' | 'lingerMs' | 'memory' | 'http'>
 
-/** Greets the holder. Undefined: it has ended. Fails when it says nothing. */
+/**
+ * Sends a greeting and returns the response, or undefined if the holder has exited. Fails if the holder is
+ * unresponsive.
+ */
 async function ask(folder: string, socket: Socket, wants: Wants): Promise<Answer | undefined> {
   socket.write(lineOf(wants))
   let rounds = 0
@@ -266,7 +285,10 @@ async function ask(folder: string, socket: Socket, wants: Wants): Promise<Answer
   return answer
 }
 
-/** Waits for something that the holder does. Fails when it stands still. `connect`: undefined when no holder listens. */
+/**
+ * Waits for `awaited` while probing the holder, and fails if the holder hangs. `connect` returns undefined if
+ * no holder is listening.
+ */
 async function whileAnswering<T>(
   folder: string,
   connect: () => Promise<Socket | undefined>,
@@ -292,7 +314,7 @@ async function whileAnswering<T>(
   return Promise.race([awaited, watch()])
 }
 
-/** None listens, although a process has begun to open the directory. */
+/** Returns the error for a process that started to open the directory, but never listened. */
 function notBegun(folder: string): RingspunError {
   const dir = dirname(folder)
   const reason = `a process started to open ${dir} for sharing, but is unresponsive`
@@ -307,7 +329,7 @@ function silent(folder: string): RingspunError {
   return new RingspunError('holder-silent', reason, { dir, holder })
 }
 
-/** By the letter that Linux has for the state of a process. */
+/** Explains why a process is unresponsive, based on its state in Linux's /proc. */
 function causeOf(process: number): string {
   let state: string | undefined
   try {

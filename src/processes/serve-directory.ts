@@ -1,5 +1,5 @@
-// Opens a cluster for `ringspun serve`, which holds the nodes for other processes as well. A holder that these have begun ends first, and
-// its processes attach to the server.
+// Opens a cluster for `ringspun serve`, which also acts as the holder for other processes. Any holder that
+// they have spawned is shut down first, and its clients reattach to the server.
 
 import type { ClusterOptions } from '../client/api.js'
 import type { LocalCluster } from '../client/cluster.js'
@@ -37,7 +37,7 @@ export async function serveDirectory(
   }
   const opening = folder === undefined ? open() : openInTurn(dir, folder, open)
   const cluster = await opening.catch((error: unknown) => {
-    // What listens would keep the process alive.
+    // A listening socket would keep the process alive.
     listener.close()
     throw error
   })
@@ -49,7 +49,10 @@ export async function serveDirectory(
   return { cluster, stopped, close }
 }
 
-/** While no other process begins a holder, and after the end of one that applications have begun. */
+/**
+ * Opens the cluster while holding the spawn lock, after shutting down any holder that applications have
+ * spawned.
+ */
 async function openInTurn(
   dir: string,
   folder: string,
@@ -64,9 +67,10 @@ async function openInTurn(
   }
 }
 
-// Offers the cluster of this process to others: its shared memory, where the system has that, and a socket.
+// Offers this process's cluster to other processes, through a socket and, if the system supports it, shared
+// memory.
 
-/** `openCluster` calls it when the directory is locked, before it makes any shared memory. */
+/** Called by `openCluster` once the directory is locked, before it creates any shared memory. */
 export async function offerCluster(dir: string, listener: HolderListener): Promise<void> {
   const folder = openHolderFolder(dir)
   let memory: OfferedMemory | undefined

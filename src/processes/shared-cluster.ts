@@ -1,8 +1,9 @@
-// The object that `Cluster.open({ shared: true })` returns: a handle on this thread's attachment to the holder
-// process (holder-link.ts). Every call returns a new handle, and the handles of one thread share the attachment.
+// The object that `Cluster.open({ shared: true })` returns: a handle on this thread's attachment to the
+// holder process (holder-link.ts). Every call returns a new handle, and the handles of one thread share the
+// attachment.
 //
-// Invariant: closing a handle ends everything that was created through it (buckets, caches, tiers, watches and
-// subscriptions), and nothing that was created through another handle.
+// Invariant: closing a handle ends everything that was created through it (buckets, caches, tiers, watches
+// and subscriptions), and nothing that was created through another handle.
 
 import type { Millis } from '../base/units.js'
 import type { BucketProperties } from '../client/api.js'
@@ -19,9 +20,9 @@ import type { SharedClusterOptions } from './api.js'
 const closeMsMax: Millis = 10_000
 const closePollMs: Millis = 5
 
-/** What a handle needs from the link that it belongs to. */
+/** The methods that a handle needs from its link. */
 export interface HandleOwner {
-  /** The cache is reopened whenever a new holder takes over. */
+  /** Registers a cache to be reopened whenever a new holder takes over. */
   cacheOpened(cache: ReopenedCache, handle: SharedCluster): void
   /** For the last handle, returns a promise that resolves when the thread has detached. */
   removeHandle(handle: SharedCluster): Promise<void> | undefined

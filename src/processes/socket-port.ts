@@ -1,9 +1,10 @@
-// What a MessagePort is between threads, for two processes: messages of plain data over a socket, in order. Shared memory travels by
-// its name.
+// The equivalent of a MessagePort between two processes: it delivers plain-data messages over a socket, in
+// order. Shared memory is passed by name.
 //
-//     bytes of the message (4) | the message, serialized by node:v8
+//     u32 length | the message, serialized by node:v8
 //
-// Invariant: what was sent before `close` arrives if the other side reads it soon, and then its port closes.
+// Invariant: messages sent before `close` are delivered if the other side reads them within `flushMsMax`, and
+// its port closes afterwards.
 
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
@@ -18,13 +19,13 @@ const headBytes = 4
 /** How long a closed port waits for the other process to read. */
 const flushMsMax: Millis = 5_000
 
-/** How shared memory is named, and found again in the other process. */
+/** Converts shared memory to a name, and back to memory in the other process. */
 export interface MemoryNames {
   nameOf(memory: SharedArrayBuffer): unknown
   memoryOf(name: unknown): SharedArrayBuffer
 }
 
-/** Stands for shared memory in a message. No message has a field of this name. */
+/** The placeholder for shared memory in a message. No message has a field with this name. */
 interface Named {
   readonly sharedMemory: unknown
 }
@@ -34,18 +35,21 @@ export class SocketPort extends EventEmitter implements AttachPort {
   private readonly memories: MemoryNames
   private parts: Buffer[] = []
   private received = 0
-  /** Bytes that must be there before it is worth looking. */
+  /** The number of bytes that must be buffered before parsing can continue. */
   private wanted = headBytes
   private isReading = false
-  /** Set when a message could not be taken, for instance because its memory cannot be mapped. The port is closed then. */
+  /**
+   * Set if a message could not be decoded, for example because its memory cannot be mapped. The port is then
+   * closed.
+   */
   failure: Error | undefined
 
-  /** Messages wait until there is a listener for them. */
+  /** Messages stay in the socket until a 'message' listener is added. */
   constructor(socket: Socket, memories: MemoryNames) {
     super()
     this.socket = socket
     this.memories = memories
-    // Its end says enough.
+    // The 'close' event that follows an error is enough.
     socket.on('error', () => {})
     socket.once('close', () => this.emit('close'))
     this.on('newListener', (event) => {
@@ -79,7 +83,7 @@ export class SocketPort extends EventEmitter implements AttachPort {
     this.received = all.length - at
   }
 
-  /** The other process may have ended since it has sent the message, and its memory with it. */
+  /** Decodes a message. This can fail if the sender has since exited, and its memory has gone with it. */
   private messageIn(bytes: Buffer): unknown {
     try {
       return this.withMemories(deserialize(bytes))
@@ -90,7 +94,7 @@ export class SocketPort extends EventEmitter implements AttachPort {
     }
   }
 
-  /** Does nothing when the port is closed. */
+  /** Sends a message. Does nothing if the port is closed. */
   postMessage(message: unknown): void {
     if (!this.socket.writable) return
     const bytes = serialize(this.withNames(message))
@@ -122,13 +126,13 @@ export class SocketPort extends EventEmitter implements AttachPort {
     this.socket.once('close', () => clearTimeout(timer))
   }
 
-  /** Closes the port at once. */
+  /** Closes the port immediately, without flushing. */
   drop(): void {
     this.socket.destroy()
   }
 }
 
-/** A copy of plain data, in which `change` has replaced some objects. */
+/** Returns a deep copy of plain data, with the objects replaced for which `change` returns a replacement. */
 function copyWith(data: unknown, change: (data: object) => object | undefined): unknown {
   if (typeof data !== 'object' || data === null) return data
   const changed = change(data)

@@ -1,6 +1,6 @@
-// The links to holder processes that this thread has open. A development server evaluates the module that opens
-// the cluster again after every edit and closes nothing, so later calls reuse the link of the first one. The
-// table is global because such a server may load ringspun itself again, too.
+// The links to holder processes that this thread has open. A development server evaluates the module that
+// opens the cluster again after every edit and closes nothing, so later calls reuse the link of the first
+// one. The table is global because such a server may load ringspun itself again, too.
 //
 // Invariant: a link is shared only within one version of ringspun, and only between calls that agree on every
 // option that belongs to an attachment.
@@ -39,7 +39,10 @@ export async function openHandle(opening: Opening): Promise<SharedCluster> {
   return first
 }
 
-/** The inode tells a directory from a new one at the same path. */
+/**
+ * Returns the key under which a link is shared. The inode distinguishes a directory from a new one at the
+ * same path.
+ */
 function keyOf({ folder, settings, lingerMs, memory, http }: Opening): string {
   const { ino } = statSync(folder, { bigint: true })
   const { routing, decodedBytesMax } = settings
