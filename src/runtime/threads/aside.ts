@@ -1,9 +1,9 @@
-// Long work in a thread of its own, which makes pieces of bytes for the thread that asked. Where processors are short, the thread leaves them
-// to requests (`nice`).
+// Runs a long job on a separate thread, which streams chunks of bytes back to the caller. When CPU is scarce,
+// the thread yields to request handling (`nice`).
 //
-//     asker --'next'--> thread         asker <--piece | result | failure-- thread
+//     caller --'next'--> thread         caller <--piece | result | failure-- thread
 //
-// Invariant: the thread is at most one piece ahead of its asker, and ends with it.
+// Invariant: the thread is at most one chunk ahead of its caller, and exits when the caller stops.
 
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
@@ -18,12 +18,16 @@ type Answer<R> =
   | { readonly code: ErrorCode | undefined; readonly reason: string; readonly details: ErrorDetails }
 
 /**
- * Where processors are short, another thread gets three times as much of them as this one. With more, a busy machine would never end it. Other
- * systems than Linux know only processes that are nice, and then the whole application would be.
+ * When CPU is scarce, a normal thread gets three times as much CPU time as this one. With a higher value, the
+ * job would never finish on a busy machine. On systems other than Linux, niceness applies to the whole
+ * process and would slow down the application.
  */
 const niceIncrement = process.platform === 'linux' ? 5 : 0
 
-/** Runs `work`, an export of the program. It gets `input` with a `port`, and calls `givePieces`. When it closes the port, the cluster was closed. */
+/**
+ * Runs `work`, an export of the program, and yields its chunks. `work` receives `input` with a `port` added,
+ * and calls `givePieces`. If it closes the port, the cluster was closed.
+ */
 export async function* takePieces<R>(
   program: () => URL,
   work: string,
@@ -39,7 +43,7 @@ export async function* takePieces<R>(
     niceIncrement,
     ...threadFlags(),
   })
-  // The task fails with it.
+  // The task fails with the same error.
   pool.on('error', () => {})
   const running = pool.run({ ...input, port: port2 }, { name: work, transferList: [port2] })
   const isLost = running.then(() => new Promise<never>(() => {}))
@@ -73,7 +77,9 @@ function errorOf({ code, reason, details }: Extract<Answer<never>, { readonly re
   return code === undefined ? new Error(reason) : new RingspunError(code, reason, details)
 }
 
-/** The other side: gives all pieces, or as many as are asked for. */
+/**
+ * The worker's side: sends one chunk per request, until there are none left or the caller closes the port.
+ */
 export async function givePieces<R>(port: MessagePort, pieces: AsyncGenerator<Uint8Array, R>): Promise<void> {
   const closed = new Promise<false>((resolve) => port.once('close', () => resolve(false)))
   for (;;) {

@@ -1,6 +1,6 @@
-// The clocks and timers of a thread. `now` is monotonic and the same on all threads of the process (CLOCK_MONOTONIC), so
-// deadlines hold on every thread. `wall` may jump, and tests move it for all threads at once (ringspun/testing).
-// test/assumptions/waiting.mjs shows both.
+// A thread's clocks and timers. `now` is monotonic and identical on all threads of the process
+// (CLOCK_MONOTONIC), so a deadline is valid on every thread. `wall` may jump, and tests can move it for all
+// threads at once (ringspun/testing). test/assumptions/waiting.mjs demonstrates both.
 
 import * as timers from 'node:timers'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
@@ -11,8 +11,9 @@ import type { Millis } from '../../base/units.js'
 const { hrtime } = process
 
 /**
- * Node's own timers, taken when this module is loaded. Tests of an application may replace the global timers with fake ones,
- * which would never run a turn, while the other threads go on. Timers of jsdom are numbers, and keep the process alive.
+ * Node's own timers, captured when this module loads. An application's tests may replace the global timers
+ * with fakes, which would never run a turn while the other threads keep running. jsdom's timers are plain
+ * numbers, and keep the process alive.
  */
 export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
 export const { queueMicrotask } = globalThis
@@ -34,34 +35,39 @@ export function wall(): Millis {
   return Date.now() + (movedMs[0] as Millis)
 }
 
-/** The machine's clock, whatever a test puts in place of `Date` later. */
+/** The real system clock, even if a test replaces `Date` later. */
 const machineNow = Date.now
 const loadedAt: Millis = machineNow()
 let fakeDate: unknown
 let fakeLagMs: Millis = 0
 
 /**
- * The clock of caches. Tests often replace `Date` by one that begins in 1970: by it, all values would have expired for the other threads.
- * So a fake `Date` that is earlier than this process counts from the present, and passes as the test lets it pass.
+ * The wall clock that caches use. Tests often replace `Date` with a fake that starts in 1970, and values
+ * written with that clock would appear expired to every other thread. A fake `Date` that predates this
+ * process is therefore shifted to the present, and advances as the test advances it.
  */
 export function cacheWall(): Millis {
   const at = Date.now()
   return (at < loadedAt ? presentOf(at) : at) + (movedMs[0] as Millis)
 }
 
-/** Hits in one turn of the event loop before they share looks at the clock, and how many then take the time of one look. */
+/**
+ * The number of hits in one event loop iteration that each read the clock, and the number of later hits that
+ * reuse one reading.
+ */
 const exactHits = 32
 const hitsALook = 7
-/** A value whose time ends so soon is judged by a look of its own. */
+/** A value that expires within this time always gets a fresh clock reading. */
 const soonMs: Millis = 1_000
 let hits = 0
 let hitsLeft = 0
-/** Without what tests have moved. */
+/** The last clock reading, without the offset that tests have added. */
 let lookedAt: Millis = 0
 
 /**
- * `cacheWall` for a hit of a value that expires at `end`. A look at the clock costs as much as all else of a hit, so in a run of hits without
- * a turn of the event loop one in eight looks. The others take its time, which is enough while `end` is far. Fake clocks are always looked at.
+ * `cacheWall` for a hit on a value that expires at `end`. Reading the clock costs as much as the rest of a
+ * hit, so in a run of hits within one event loop iteration, only one in eight reads it. The others reuse that
+ * reading, which is accurate enough while `end` is far away. Fake clocks are always read.
  */
 export function hitWall(end: Millis): Millis {
   const at = lookedAt + (movedMs[0] as Millis)
@@ -88,10 +94,16 @@ function presentOf(early: Millis): Millis {
   return early + fakeLagMs
 }
 
-/** Node keeps it for the thread, so that all copies of this module find the same memory: the package has several bundles. */
+/**
+ * The key in Node's per-thread environment data. The package has several bundles, and all copies of this
+ * module must find the same memory.
+ */
 const memoryName = 'ringspun clock'
 
-/** The memory of the clock that this thread follows. The thread that opens a cluster hands it to all others. */
+/**
+ * Returns the shared memory of the clock that this thread follows. The owning thread passes it to all other
+ * threads.
+ */
 export function clockMemory(): SharedArrayBuffer {
   const known = getEnvironmentData(memoryName) as unknown as SharedArrayBuffer | undefined
   if (known !== undefined) return known
@@ -106,7 +118,10 @@ export function followClock(memory: SharedArrayBuffer): void {
   setEnvironmentData(memoryName, memory as never)
 }
 
-/** `wall` for modules beside the bundle that has the cluster: they look up the memory that it follows. */
+/**
+ * `wall` for modules outside the bundle that contains the cluster. It first looks up the memory that this
+ * thread's clock follows.
+ */
 export function threadWall(): Millis {
   followClock(clockMemory())
   return wall()

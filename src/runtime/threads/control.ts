@@ -1,9 +1,10 @@
-// Remote calls to a node, over Comlink: start, drain, operations on hints, and faults for tests. They carry no requests of
-// clients: a call costs about 40 microseconds.
+// Remote calls to a node over Comlink: start, drain, operations on hints, and fault injection for tests.
+// Client requests never travel this way, because a call costs about 40 microseconds.
 //
-// Comlink leaves three things to its user. A call to a dead thread never settles, so each call has a deadline and is rejected
-// when the thread exits. Errors lose their class and code, so ours have a transfer handler (below). A proxy that is garbage-collected
-// drops its calls, so RemoteControl keeps it.
+// Comlink leaves three problems to its user. A call to a dead thread never settles, so each call has a
+// deadline and is rejected when the thread exits. Errors lose their class and code, so ours have a transfer
+// handler (below). A proxy that is garbage-collected drops its calls, so RemoteControl holds a reference to
+// it.
 
 import type { MessagePort } from 'node:worker_threads'
 import { type Endpoint, expose, type Remote, releaseProxy, transferHandlers, wrap } from 'comlink'
@@ -18,16 +19,19 @@ import type { KeptHints } from '../node-actors.js'
 import { clearTimeout, setTimeout } from './clock.js'
 import type { Wire } from './shared-state.js'
 
-/** What a node has found in its store (storage/recovery). */
+/** The state that a node found when it opened its store (storage/recovery). */
 export interface OpenReport {
   readonly threadId: number
   readonly meta: Meta | undefined
   readonly highWater: number | undefined
-  /** The greatest stamp in memory that the node has taken over from the last holder. */
+  /** The highest timestamp in the memory that the node inherited from the previous holder process. */
   readonly latestStamp: Timestamp
-  /** The memory that the last holder has left is of no use: the node needs new memory. */
+  /**
+   * True if the memory left by the previous holder process is unusable, so the node needs a new object
+   * buffer.
+   */
   readonly needsMemory: boolean
-  /** The disk is full: the store was opened for reading. */
+  /** True if the disk is full and the store was opened read-only. */
   readonly onlyReads: boolean
 }
 
@@ -35,49 +39,58 @@ export interface StartReport {
   readonly complete: boolean
   readonly amnesia: boolean
   readonly reason: string
-  /** This life has written nothing to the store, and will not. */
+  /** True if this incarnation has not written to the store and never will. */
   readonly onlyReads: boolean
-  /** Of all buckets that the node has objects of, if the task asked for them. */
+  /** The modes of all buckets in which the node has objects, if the task asked for them. */
   readonly modes: readonly BucketMode[]
 }
 
 export interface NodeControl {
   /** Opens the store. */
   open(): Promise<OpenReport>
-  /** The disk of another node is full. Call it before `start`: this node only reads its store, too. */
+  /** Reopens the store read-only, because another node's disk is full. Call it before `start`. */
   onlyRead(): Promise<void>
   /**
-   * Recovers the data and takes up work. `sequenceSeen`: the last batch of this node that the other nodes remember.
-   * `latestStamp`: the greatest stamp that any node has written. `memory`: an object buffer in place of the task's.
+   * Recovers the data and starts serving. `sequenceSeen` is the last batch of this node that the other nodes
+   * remember. `latestStamp` is the highest timestamp that any node has written. `memory` replaces the object
+   * buffer given in the task.
    */
   start(
     sequenceSeen: number,
     latestStamp: Timestamp,
     memory: SharedArrayBuffer | undefined,
   ): Promise<StartReport>
-  /** Flushes and closes the store. Then the thread ends. */
+  /** Flushes and closes the store. The thread then exits. */
   drain(): Promise<void>
   /** Connects the node to a new thread. */
   connect(wire: Wire): Promise<void>
-  /** Resolves when everything received so far is in its row and on disk; false: the node has not taken up work yet. */
+  /**
+   * Resolves once everything received so far is flushed to its row and fsynced. Returns false if the node has
+   * not started serving yet.
+   */
   flush(): Promise<boolean>
-  /** What the node keeps for other nodes. */
+  /** Returns a summary of the hints that the node stores for other nodes. */
   hints(): Promise<readonly KeptHints[]>
   /** Pauses or resumes the delivery of hints to `owner`, or drops them. */
   operateHints(owner: NodeId, what: 'pause' | 'resume' | 'drop'): Promise<void>
-  /** Tells the n of each bucket: anti-entropy raises objects that were written with a smaller n. */
+  /**
+   * Announces each bucket's n, so that anti-entropy adds replicas for objects that were written with a
+   * smaller n.
+   */
   wantCopies(wanted: CopiesChanged): Promise<void>
   /** Replaces the declared indexes of all buckets, which the node builds and maintains. */
   declareIndexes(declared: DeclaredIndexes): Promise<void>
-  /** Gives these buckets limits in bytes on this node, and all others none. */
+  /** Sets this node's memory limit, in bytes, for the given buckets, and removes the limits of all others. */
   limitMemory(limits: readonly (readonly [bucket: string, bytes: number])[]): Promise<void>
-  /** Notes from now on when the node stores a put (node-thread.ts). `times`: the memory of a `PutTimes`. */
+  /**
+   * Starts recording when the node stores each put (node-thread.ts). `times` is the memory of a `PutTimes`.
+   */
   timePuts(times: SharedArrayBuffer): Promise<void>
   /** Blocks the event loop. For tests and `cluster.faults`. */
   stall(ms: Millis): Promise<void>
-  /** Throws an error that is not caught. For tests. */
+  /** Throws an uncaught error. For tests. */
   crash(): Promise<void>
-  /** Fills the heap until the thread ends. For tests. */
+  /** Fills the heap until the thread dies. For tests. */
   exhaust(): Promise<void>
 }
 
@@ -85,10 +98,13 @@ export function exposeControl(control: NodeControl, port: MessagePort): void {
   expose(control, port as unknown as Endpoint)
 }
 
-/** The machine's end of a control. Each call ends by its answer, by its deadline, or when the node ends. */
+/**
+ * The machine's end of a control channel. A call settles when the node responds, the deadline passes, or the
+ * node exits.
+ */
 export interface RemoteControl {
   call<T>(what: (control: Remote<NodeControl>) => Promise<T>, deadlineMs: Millis): Promise<T>
-  /** Rejects all open and later calls. */
+  /** Rejects all pending and future calls. */
   end(reason: Error): void
 }
 
@@ -123,18 +139,20 @@ export function wrapControl(port: MessagePort): RemoteControl {
       })
     },
     end(reason) {
-      // A node may end before its cluster does: the first reason counts.
+      // A node may exit before its cluster closes. The first reason wins.
       if (ended !== undefined) return
       ended = reason
       for (const fail of [...open]) fail(reason)
-      // Comlink keeps a proxy until it is released, and with it the memory of the nodes that this closure refers to.
+      // Comlink retains a proxy until it is released, and with it the nodes' memory that this closure
+      // references.
       remote[releaseProxy]()
       port.close()
     },
   }
 }
 
-// Lets Comlink carry errors of ringspun between threads with their class, code and details. Both ends import this file.
+// Lets Comlink pass ringspun errors between threads with their class, code and details. Both ends import this
+// file.
 
 interface ErrorWire {
   readonly name: string

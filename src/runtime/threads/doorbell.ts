@@ -1,13 +1,14 @@
-// Puts a thread to sleep until another thread has written to one of its mailboxes. Each thread has one word of shared memory.
-// Ringing costs one load while the thread is awake, and tens of microseconds when it sleeps.
+// Puts a thread to sleep until another thread writes to one of its mailboxes. Each thread has one word of
+// shared memory, its doorbell. Ringing costs one load while the thread is awake, and tens of microseconds
+// while it sleeps.
 //
-//     sleeper: word = life, then look into the mailboxes      ringer: publish, then look at the word
+//     sleeper: word = incarnation, then check the mailboxes      ringer: publish, then read the word
 //
-// Invariant: no wake-up is lost. All four steps are sequentially consistent atomics, so at least one thread sees the other
-// (Dekker). A wake-up too many is possible and harmless.
+// Invariant: no wake-up is lost. All four steps are sequentially consistent atomics, so at least one thread
+// sees the other (Dekker). Spurious wake-ups are possible and harmless.
 //
-// A sleeper is woken through its word, or through a MessagePort by a thread that wakes it often. Threads of other
-// processes are woken through a pipe (wake-pipe.ts).
+// A sleeper is woken through its word, or through a MessagePort by a thread that wakes it often. Threads in
+// other processes are woken through a pipe (wake-pipe.ts).
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { createSharedMemory, describeMemory, isOpenedMemory } from '../../base/system/shared-memory.js'
@@ -18,23 +19,25 @@ import { threadsMax } from '../../core/protocol/address.js'
 import { clearInterval, now, setInterval } from './clock.js'
 import type { Exchange } from './exchange.js'
 
-/** Each word has a cache line of its own. The time of the last ring is beside it, as a double. */
+/** Each doorbell has its own cache line, which also holds the time of the last ring as a double. */
 const wordsPerBell = 16
 const doublesPerBell = wordsPerBell / 2
 const rungAtDouble = 1
-/** 1: the thread has the bells from another process, so that only its pipe wakes it. */
+/** Set to 1 if the thread mapped the doorbells from another process, so that only its pipe can wake it. */
 const remoteWord = 4
 /** The name of the thread's pipe. */
 const pipeWord = 5
-/** Only in the first line. 1: several processes use the bells. */
+/** Exists only in the first cache line. Set to 1 if several processes use the doorbells. */
 const sharedWord = 8
 const bytesAll = threadsMax * wordsPerBell * 4
-/** A sleeping thread's word holds the number of its life, which is at least 1. */
+/**
+ * The word of a thread that is awake. A sleeping thread's word holds its start count, which is at least 1.
+ */
 const awake = 0
-/** The longest delay of a timer. */
+/** The longest delay that a timer accepts. */
 const keepAliveMs = 0x7fff_ffff
 
-/** The bells of all threads of a cluster. */
+/** Creates the doorbells for all threads of a cluster. */
 export function createBells(): SharedArrayBuffer {
   const bells = createSharedMemory('bells', bytesAll)
   if (describeMemory(bells) !== undefined) new Int32Array(bells, 0, wordsPerBell)[sharedWord] = 1
@@ -46,11 +49,11 @@ export class Ringer {
   private readonly words: Int32Array
   private readonly times: Float64Array
   private readonly ports: OutgoingWakePorts | undefined
-  /** Undefined while only this process uses the bells. */
+  /** Undefined if only this process uses the doorbells. */
   private readonly pipes: PipeWriters | undefined
   private readonly isRemote: boolean
 
-  /** Without an exchange it uses no wake ports. */
+  /** Without a port router, the ringer uses no wake ports. */
   constructor(bells: SharedArrayBuffer, exchange?: Exchange) {
     this.words = new Int32Array(bells, 0, bytesAll / 4)
     this.times = new Float64Array(bells, 0, bytesAll / 8)
@@ -59,7 +62,7 @@ export class Ringer {
     this.isRemote = isOpenedMemory(bells)
   }
 
-  /** Wakes the thread if it sleeps. Call after publishing. */
+  /** Wakes the thread if it is asleep. Call this after publishing. */
   ring(thread: number): void {
     const { words, ports, pipes } = this
     const at = thread * wordsPerBell
@@ -74,14 +77,17 @@ export class Ringer {
     ports?.countWakeWithoutPort(thread)
   }
 
-  /** Later rings work without wake ports. */
+  /** Closes the wake ports and pipes. Later rings work without wake ports. */
   close(): void {
     this.ports?.close()
     this.pipes?.close()
   }
 }
 
-/** Lets one thread sleep. The event loop calls `onRing` once or more after each ring that found the thread asleep. */
+/**
+ * Lets one thread sleep. The event loop calls `onRing` at least once after each ring that found the thread
+ * asleep.
+ */
 export class Bell {
   private readonly words: Int32Array
   private readonly times: Float64Array
@@ -91,15 +97,16 @@ export class Bell {
   private readonly onWork: () => void
   private readonly ports: ReceivedWakePorts
   private readonly isRemote: boolean
-  /** Set when several processes use the bells. */
+  /** Set if several processes use the doorbells. */
   private readonly stopListening: (() => void) | undefined
   private isWaiting = false
   private isClosed = false
   private keepAlive: NodeJS.Timeout | undefined
 
   /**
-   * `life`: at least 1, and different for each thread that has had this number. `onWork` is called within `sleep` when a
-   * message has arrived meanwhile: it must not run a turn at once.
+   * The third argument identifies the incarnation. It must be at least 1, and differ for each thread that has
+   * had this thread number. `onWork` is called from within `sleep` if a message has arrived in the meantime,
+   * so it must not run a turn synchronously.
    */
   constructor(bells: SharedArrayBuffer, thread: number, life: number, onRing: () => void, onWork = onRing) {
     this.words = new Int32Array(bells, 0, bytesAll / 4)
@@ -117,7 +124,7 @@ export class Bell {
     Atomics.store(this.words, this.at, awake)
   }
 
-  /** Sleeps until rung. When `hasWork` answers true, it calls `onWork` instead. */
+  /** Sleeps until the doorbell rings. If `hasWork` returns true, calls `onWork` instead. */
   sleep(hasWork: () => boolean): void {
     if (this.isClosed) return
     Atomics.store(this.words, this.at, this.life)
@@ -126,10 +133,11 @@ export class Bell {
       this.onWork()
       return
     }
-    // The wait of an earlier sleep still holds: it ends with the next wake-up, or has just ended and calls `onRing` soon.
+    // A wait from an earlier sleep is still pending. It ends at the next wake-up, or has just ended and will
+    // call `onRing` shortly.
     if (this.isWaiting || this.isRemote) return
     this.isWaiting = whenWoken(this.words, this.at, this.life, this.waitEnded)
-    // Rung since `hasWork` looked.
+    // The doorbell rang after `hasWork` was checked.
     if (!this.isWaiting) this.onWork()
   }
 
@@ -142,34 +150,37 @@ export class Bell {
     if (!this.isClosed) this.onRing()
   }
 
-  /** Takes a port by which another thread will wake this one. */
+  /** Accepts a port through which another thread will wake this one. */
   listen(port: MessagePort): void {
     this.ports.add(port)
   }
 
-  /** When another thread last woke this one. The time of a ring that is under way may be missing. */
+  /** When another thread last woke this one. A ring in progress may not be reflected yet. */
   get rungAt(): Millis {
     return this.times[this.at / 2 + rungAtDouble] as number
   }
 
-  /** Marks the thread as awake after a timer or a disk has woken it, so that ringing costs one load again. */
+  /**
+   * Marks the thread as awake after a timer or disk I/O has woken it, so that ringing costs only one load
+   * again.
+   */
   awaken(): void {
     Atomics.store(this.words, this.at, awake)
   }
 
-  /** Keeps the event loop alive, which a sleeping bell alone does not. */
+  /** Keeps the event loop alive, which waiting on the doorbell does not do by itself. */
   ref(): void {
     if (this.isClosed) return
     this.keepAlive ??= setInterval(() => {}, keepAliveMs)
     this.keepAlive.ref()
   }
 
-  /** Lets the process end although another thread may still ring. A new bell is in this state. */
+  /** Lets the process exit even though another thread may still ring. A new doorbell starts in this state. */
   unref(): void {
     this.keepAlive?.unref()
   }
 
-  /** Ends all calls of `onRing`. */
+  /** Stops all further calls to `onRing`. */
   close(): void {
     this.isClosed = true
     clearInterval(this.keepAlive)
@@ -180,26 +191,26 @@ export class Bell {
   }
 }
 
-// A second way to wake a sleeping thread: a MessagePort, which costs the waking thread less than a wake-up through the word of
-// its bell (docs/internals/threads.md). A thread opens a port to each life that it wakes often. The port travels there by the
-// exchange, and is in use once that life has answered.
+// A second way to wake a sleeping thread: a MessagePort, which costs the waking thread less than a wake-up
+// through the doorbell's word (docs/internals/threads.md). A thread opens a port to each incarnation that it
+// wakes often. The port router delivers the port, and it is used once that incarnation has replied.
 
-/** After so many wake-ups without a port, a thread gets one. */
+/** A thread gets a port after this many wake-ups without one. */
 const wakesPerPort = 32
-/** No life has this number. */
+/** No incarnation has this number. */
 const unanswered = 0
 
 interface WakePort {
   readonly port: MessagePort
-  /** The life at the other end; `unanswered` until it has told its number. */
+  /** The incarnation at the other end, or `unanswered` until it has sent its number. */
   life: number
 }
 
-/** The ports by which this thread wakes others. */
+/** The ports through which this thread wakes others. */
 class OutgoingWakePorts {
   private readonly exchange: Exchange
   private readonly ports = new Map<number, WakePort>()
-  /** By thread. */
+  /** Indexed by thread. */
   private readonly wakesWithoutPort = new Int32Array(threadsMax)
   private isClosed = false
 
@@ -207,7 +218,7 @@ class OutgoingWakePorts {
     this.exchange = exchange
   }
 
-  /** Wakes this life of the thread; false when there is no port to it. */
+  /** Wakes the given incarnation of the thread. Returns false if there is no port to it. */
   wake(thread: number, life: number): boolean {
     const known = this.ports.get(thread)
     if (known === undefined || known.life !== life) return false
@@ -231,7 +242,7 @@ class OutgoingWakePorts {
     port1.on('message', (life: number) => {
       opened.life = life
     })
-    // The exchange could not deliver it, or the thread at the other end has ended.
+    // The port could not be delivered, or the thread at the other end has exited.
     port1.on('close', () => {
       if (this.ports.get(thread) === opened) this.ports.delete(thread)
     })
@@ -246,7 +257,7 @@ class OutgoingWakePorts {
   }
 }
 
-/** The ports by which others wake this thread. */
+/** The ports through which other threads wake this one. */
 class ReceivedWakePorts {
   private readonly ports = new Set<MessagePort>()
   private readonly life: number

@@ -1,17 +1,17 @@
-// Carries wake ports (doorbell.ts) between threads. Only the thread that opened the cluster has a channel to every other
-// thread, so it passes the ports on. A port that cannot be delivered is closed, which its sender notices.
+// Routes wake ports (doorbell.ts) between threads. Only the owning thread has a channel to every other
+// thread, so it forwards the ports. A port that cannot be delivered is closed, which its sender notices.
 
 import type { MessagePort } from 'node:worker_threads'
 import type { NodeId } from '../../base/units.js'
 
 export interface Exchange {
-  /** Sends a port to the thread that has this number now. */
+  /** Sends a port to the thread that currently has this number. */
   pass(to: NodeId, port: MessagePort): void
-  /** Calls back with each port that arrives for this thread. */
+  /** Registers a listener for the ports that arrive for this thread. */
   onPort(listener: (port: MessagePort) => void): void
 }
 
-/** One of several kinds of messages on the channel to the thread that opened the cluster. */
+/** One of several message types on the channel to the owning thread. */
 interface PassPort {
   readonly type: 'wake-port'
   readonly to: NodeId
@@ -29,9 +29,12 @@ function listen(channel: MessagePort, listener: (message: PassPort) => void): vo
   })
 }
 
-/** For a thread that did not open the cluster. Call it before any message arrives on the channel. */
+/**
+ * Creates the router for a thread other than the owning thread. Call it before any message arrives on the
+ * channel.
+ */
 export function exchangeOver(channel: MessagePort): Exchange {
-  // Until this thread listens, it closes the ports that arrive; their senders try again later.
+  // Until this thread listens, it closes incoming ports. Their senders try again later.
   let onPort = (port: MessagePort) => port.close()
   listen(channel, ({ port }) => onPort(port))
   return {
@@ -42,16 +45,16 @@ export function exchangeOver(channel: MessagePort): Exchange {
   }
 }
 
-/** For a thread of another process: ports do not travel there. */
+/** The router for a thread in another process, which ports cannot reach. */
 export const noExchange: Exchange = {
   pass: (_to, port) => port.close(),
   onPort: () => {},
 }
 
-/** For the thread that opened the cluster. */
+/** The owning thread's router. */
 export class Switchboard implements Exchange {
   private readonly channels = new Map<NodeId, MessagePort>()
-  /** For threads of other processes. */
+  /** Listeners that stand in for threads in other processes. */
   private readonly listeners = new Map<NodeId, (port: MessagePort) => void>()
   private listener: ((port: MessagePort) => void) | undefined
   private readonly self: NodeId
@@ -60,7 +63,7 @@ export class Switchboard implements Exchange {
     this.self = self
   }
 
-  /** Adds the channel to a thread; it is removed when it closes. */
+  /** Adds the channel to a thread. The channel is removed when it closes. */
   join(thread: NodeId, channel: MessagePort): void {
     this.channels.set(thread, channel)
     listen(channel, ({ to, port }) => this.pass(to, port))
@@ -69,7 +72,10 @@ export class Switchboard implements Exchange {
     })
   }
 
-  /** Ports cannot leave the process: this listener gets those for a thread of another one, until the returned function is called. */
+  /**
+   * Ports cannot leave the process, so `listener` receives the ports addressed to a thread in another
+   * process. Call the returned function to stop listening.
+   */
   listenFor(thread: NodeId, listener: (port: MessagePort) => void): () => void {
     this.listeners.set(thread, listener)
     return () => this.listeners.delete(thread)

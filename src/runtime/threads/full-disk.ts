@@ -1,6 +1,7 @@
-// Keeps a node running whose disk is full. It answers reads, since its memory and its rows are complete, and refuses writes,
-// since its journal has failed. When the disk has room again the node ends, and its next life logs what memory holds
-// unflushed. Nodes on one disk do this one after the other, so that the others answer meanwhile.
+// Keeps a node running while its disk is full. The node serves reads, because its memory and rows are
+// complete, and refuses writes, because its journal has failed. Once the disk has space again, the node
+// exits, and its next incarnation logs the unflushed objects in memory. Nodes that share a disk restart one
+// at a time, so that the others keep serving.
 
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import type { RingJson } from '../../core/ring/ring.js'
@@ -10,14 +11,19 @@ import type { StatusTable, ThreadState } from '../shared/status-table.js'
 import { clearInterval, setInterval, setTimeout } from './clock.js'
 
 const checkEveryMs: Millis = 1_000
-/** From announcing the end to ending: of two nodes that announce at once, at least one sees the other. */
+/**
+ * The delay between announcing an exit and exiting. If two nodes announce at once, at least one sees the
+ * other.
+ */
 const announceMs: Millis = 20
-/** What a new life needs beside the unflushed objects: a file of the log, and some rows. */
+/**
+ * The space that a new incarnation needs in addition to the unflushed objects: one log file and a few rows.
+ */
 const roomBytesMin = 16 * 1024 * 1024
-/** Nodes that will answer again soon. */
+/** The states of nodes that will be serving again soon. */
 const restarting: readonly ThreadState[] = ['dead', 'starting']
 
-/** Values of the counter `full`; 0 means that the disk is not full. */
+/** Values of the `full` counter. 0 means that the disk is not full. */
 const waitsForRoom = 1
 const isAboutToEnd = 2
 
@@ -32,7 +38,10 @@ interface FullNode {
   readonly unflushedBytes: () => number
 }
 
-/** Calls `onRoom` when the disk has room and the node may end. The function that it returns stops the waiting. */
+/**
+ * Calls `onRoom` once the disk has space and it is this node's turn to exit. Returns a function that cancels
+ * the wait.
+ */
 export function awaitRoom(status: StatusTable, full: FullNode, onRoom: () => void): () => void {
   const { node, nodes, dir } = full
   const announce = (value: number) => status.setCounter(node, 'full', value)
@@ -60,11 +69,12 @@ export function awaitRoom(status: StatusTable, full: FullNode, onRoom: () => voi
   return () => clearInterval(timer)
 }
 
-// Decides whether a node with a damaged store gets an empty one, which the other nodes then fill. It does not while another node
-// is away or catches up itself, nor while the node has objects that are on no other node: it can still read most of them.
-// This is for stores that open. storage/missing-store.ts says what happens to others.
+// Decides whether a node with a corrupt store gets an empty one, which the other nodes then fill. The store
+// is kept while another node is down or catching up, and while this node has objects that exist nowhere else,
+// since it can still read most of them. This applies to stores that can be opened. storage/missing-store.ts
+// covers the others.
 
-/** Why the damaged store of a node cannot be replaced now; undefined when it can. */
+/** Returns the reason why a node's corrupt store cannot be replaced now, or undefined if it can. */
 export function obstacleToNewStore(
   status: StatusTable,
   node: NodeId,
@@ -81,11 +91,14 @@ export function obstacleToNewStore(
   return undefined
 }
 
-/** Reports damaged stores that are kept, each reason once: a node meets the same damage again and again. */
+/**
+ * Reports corrupt stores that were not replaced. Each reason is reported once, because a node hits the same
+ * corruption repeatedly.
+ */
 export class CorruptionReports {
   private readonly status: StatusTable
   private readonly report: (node: NodeId, reason: string) => void
-  /** How often each node had met damage at the last check. */
+  /** How many times each node had encountered corruption as of the last check. */
   private readonly damagesMet = new Map<NodeId, number>()
   private readonly reported = new Map<NodeId, string>()
 
@@ -94,7 +107,7 @@ export class CorruptionReports {
     this.report = report
   }
 
-  /** Reports a running node that has met damage since the last check. */
+  /** Reports a running node that has encountered corruption since the last check. */
   check(node: NodeId, nodes: Iterable<NodeId>): void {
     const met = this.status.counter(node, 'damagesMet')
     if (met === (this.damagesMet.get(node) ?? 0)) return
@@ -109,7 +122,7 @@ export class CorruptionReports {
     this.report(node, reason)
   }
 
-  /** The store of the node was replaced. */
+  /** Call this when the node's store has been replaced. */
   forget(node: NodeId): void {
     this.reported.delete(node)
   }
@@ -120,8 +133,9 @@ interface HeldObjects {
 }
 
 /**
- * What the host calls when its store fails or is damaged. A failure ends this life. Damage ends it only if the next life can get
- * an empty store. First the node notes in the status table whether it has objects that are on no other node.
+ * Returns the handlers that the dispatcher calls when its store fails or is corrupt. A failure ends this
+ * incarnation. Corruption ends it only if the next incarnation can get an empty store. Both handlers first
+ * record in the status table whether the node has objects that exist nowhere else.
  */
 export function storeFailures(
   status: StatusTable,

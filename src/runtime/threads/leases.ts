@@ -1,13 +1,16 @@
-// Which thread loads a key of a cache. A load holds a lease, a slot of shared memory, until its value is stored. Threads that want the
-// same key wait for the slot's word to change. A lease that is overdue, or whose thread has ended, is free for the next thread.
+// Single-flight for cache loads: decides which thread loads a key. A load holds a lease, which is a slot in
+// shared memory, until its value is stored. Other threads that want the key wait for the slot's word to
+// change. A lease that has expired, or whose thread has exited, is free for the next thread.
 //
 //     free -> loading -> storing -> free
 //                 `-> void ------> free      the key was deleted or set meanwhile: the value is not stored
 //
-// The table also holds the lines in which threads wait to update a key (client/bucket/update-line.ts). Each
-// thread in a line has a lease of its own, which records when the thread arrived.
+// The table also holds the lines (FIFO queues) in which threads wait to update a key
+// (client/bucket/update-line.ts). Each thread in a line has its own lease, which records when the thread
+// arrived.
 //
-// Invariant: a key has at most one slot. After a lease was taken over, its former holder can neither store nor release.
+// Invariant: a key has at most one slot. Once a lease has been taken over, its previous holder can neither
+// store nor release.
 
 import { onAbort } from '../../base/abort.js'
 import { limits } from '../../base/limits.js'
@@ -21,25 +24,28 @@ import { clearTimeout, now, setTimeout } from './clock.js'
 const slotsPerSet = 16
 const sets = limits.loadsMax / slotsPerSet
 const wordsPerSlot = 8
-/** A lock for each set of slots, then the threads that wait, then the slots. */
+/** Layout: one lock per set of slots, then the waiting threads, then the slots. */
 const waitsAt = sets
 const slotsAt = Math.ceil((waitsAt + waitWords(threadsMax)) / wordsPerSlot) * wordsPerSlot
 const wordsAll = slotsAt + limits.loadsMax * wordsPerSlot
 
-/** Words of a slot. The first has the phase in its two lowest bits, and above them the turn: how often the slot was taken. */
+/**
+ * The words of a slot. Word 0 holds the phase in its two lowest bits, and above them the turn, which counts
+ * how many times the slot has been taken.
+ */
 const lowWord = 1
 const highWord = 2
 const threadWord = 3
 const lifeWord = 4
 const awaitedWord = 5
-/** A place in a line uses the same word for its time of arrival. It is 0 until the place is complete. */
+/** A place in a line reuses this word for its arrival time, which is 0 until the place is fully written. */
 const arrivalWord = awaitedWord
 /** A double, in words 6 and 7. */
 const deadlineWord = 6
 
 /** The places of one line are spread over this many adjacent sets, which have room for 128 threads. */
 const setsPerLine = 8
-/** At this resolution, times of arrival can be compared for 37 hours. */
+/** At this resolution, arrival times can be compared for 37 hours. */
 const arrivalsPerMs = 16
 
 const free = 0
@@ -48,7 +54,7 @@ const isVoid = 2
 const storing = 3
 const phaseMask = 3
 
-/** A lock has the number of its thread in the lowest bits, and its life above them. */
+/** A lock word holds the thread number in its lowest bits, and the thread's start count above them. */
 const lifeShift = 8
 
 export function createLeases(): SharedArrayBuffer {
@@ -57,7 +63,7 @@ export function createLeases(): SharedArrayBuffer {
   return memory
 }
 
-/** Two hashes of a key and its cache. They stand for the key. */
+/** Identifies a key by two hashes of the key and its cache. */
 export interface LeaseKey {
   readonly low: number
   readonly high: number
@@ -65,11 +71,11 @@ export interface LeaseKey {
   readonly isLine?: boolean
 }
 
-/** One turn of a slot. */
+/** One acquisition of a slot. */
 export interface Lease {
   readonly at: number
   readonly turn: number
-  /** Whether this thread took it; otherwise another load has it. */
+  /** True if this thread took the lease, false if another load holds it. */
   readonly isOwn: boolean
   /** In a line, the lease of the thread directly ahead. Undefined for the first thread. */
   readonly ahead?: Lease | undefined
@@ -82,7 +88,7 @@ export class Leases {
   private readonly life: number
   private readonly isAlive: (thread: NodeId, life: number) => boolean
   private readonly waits: SharedWaits
-  /** Ends of the waits of this thread. */
+  /** Callbacks that cancel this thread's pending waits. */
   private readonly ends = new Set<() => void>()
 
   constructor(
@@ -99,7 +105,10 @@ export class Leases {
     this.isAlive = isAlive
   }
 
-  /** Takes the key's lease for so long, or returns that of another load. Undefined: all slots for this key are taken by others. */
+  /**
+   * Takes the key's lease for `msMax`, or returns the lease of another load. Returns undefined if other keys
+   * occupy all the slots that this key can use.
+   */
   take(key: LeaseKey, msMax: Millis): Lease | undefined {
     if (key.isLine === true) return this.takePlace(key, msMax)
     const set = (key.low >>> 0) % sets
@@ -139,7 +148,7 @@ export class Leases {
     words[vacant + awaitedWord] = 0
     this.doubles[(vacant + deadlineWord) / 2] = now() + msMax
     Atomics.store(words, vacant, (turn << 2) | loading)
-    // Threads that waited for the former holder look again.
+    // Threads that were waiting for the previous holder check again.
     this.waits.wake(vacant)
     return { at: vacant, turn, isOwn: true }
   }
@@ -189,7 +198,10 @@ export class Leases {
     return earlierBy > 0 || (earlierBy === 0 && a < b)
   }
 
-  /** A thread holds a lock for a microsecond, unless it ends in between: then the next thread takes the lock over. */
+  /**
+   * A thread holds a lock for about a microsecond. If it dies while holding one, the next thread takes the
+   * lock over.
+   */
   private lock(set: number): void {
     const { words, thread, life } = this
     const own = (life << lifeShift) | (thread + 1)
@@ -208,18 +220,21 @@ export class Leases {
     return !this.isAlive(words[at + threadWord] as number, words[at + lifeWord] as number)
   }
 
-  /** False when the lease has ended or was taken over, or its value must not be stored. */
+  /** Returns false if the lease was released or taken over, or if its value must not be stored. */
   isValid({ at, turn }: Lease): boolean {
     const word = Atomics.load(this.words, at)
     return word >>> 2 === turn && (word & phaseMask) !== free && (word & phaseMask) !== isVoid
   }
 
-  /** True when another thread waits for this lease. */
+  /** True if another thread is waiting for this lease. */
   isAwaited({ at, turn }: Lease): boolean {
     return Atomics.load(this.words, at) >>> 2 === turn && this.words[at + awaitedWord] === 1
   }
 
-  /** Before the value is stored, which must end within `msMax`. False: it must not be stored. */
+  /**
+   * Call this before storing the value, which must finish within `msMax`. Returns false if the value must not
+   * be stored.
+   */
   beginStoring({ at, turn }: Lease, msMax: Millis): boolean {
     const known = (turn << 2) | loading
     if (Atomics.load(this.words, at) !== known) return false
@@ -238,8 +253,8 @@ export class Leases {
   }
 
   /**
-   * Waits for another load to end. The wait keeps this thread alive. It ends at the load's deadline at the latest, or when `signal` is
-   * aborted.
+   * Waits for another load to finish, at most until that load's deadline or until `signal` is aborted. The
+   * wait keeps this thread alive.
    */
   async wait({ at, turn }: Lease, signal?: AbortSignal): Promise<void> {
     const { words, doubles } = this
@@ -251,7 +266,7 @@ export class Leases {
     }
   }
 
-  /** False when the wait was aborted, or all waits of this thread were ended. */
+  /** Resolves to false if the wait was aborted, or if all of this thread's waits were cancelled. */
   private changed(at: number, word: number, msMax: Millis, signal?: AbortSignal): Promise<boolean> {
     return new Promise((resolve) => {
       let giveUp: (() => void) | undefined
@@ -275,8 +290,9 @@ export class Leases {
   }
 
   /**
-   * What is being loaded for this key must not be stored. Undefined when that is certain at once; otherwise a load is storing its
-   * value, and the promise ends after that.
+   * Prevents a load in flight for this key from storing its value. Returns undefined if that is guaranteed
+   * immediately. If a load is already storing its value, returns a promise that resolves when it has
+   * finished.
    */
   forbidStoring({ low, high }: LeaseKey): Promise<void> | undefined {
     const { words } = this
@@ -293,7 +309,7 @@ export class Leases {
     return undefined
   }
 
-  /** Frees the leases of a thread that has ended, and wakes the threads that wait for them. */
+  /** Releases the leases of a thread that has exited, and wakes the threads that wait for them. */
   releaseAllOf(thread: NodeId, life: number): void {
     const { words } = this
     this.waits.forget(thread)
@@ -305,7 +321,7 @@ export class Leases {
     }
   }
 
-  /** Ends all waits of this thread. */
+  /** Cancels all of this thread's waits. */
   close(): void {
     for (const end of [...this.ends]) end()
     this.waits.close()

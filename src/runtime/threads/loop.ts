@@ -1,6 +1,7 @@
-// Runs the host of a thread: it gathers messages, runs turns until all of them are decided, and publishes after each turn. Then
-// it sleeps until a bell, a timer or a disk wakes it. Between two gatherings the event loop runs (setImmediate): disks answer
-// there, and so does the rest of the application.
+// Drives a thread's dispatcher. The loop gathers messages, runs turns until all of them are handled, and
+// publishes after each turn. It then sleeps until the doorbell, a timer or disk I/O wakes it. It yields to
+// the event loop (setImmediate) between gathers, so that I/O callbacks and the rest of the application can
+// run.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -12,11 +13,11 @@ import type { Pulse } from './pulse.js'
 import type { SharedState } from './shared-state.js'
 import type { Transport } from './transport.js'
 
-/** Turns in a row without the event loop: enough for one gathering. */
+/** The most turns that run without yielding to the event loop: enough for one gather. */
 const turnsMax = Math.ceil(limits.gatherMessagesMax / limits.turnMessagesMax)
-/** How often a full mailbox is retried at once: its reader is probably emptying it. */
+/** How many times a full mailbox is retried without a delay. Its reader is probably draining it. */
 const backlogTriesMax = 200
-/** Pause between later retries. */
+/** The delay between later retries. */
 const backlogMs = 1
 
 export class Loop {
@@ -30,12 +31,12 @@ export class Loop {
   private timer: NodeJS.Timeout | undefined
   private timerDue: Millis = Number.POSITIVE_INFINITY
   private isStopped = false
-  /** The last turn ran as a microtask, without the event loop. */
+  /** True if the last turn ran as a microtask, without yielding to the event loop. */
   private wasMicrotask = false
   private backlogTries = 0
   private gatheredAt: Millis = now()
   private hasSlept = false
-  /** Requests of clients among the messages that were just gathered. */
+  /** The number of client requests among the messages just gathered. */
   private requestsGathered = 0
 
   constructor(
@@ -58,24 +59,30 @@ export class Loop {
     transport.exchange?.onPort((line) => this.bell.listen(line))
   }
 
-  /** Schedules a turn, unless one is scheduled. */
+  /** Schedules a turn, unless one is already scheduled. */
   wake(): void {
     if (this.isScheduled || this.isStopped) return
     this.isScheduled = true
     setImmediate(this.run)
   }
 
-  /** Schedules a turn at the end of the current JavaScript task, so that requests made together travel together. */
+  /**
+   * Schedules a turn at the end of the current JavaScript task, so that requests issued together are sent
+   * together.
+   */
   wakeNow(): void {
     if (this.isScheduled || this.isStopped) return
     this.isScheduled = true
-    // Only once between two turns of the event loop: an application that retries a refused request at once would otherwise
-    // keep timers, disks and other threads waiting.
+    // Use a microtask only once per event loop iteration. Otherwise, an application that immediately retries
+    // a refused request would starve timers, disk I/O and other threads.
     if (this.wasMicrotask) setImmediate(this.run)
     else queueMicrotask(this.runNow)
   }
 
-  /** Runs turns until all messages sent to this thread are decided, or `msMax` are over. For an orderly end. */
+  /**
+   * Runs turns until all messages sent to this thread are handled, or `msMax` has passed. Used for graceful
+   * shutdown.
+   */
   async settle(msMax: Millis): Promise<void> {
     const until = now() + msMax
     while (!this.isStopped && now() < until && (this.dispatcher.queued > 0 || !this.transport.isEmpty())) {
@@ -91,7 +98,7 @@ export class Loop {
     this.transport.close()
   }
 
-  /** The event loop calls this, so running a turn at once delays nothing else. */
+  /** The event loop calls this, so running a turn synchronously delays nothing else. */
   private readonly onRing = (): void => {
     if (!this.isScheduled && !this.isStopped) this.run()
   }
@@ -109,7 +116,7 @@ export class Loop {
   private runTurns(): void {
     this.isScheduled = false
     if (this.isStopped) return
-    // From here on other threads need not ring.
+    // From here on, other threads do not need to ring.
     this.bell.awaken()
     this.pulse?.adjust()
     try {
@@ -135,7 +142,7 @@ export class Loop {
     this.transport.gather(this.receive)
     if (this.requestsGathered === 0) return
     this.transport.noteRequests(this.gatheredAt)
-    // The requests have arrived since then, most of them later: this is an upper bound of their wait.
+    // The requests arrived at some point after `since`, so this is an upper bound on how long they waited.
     this.dispatcher.admission.noteRequests(this.requestsGathered, isKnown ? this.gatheredAt - since : 0)
     this.requestsGathered = 0
   }

@@ -1,4 +1,4 @@
-// The options of the machine, and the events that it reports.
+// The options of the machine (machine.ts), and the events that it reports.
 
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
 import type { Piscina } from 'piscina'
@@ -11,30 +11,30 @@ import { takeThread } from './ready-threads.js'
 import type { Wire } from './shared-state.js'
 
 export interface MachineOptions {
-  /** The ring at the start of a life. */
+  /** Returns the ring that a new incarnation starts with. */
   readonly ring: () => Ring
   /** The largest n of any bucket. */
   readonly copies: () => number
   /** Undefined keeps all data in memory. */
   readonly nodeDirectory: ((node: NodeId) => string) | undefined
-  /** The cluster was created by this process. */
+  /** True if this process created the cluster. */
   readonly newborn: boolean
   readonly messageBytesMax: number
-  /** Connects the thread that opened the cluster to a new node. */
+  /** Connects the owning thread to a new node. */
   readonly connect: (wire: Wire) => void
-  /** Connects the other threads of the application to a new node. */
+  /** Connects the application's other threads to a new node. */
   readonly joined: (node: NodeId) => void
-  /** The history of membership that a new life starts with, encoded. */
+  /** Returns the encoded membership history that a new incarnation starts with. */
   readonly history: () => Uint8Array
   readonly gossipEveryMs: Millis
-  /** The pause of each node between two comparisons of replicas. */
+  /** How long each node pauses between replica comparisons. */
   readonly antiEntropyEveryMs: Millis
-  /** How long tombstones and expired values are kept at least. */
+  /** The minimum time for which tombstones and expired values are kept. */
   readonly reapAfterMs: Millis
   readonly experiment: Experiment | undefined
   /** Whether nodes report the modes of their buckets when they start. */
   readonly findsModes: () => boolean
-  /** The size of the object buffer of each node. */
+  /** The size of each node's object buffer. */
   readonly memoryBytes: number
 }
 
@@ -45,39 +45,39 @@ export interface MachineEvents {
   /** The node has been slow for long enough to warn the application. */
   readonly silent: (node: NodeId, silentMs: Millis) => void
   readonly responsive: (node: NodeId) => void
-  /** The application was warned, and the node goes on after `silentMs`. */
+  /** A node that the application was warned about is responding again, after `silentMs`. */
   readonly returned: (node: NodeId, silentMs: Millis) => void
-  /** The disk of the node is full, so it takes no writes in this life. */
+  /** The node's disk is full, so this incarnation accepts no writes. */
   readonly full: (node: NodeId) => void
-  /** The store of the node was damaged. It was moved to `path`, and the node has an empty one. */
+  /** The node's store was corrupt. It was moved to `path` and replaced with an empty one. */
   readonly setAside: (node: NodeId, path: string) => void
-  /** The store of the node is damaged, and was not replaced. */
+  /** The node's store is corrupt but was not replaced. */
   readonly storeKept: (node: NodeId, reason: string) => void
-  /** `count` hints were refused, damaged or given up by this life of the node. */
+  /** This incarnation of the node has lost `count` hints, which were refused, corrupt or abandoned. */
   readonly hintsLost: (node: NodeId, count: number) => void
 }
 
-// One life of a node as the machine holds it: a Piscina pool of one thread, its control, and its end, which waits until the
-// thread is in no native call.
+// The machine's handle on one incarnation of a node: a Piscina pool with one thread, its control channel, and
+// the gate that delays termination until the thread is outside any native call.
 
 export interface Life {
   readonly generation: number
   readonly pool: Piscina
   readonly control: RemoteControl
-  /** Resolves when the thread has exited, and has released its lock on the store. */
+  /** Resolves when the thread has exited and released its lock on the store. */
   readonly exited: Promise<void>
   readonly worker: Worker | undefined
   readonly gate: NativeGate
-  /** It has taken up work. */
+  /** True once the node has started serving. */
   hasStarted: boolean
-  /** It began on a full disk, and leaves nothing that the store does not have. */
+  /** True if it started on a full disk. It then holds nothing that is missing from the store. */
   onlyReads: boolean
   isEnding: boolean
-  /** Set once its thread is being ended, with the reason where there is one. */
+  /** Set once the thread is being terminated, with the reason if there is one. */
   killed: { readonly reason: Error | undefined } | undefined
 }
 
-/** Resolves when the thread may be ended: it is in no native call, or has exited. */
+/** Resolves when the thread can be terminated safely: it is outside any native call, or has exited. */
 export function safeToEnd({ gate, exited }: Life): Promise<void> {
   return Promise.race([gate.shut(), exited])
 }
@@ -89,7 +89,7 @@ export async function endThread(life: Life): Promise<void> {
 
 interface StartedThread {
   readonly life: Life
-  /** The far end is for the new thread. */
+  /** The far end goes to the new thread. */
   readonly port: { readonly near: MessagePort; readonly far: MessagePort }
   readonly gate: SharedArrayBuffer
 }

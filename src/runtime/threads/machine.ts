@@ -1,6 +1,8 @@
-// Starts and ends the threads of nodes. It carries out what the supervisor decides, reports what happened, and decides nothing.
+// Starts and stops node threads. The machine carries out the supervisor's decisions and reports what
+// happened. It makes no decisions itself.
 //
-// Invariant: a life is fenced in the status table before its thread is ended, so no thread believes what it still sends.
+// Invariant: an incarnation is fenced in the status table before its thread is terminated, so other threads
+// ignore anything that it still sends.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -32,10 +34,10 @@ import { NodeWatch } from './node-watch.js'
 import type { Pulse } from './pulse.js'
 import { addNode, type SharedState, wireBetween } from './shared-state.js'
 
-/** The time limit for opening a store. RocksDB replays its log at about 2 microseconds a record. */
+/** The time limit for opening a store. RocksDB replays its log at about 2 microseconds per record. */
 const openMsMax: Millis = 120_000
 const drainMsMax: Millis = 60_000
-/** How long an orderly end waits for nodes that are restarting, and how often it checks them. */
+/** How long a graceful shutdown waits for nodes that are restarting, and how often it polls them. */
 const restartMsMax: Millis = 10_000
 const checkEveryMs: Millis = 10
 const restarting: readonly ThreadState[] = ['dead', 'starting']
@@ -46,14 +48,14 @@ export class Machine {
   private readonly shared: SharedState
   private readonly options: MachineOptions
   private readonly events: MachineEvents
-  /** The present or last life of each node. */
+  /** The current or most recent incarnation of each node. */
   private readonly lives = new Map<NodeId, Life>()
-  /** Nodes that have taken up work at least once in this process. */
+  /** Nodes that have started serving at least once in this process. */
   private readonly experienced = new Set<NodeId>()
   private readonly watch: NodeWatch
-  /** Nodes whose next life starts with an empty store and empty memory. */
+  /** Nodes whose next incarnation starts with an empty store and empty memory. */
   private readonly wiped = new Set<NodeId>()
-  /** Nodes whose last life found its store damaged. */
+  /** Nodes whose last incarnation found its store corrupt. */
   private readonly damaged = new Set<NodeId>()
   private readonly damages: CorruptionReports
   /** Nodes that joined the cluster in this process. */
@@ -70,16 +72,20 @@ export class Machine {
     this.watch = new NodeWatch(this.status, this.lives, events, this.damages)
   }
 
-  /** The opener's thread watches the nodes by it. */
+  /** The timer that the owning thread uses to check on the nodes. */
   get pulse(): Pulse {
     return this.watch.pulse
   }
 
-  /** Starts all nodes. First it opens every store, so that each node learns what the others remember of it. */
+  /**
+   * Starts all nodes. Every store is opened first, so that each node learns what the others remember about
+   * it.
+   */
   async openAll(): Promise<void> {
     const { nodes } = this.options.ring()
     const reports = await Promise.all(nodes.map((node) => this.openNode(node)))
-    // Most often all nodes are on one disk. Nodes that still found room for their start would soon be full, and end with an error.
+    // Usually all nodes share one disk. Nodes that still found enough space to start would soon run out and
+    // fail.
     if (reports.some(({ onlyReads }) => onlyReads))
       await Promise.all(nodes.map((node) => this.control(node)?.call((each) => each.onlyRead(), openMsMax)))
     const floors = reports.map(({ meta, latestStamp }) => stampFloorOf(meta, undefined, latestStamp, wall()))
@@ -101,7 +107,7 @@ export class Machine {
     try {
       await this.restart(node)
     } catch (error) {
-      // The exit of the new thread reports the failure. A thread that still runs is ended.
+      // The new thread's exit reports the failure. Terminate the thread if it is still running.
       this.kill(node, error as Error)
       // No new thread was started.
       if (last !== undefined && this.lives.get(node) === last && !this.isClosing)
@@ -121,7 +127,7 @@ export class Machine {
     if (isWiped) this.deleteData(node)
     this.wiped.delete(node)
     const hasOnlyRead = this.lives.get(node)?.onlyReads === true
-    // The new life restores what the store has, as the first one of a process does.
+    // The new incarnation recovers from the store alone, like the first one in a process.
     if (hasOnlyRead) this.renewMemory(node)
     const isEmpty = isWiped || hasOnlyRead || (this.damaged.delete(node) && this.replaceStore(node))
     const life = this.startLife(node, isEmpty)
@@ -129,8 +135,8 @@ export class Machine {
   }
 
   /**
-   * Sets a damaged store aside and gives the node an empty one, if the other nodes can fill it. Memory is replaced too, because
-   * it relies on the rows of the old store.
+   * Moves a corrupt store aside and gives the node an empty one, if the other nodes can fill it. The object
+   * buffer is replaced too, because it depends on the rows of the old store.
    */
   private replaceStore(node: NodeId): boolean {
     const dir = this.options.nodeDirectory?.(node)
@@ -149,7 +155,7 @@ export class Machine {
     return true
   }
 
-  /** `latestStamp`: the greatest stamp that any node has written. */
+  /** `latestStamp` is the highest timestamp that any node has written. */
   private async startNode(
     node: NodeId,
     sequenceSeen: number,
@@ -201,8 +207,9 @@ export class Machine {
       copies: options.copies(),
       dir: options.nodeDirectory?.(node),
       gate,
-      // Nothing that this node has acknowledged can be missing: the cluster was made, or the node joined, in this process, no life of it
-      // has run yet, and its store was not replaced as damaged.
+      // The node cannot be missing any write that it acknowledged: the cluster was created (or the node
+      // joined) in this process, no incarnation of the node has served yet, and its store was not replaced
+      // because of corruption.
       newborn:
         (options.newborn || this.joined.has(node)) &&
         !this.experienced.has(node) &&
@@ -219,15 +226,15 @@ export class Machine {
     }
   }
 
-  /** The task of a life has ended, by itself or with its thread. */
+  /** Handles the end of an incarnation's task, whether the task finished or its thread died. */
   private async taskEnded(node: NodeId, life: Life, error: Error | undefined): Promise<void> {
     if (life.isEnding) return
-    // The answer to the last drain may still be on its way.
+    // The response to the final drain may still be in flight.
     if (this.isClosing && error === undefined) return
     life.isEnding = true
     if (life.onlyReads) this.endReaders(error)
     this.fence(node, life)
-    // The reason for ending a thread says more than the error of its exit.
+    // The reason for terminating a thread is more informative than its exit error.
     const reason = life.killed?.reason ?? error
     const why = reason === undefined ? '' : `: ${reason.message}`
     life.control.end(new RingspunError('node-failed', `node ${node} has ended${why}`, { node }, reason))
@@ -239,8 +246,9 @@ export class Machine {
   }
 
   /**
-   * There is room for nodes that began on a full disk. If one of them may lack writes, all begin again together: a node asks its peers for
-   * what it lacks, but not those that are full.
+   * Called when there is space again for the nodes that started read-only on a full disk. If any of them may
+   * be missing writes, they all restart together, because a node does not fetch missing writes from peers
+   * whose disk is full.
    */
   private endReaders(reason: Error | undefined): void {
     const readers = [...this.lives.keys()].filter((node) => this.lives.get(node)?.onlyReads)
@@ -255,7 +263,7 @@ export class Machine {
     this.status.setState(node, this.isClosing ? 'draining' : 'dead')
   }
 
-  /** Ends the thread of a node at once, as a crash would. */
+  /** Terminates a node's thread immediately, as a crash would. */
   kill(node: NodeId, reason?: Error): void {
     const life = this.lives.get(node)
     if (life === undefined || life.isEnding || life.killed !== undefined) return
@@ -264,7 +272,7 @@ export class Machine {
     void safeToEnd(life).then(() => life.worker?.terminate())
   }
 
-  /** Kills a node. Its next life starts without data, and takes all of it from the other replicas. */
+  /** Kills a node. Its next incarnation starts empty and fetches all data from the other replicas. */
   async wipe(node: NodeId): Promise<void> {
     const life = this.lives.get(node)
     this.wiped.add(node)
@@ -280,12 +288,12 @@ export class Machine {
       try {
         await life.control.call((control) => control.connect(wire), openMsMax)
       } catch {
-        // The node has died. Its next life starts with all mailboxes.
+        // The node has died. Its next incarnation starts with all mailboxes connected.
       }
     })
   }
 
-  /** Starts a node that joins the cluster, after all other threads are connected to it. */
+  /** Starts a node that is joining the cluster, after connecting all other threads to it. */
   async add(node: NodeId): Promise<void> {
     addNode(this.shared, node, this.options.memoryBytes)
     const own = wireBetween(this.shared, supervisorThread, node)
@@ -303,9 +311,9 @@ export class Machine {
     return this.lives.has(node)
   }
 
-  /** Drains a node that has left the cluster, ends it and deletes its data. */
+  /** Drains a node that has left the cluster, stops it, and deletes its data. */
   async remove(node: NodeId): Promise<void> {
-    // `drainAll` ends it with the others, and it leaves when the cluster is next opened.
+    // `drainAll` stops it along with the others, and it leaves when the cluster is next opened.
     if (this.isClosing) return
     const life = this.lives.get(node)
     this.lives.delete(node)
@@ -321,13 +329,13 @@ export class Machine {
     this.experienced.delete(node)
     this.joined.delete(node)
     this.status.setState(node, 'none')
-    // Its hints are delivered, or lost with its data.
+    // Its hints have been delivered, or are lost with its data.
     new ServingTable(this.shared.serving, this.shared.partitions).clearHints(node)
     const dir = this.options.nodeDirectory?.(node)
     if (dir !== undefined) removeDirectory(dir)
   }
 
-  /** Gives the node an empty object buffer for its next life. */
+  /** Gives the node an empty object buffer for its next incarnation. */
   private renewMemory(node: NodeId): SharedArrayBuffer {
     const memory = createObjectBuffer(this.options.memoryBytes)
     this.shared.memories[node] = memory
@@ -340,7 +348,7 @@ export class Machine {
     this.renewMemory(node)
   }
 
-  /** The supervisor still restarts the node now and then. */
+  /** Marks the node as failed. The supervisor still tries to restart it occasionally. */
   markFailed(node: NodeId): void {
     this.status.setState(node, 'failed')
   }
@@ -349,13 +357,16 @@ export class Machine {
     return this.lives.get(node)?.control
   }
 
-  /** True while a node is about to restart: its memory may hold writes that are not logged yet. */
+  /** True while a node is about to restart. Its memory may hold writes that are not logged yet. */
   private get isRestarting(): boolean {
     if (this.options.nodeDirectory === undefined) return false
     return [...this.lives.keys()].some((node) => restarting.includes(this.status.state(node)))
   }
 
-  /** Ends all nodes in order: flushed, fsynced, closed. Answers the errors of those that failed. */
+  /**
+   * Shuts down all nodes gracefully: each flushes, fsyncs and closes its store. Returns the errors of the
+   * nodes that failed.
+   */
   async drainAll(): Promise<Error[]> {
     const until = now() + restartMsMax
     while (this.isRestarting && now() < until)
@@ -384,8 +395,9 @@ export class Machine {
   }
 
   /**
-   * Restarts a node once more where its memory holds unflushed objects that would be lost with the process: the node is down,
-   * or its disk was full when it last wrote.
+   * Returns the incarnation to drain. If the node is down, or its disk was full when it last wrote, its
+   * memory may hold unflushed objects that would be lost with the process. In that case, the node is
+   * restarted one last time.
    */
   private async lifeToDrain(node: NodeId): Promise<Life | undefined> {
     const life = this.lives.get(node)
@@ -401,7 +413,7 @@ export class Machine {
     return this.lives.get(node)
   }
 
-  /** Ends all threads at once, as a crash would. */
+  /** Terminates all threads immediately, as a crash would. */
   async destroyAll(): Promise<void> {
     this.isClosing = true
     this.watch.stop()

@@ -1,13 +1,14 @@
-// Keeps a thread from being ended within a native call or a walk over rows: RocksDB's binding would crash the process, or commit
-// a batch that was never written (docs/internals/correctness.md). Each life has one word of shared memory:
+// Prevents a thread from being terminated during a native call or a walk over rows. The RocksDB binding would
+// crash the process, or commit a batch that was never written (docs/internals/correctness.md). Each
+// incarnation has one word of shared memory:
 //
 //     open --> inside --> open        the node's thread, around each native call
 //       |         |
 //       v         v
-//     shut    inside + shut --> shut  the machine, before it ends the thread
+//     shut    inside + shut --> shut  the machine, before it terminates the thread
 //
-// Invariant: once `shut` has resolved, the thread is in no native call and no walk, and blocks before the next one. Outside of
-// native calls a thread may be ended at any instruction.
+// Invariant: once `shut` has resolved, the thread is outside any native call or walk, and blocks before the
+// next one. Outside native calls, a thread may be terminated at any instruction.
 
 import { nodeProcess } from '../../base/system/node-process.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
@@ -17,12 +18,18 @@ import { now, setTimeout } from './clock.js'
 
 const inside = 1
 const shut = 2
-/** Added once for each open walk, above the two bits. */
+/** Added once for each open walk, above the two flag bits. */
 const walk = 4
-/** A native call takes microseconds, unless its thread gets no core. After this time the thread is ended anyway. */
+/**
+ * A native call takes microseconds, unless its thread is starved of CPU. After this long, the thread is
+ * terminated anyway.
+ */
 const shutMsMax = 2_000
 
-/** The gates of threads that this thread has started and not ended. Node ends them all when the process exits. */
+/**
+ * The gates of the running threads that this thread started. Node terminates all of those threads when the
+ * process exits.
+ */
 const gatesToShut = new Set<NativeGate>()
 
 export function createNativeGate(): SharedArrayBuffer {
@@ -36,7 +43,10 @@ export class NativeGate implements NativeGuard {
     this.word = new Int32Array(shared, 0, 1)
   }
 
-  /** Called by the node's thread before a native call. Once the gate is shut it blocks for ever, except for calls of open walks. */
+  /**
+   * Called by the node's thread before a native call. Once the gate is shut, this blocks forever, unless a
+   * walk is still open.
+   */
   enter(): void {
     let seen = 0
     for (;;) {
@@ -62,13 +72,13 @@ export class NativeGate implements NativeGuard {
     Atomics.sub(this.word, 0, walk)
   }
 
-  /** Shuts the gate before this process exits. */
+  /** Arranges for the gate to be shut before this process exits. */
   shutAtExit(): void {
     if (gatesToShut.size === 0) nodeProcess.on('exit', shutAll)
     gatesToShut.add(this)
   }
 
-  /** Shuts the gate, and resolves when the thread may be ended. */
+  /** Shuts the gate, and resolves when the thread can be terminated safely. */
   async shut(): Promise<void> {
     if (gatesToShut.delete(this) && gatesToShut.size === 0) nodeProcess.off('exit', shutAll)
     Atomics.or(this.word, 0, shut)
@@ -77,7 +87,7 @@ export class NativeGate implements NativeGuard {
     }
   }
 
-  /** The same for `process.on('exit')`, where no promise can be awaited. */
+  /** A synchronous `shut` for `process.on('exit')`, where promises cannot be awaited. */
   shutNow(): void {
     Atomics.or(this.word, 0, shut)
     for (const until = now() + shutMsMax; this.isInside && now() < until; ) {

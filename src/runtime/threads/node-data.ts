@@ -1,7 +1,7 @@
-// The data that a node keeps from life to life: its store, its object buffer and its high-water file. A new life opens them,
-// recovers what the last life left, and finds out which writes it may have lost.
+// The data that a node keeps across restarts: its store, object buffer and high-water file. A new incarnation
+// opens them, recovers what the previous one left, and determines which writes it may have lost.
 //
-// Invariant: the incarnation of a life is on disk before the life issues its first dot.
+// Invariant: an incarnation's number is on disk before it issues its first dot.
 
 import { availableParallelism } from 'node:os'
 import { threadId } from 'node:worker_threads'
@@ -50,7 +50,7 @@ export interface BegunLife {
   readonly verdict: Verdict
   readonly life: Life
   readonly storage: DispatcherStorage
-  /** The modes of all buckets that the node has objects of, when the task asks for them. */
+  /** The modes of all buckets in which the node has objects, if the task asked for them. */
   readonly modes: readonly BucketMode[]
 }
 
@@ -62,17 +62,20 @@ export class NodeData {
   private store: Store | undefined
   private highWater: HighWater = noHighWater
   private highWaterFound: number | undefined
-  /** No life of this node has written to its store: the first opening of the cluster was cut short. */
+  /**
+   * True if no incarnation of this node has written to its store, because the cluster's first open was
+   * interrupted.
+   */
   private isUnused = false
   private meta: Meta | undefined
-  /** The error that says that the disk is full: this life only reads the store. */
+  /** The disk-full error, if any. While it is set, this incarnation only reads the store. */
   private full: Error | undefined
-  /** What of the store is lost. */
+  /** Set if part or all of the store was lost to corruption. */
   private damage: Error | undefined
-  /** All unflushed objects in memory are in the redo log of the store. */
+  /** True if every unflushed object in memory is in the store's redo log. */
   private isLogged: boolean
   private objects: SharedArrayBuffer
-  /** What was found in the memory of an earlier life. */
+  /** The result of adopting an earlier incarnation's memory. */
   private adopted: Adopted | undefined
 
   constructor(task: NodeTask) {
@@ -83,13 +86,16 @@ export class NodeData {
     this.memory = new ObjectBuffer(this.objects, { wall, endOf })
   }
 
-  /** Call it before `recover`, with new memory. */
+  /** Switches to a new object buffer. Call it before `recover`. */
   useMemory(objects: SharedArrayBuffer): void {
     this.objects = objects
     this.memory = new ObjectBuffer(objects, { wall, endOf })
   }
 
-  /** False when another process has opened the store since the last holder: its rows may be newer than memory. */
+  /**
+   * Adopts the memory left by the previous holder process. Returns false if another process has opened the
+   * store since, because its rows may then be newer than the memory.
+   */
   private takeOver(): boolean {
     const { node, incarnation } = ownerOf(this.objects)
     if (node !== this.task.node || incarnation !== this.meta?.incarnation) return false
@@ -106,14 +112,17 @@ export class NodeData {
     return this.full !== undefined
   }
 
-  /** Only when memory holds nothing that the store lacks. Otherwise the node must wait until it can log that. */
+  /**
+   * Opens the store read-only. This is allowed only if memory holds nothing that is missing from the store.
+   * Otherwise, the node must wait until it can log those objects.
+   */
   private async openToRead(dir: string, error: Error): Promise<OpenedStore> {
     if (!isDiskFull(error) || this.task.hasPredecessor || this.task.isLeft) throw error
     this.full = error
     return { store: await openStoreToRead(dir, this.storeOptions, error), damage: undefined }
   }
 
-  /** Opens the store and reports what it says about itself. */
+  /** Opens the store and reports its metadata. */
   async open(): Promise<OpenReport> {
     const { dir } = this.task
     let store: Store
@@ -137,7 +146,7 @@ export class NodeData {
     return { threadId, meta, highWater, latestStamp, needsMemory, onlyReads }
   }
 
-  /** Call it between `open` and `recover`. */
+  /** Reopens the store read-only. Call it between `open` and `recover`. */
   async onlyRead(): Promise<void> {
     const { dir } = this.task
     if (dir === undefined || this.onlyReads) return
@@ -147,8 +156,9 @@ export class NodeData {
   }
 
   /**
-   * Restores memory, redo log and trees, and writes the incarnation of this life. `sequenceSeen`: the last batch of this node
-   * that the other nodes remember. `latestStamp`: the greatest stamp that any node has written.
+   * Restores memory, the redo log and the hash trees, and persists this incarnation's number. `sequenceSeen`
+   * is the last batch of this node that the other nodes remember. `latestStamp` is the highest timestamp that
+   * any node has written.
    */
   async recover(sequenceSeen: number, latestStamp: Timestamp): Promise<BegunLife> {
     const { task, ring, memory } = this
@@ -165,8 +175,8 @@ export class NodeData {
           this.highWater.note(incarnation, sequence, true)
           setOwner(this.objects, { node: task.node, incarnation })
         }
-        // Without a directory, the store ends with its thread. It matters only if exact buckets have used it,
-        // and the node then recovers like one whose disk was wiped.
+        // Without a directory, the store dies with its thread. That matters only if exact buckets have used
+        // it, and the node then recovers as if its disk had been wiped.
         const hasLostRows = () => adopted !== undefined && (!hadAllRows || holdsStoredObjects(memory))
         const isMemoryAlone = task.dir === undefined && !hasLostRows()
         recover({ store, isMemoryAlone, memory, ring, ...found, ...life, begun }, resolve)
@@ -192,8 +202,9 @@ export class NodeData {
   }
 
   /**
-   * A disk that cannot be written refuses the start: this life has not acknowledged anything yet. One that is only full does not:
-   * its store is opened again for reading.
+   * Handles a write failure during recovery. An unwritable disk fails the start, which is safe because this
+   * incarnation has not acknowledged anything yet. If the disk is merely full, the store is reopened
+   * read-only instead.
    */
   private async readOnly(error: Error): Promise<void> {
     const { dir } = this.task
@@ -205,7 +216,10 @@ export class NodeData {
     this.store = (await this.openToRead(dir, failure)).store
   }
 
-  /** Sets a store aside on which no life could begin, and opens an empty one (storage/missing-store.ts says who decides when). */
+  /**
+   * Moves aside a store from which recovery failed, and opens an empty one. storage/missing-store.ts explains
+   * when this is allowed.
+   */
   private async replaceStore(error: Error): Promise<void> {
     const { dir } = this.task
     if (dir === undefined || this.damage !== undefined) throw error
@@ -217,7 +231,7 @@ export class NodeData {
     this.isLogged = false
   }
 
-  /** Fails when the folder of the node is no longer at its path: it was deleted, renamed or replaced. */
+  /** Fsyncs the high-water file. Throws if the node's directory has been deleted, renamed or replaced. */
   async syncHighWater(): Promise<void> {
     this.highWater.syncBehind()
     if (await this.highWater.isInPlace()) return
@@ -250,22 +264,25 @@ function withFaults(store: Store, faults: readonly Fault[] | undefined): Store {
   return createFaultyStore(store, faults, { random: seededRandom(threadId), after })
 }
 
-// The store operations that a life needs at its start, as promises: opening the store, its meta row, its redo log and the
-// history of membership. A store that cannot be read is set aside, and the node starts with an empty one, which its peers fill
-// (storage/missing-store).
+// Promise wrappers for the store operations that an incarnation needs at startup: opening the store and
+// reading its meta row, redo log and membership history. An unreadable store is moved aside, and the node
+// starts with an empty one, which its peers fill (storage/missing-store).
 
 export interface OpenedStore {
   readonly store: Store
-  /** Set when the store was damaged. */
+  /** Set if the store was corrupt. */
   readonly damage: Error | undefined
 }
 
-/** All nodes share RocksDB's background threads: two, or more where many nodes have a core each. */
+/** All nodes share RocksDB's background threads. There are two, or more if many nodes have a core each. */
 function storeOptions(nodes: number, cores: number): RocksOptions {
   return { backgroundJobs: Math.max(2, Math.ceil(Math.min(nodes, cores) / 2)) }
 }
 
-/** Opens the store in `dir`. A store too damaged to open is set aside, if another node has an intact one. */
+/**
+ * Opens the store in `dir`. A store that is too corrupt to open is moved aside, provided that another node
+ * has an intact one.
+ */
 export async function openStore(dir: string, options: RocksOptions): Promise<OpenedStore> {
   try {
     return await openExisting(dir, options)
@@ -274,12 +291,14 @@ export async function openStore(dir: string, options: RocksOptions): Promise<Ope
   }
 }
 
-/** Opens the store of a full disk for reading. Throws `full` if that is not possible. */
+/** Opens a store on a full disk read-only. Throws `full` if that fails. */
 function openStoreToRead(dir: string, options: RocksOptions, full: Error): Promise<Store> {
   return openRocksStoreToRead(`${dir}/${objectsFolder}`, options, full).catch(() => Promise.reject(full))
 }
 
-/** If `error` says that the store is damaged, sets it aside and opens an empty one. Otherwise throws `error`. */
+/**
+ * If `error` indicates corruption, moves the store aside and opens an empty one. Otherwise, throws `error`.
+ */
 async function replaceCorruptStore(dir: string, options: RocksOptions, error: Error): Promise<OpenedStore> {
   const aside = isCorruption(error) ? setAside(dir) : undefined
   if (aside === undefined) throw error
@@ -297,11 +316,14 @@ function openExisting(dir: string, options: RocksOptions): Promise<OpenedStore> 
   })
 }
 
-/** Refuses hints for other hosts, which only later versions write: this version would never deliver them. */
+/**
+ * Rejects a store that contains hints for other hosts. Only later versions write those, and this version
+ * would never deliver them.
+ */
 function refuseHintsForHosts(store: Store, dir: string): Promise<void> {
   const { after, before } = hintBounds(hostsOwner)
   return new Promise((resolve, reject) => {
-    // Damage shows when the rows themselves are needed.
+    // Ignore corruption here. It surfaces when the rows themselves are needed.
     store.walk(after, before, 1, (_error, rows) => {
       if (rows.length === 0) return resolve()
       const reason = `${dir} keeps writes for other hosts, which this version of ringspun does not know`
@@ -325,14 +347,14 @@ export function readMeta(store: Store): Promise<Meta | undefined> {
       try {
         resolve(decodeMeta(row))
       } catch {
-        // With a damaged meta row the node is treated as one that has lost its data.
+        // A node with a corrupt meta row is treated as having lost its data.
         resolve(undefined)
       }
     })
   })
 }
 
-/** Empty when the row is missing or damaged: other nodes send the history again. */
+/** Returns an empty history if the row is missing or corrupt. The other nodes will send the history again. */
 function readHistory(store: Store): Promise<History> {
   return new Promise((resolve) => {
     store.read([membershipRow], (error, [row]) => {
@@ -346,7 +368,10 @@ function readHistory(store: Store): Promise<History> {
   })
 }
 
-/** The modes of all buckets with objects in the store or unflushed in memory. Call it before the first flush. */
+/**
+ * Returns the modes of all buckets that have objects in the store or unflushed in memory. Call it before the
+ * first flush.
+ */
 function readModes(sources: ModeSources): Promise<readonly BucketMode[]> {
   return new Promise((resolve, reject) => {
     findModes(sources, (error, modes) => (error === undefined ? resolve(modes) : reject(error)))

@@ -1,4 +1,5 @@
-// The program of a node's thread: it loads node-thread.ts, with its code from earlier processes where that is kept.
+// The entry point of a node thread. It loads node-thread.ts, using V8's code cache from earlier processes if
+// there is one.
 
 import { fileURLToPath } from 'node:url'
 import { loadProgram } from '../../base/system/kept-code.js'

@@ -1,4 +1,4 @@
-// What the thread of a node is given to run one life of it.
+// The arguments that a node thread receives to run one incarnation.
 
 import type { MessagePort } from 'node:worker_threads'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -6,11 +6,11 @@ import type { RingJson } from '../../core/ring/ring.js'
 import type { Fault } from '../../storage/faulty-store.js'
 import type { SharedState } from './shared-state.js'
 
-/** What measurements change in the nodes of a cluster (src/lab/paper). Applications cannot. */
+/** Node settings that only experiments can change (src/lab/paper). Applications have no access to them. */
 export interface Experiment {
-  /** Faults of every disk, such as delays. */
+  /** Faults to inject into every disk, such as delays. */
   readonly disk?: readonly Fault[]
-  /** False: background work does not yield to requests. */
+  /** If false, background work does not yield to requests. */
   readonly yields?: boolean
 }
 
@@ -22,15 +22,18 @@ export interface NodeTask {
   readonly ring: RingJson
   /** The largest n of any bucket. */
   readonly copies: number
-  /** Directory of the node; undefined keeps everything in memory. */
+  /** The node's directory. Undefined keeps everything in memory. */
   readonly dir: string | undefined
   /** The word of this thread's NativeGate. */
   readonly gate: SharedArrayBuffer
-  /** The node has never held any data. */
+  /** True if the node has never held any data. */
   readonly newborn: boolean
-  /** The object buffer holds what an earlier life in this process left. */
+  /** True if the object buffer holds data from an earlier incarnation in this process. */
   readonly hasPredecessor: boolean
-  /** The object buffer is that of the last holder. It may be of use, which only the store can tell. */
+  /**
+   * True if the object buffer was left by the previous holder process. Only the store can tell whether it is
+   * still usable.
+   */
   readonly isLeft: boolean
   readonly messageBytesMax: number
   readonly history: Uint8Array

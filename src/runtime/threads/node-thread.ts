@@ -1,7 +1,9 @@
-// Runs one life of a node as a Piscina task: it recovers the node's data, then runs its host until the node is drained or dies.
-// Meanwhile it reports by its pulse, and carries out the faults that tests ask for.
+// Runs one incarnation of a node as a Piscina task. It recovers the node's data, then runs the dispatcher
+// until the node is drained or dies. Meanwhile, it publishes heartbeats and counters, and injects the faults
+// that tests request.
 //
-// Invariant: crash-only. Any failure in here ends the thread, and the next life recovers.
+// Invariant: the node is crash-only. Any failure here terminates the thread, and the next incarnation
+// recovers.
 
 import { randomBytes } from 'node:crypto'
 import { availableParallelism } from 'node:os'
@@ -52,11 +54,13 @@ export function live(task: NodeTask): Promise<void> {
   })
 }
 
-/** How long a drain waits for messages that are on their way. */
+/** How long a drain waits for messages in flight. */
 const settleMsMax = 2_000
-/** Places of the object buffer's index that are settled before requests have their turn. */
+/**
+ * How many index slots of the object buffer are adjusted to new memory limits before yielding to requests.
+ */
 const settledAtOnce = 4096
-/** Nodes that each round of gossip may contact, whichever others are known. */
+/** The number of seed nodes, which any gossip round may contact regardless of which other nodes are known. */
 const seedsMax = 3
 
 class NodeThread {
@@ -68,12 +72,12 @@ class NodeThread {
   private dispatcher: Dispatcher | undefined
   private loop: Loop | undefined
   private transport: Transport | undefined
-  /** Mailboxes of threads that were connected before the host ran. */
+  /** The mailboxes of threads that connected before the dispatcher started. */
   private readonly wires: Wire[] = []
   private readonly exchange: Exchange
   private pulse: Pulse | undefined
   private stopAwaitingRoom: () => void = () => {}
-  /** Rejects each flush that a caller waits for. */
+  /** The reject functions of the flushes that callers are waiting for. */
   private readonly openFlushes = new Set<(error: Error) => void>()
 
   constructor(task: NodeTask, onDrained: () => void, onFailed: (error: Error) => void) {
@@ -130,7 +134,8 @@ class NodeThread {
       deadline: 0,
       message: { type: 'ring-changed', ring },
     })
-    // Requests may arrive before the supervisor's news, which has another mailbox. So a node starts with the status table's.
+    // Requests may arrive before the supervisor's first update, which uses another mailbox. The node
+    // therefore starts with the node states from the status table.
     const nodes = status.runningNodes().map((view) => ({ ...view, state: 'up' }) as const)
     const message = { type: 'nodes-changed', version: 0, nodes } as const
     dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
@@ -208,8 +213,9 @@ class NodeThread {
   }
 
   /**
-   * The objects that lie in memory are moved or evicted between turns, a page at a time. Does nothing before the host runs, when the memory of an
-   * earlier life is still to be adopted: the caller repeats it when the node is ready.
+   * Applies the limits. Objects already in memory are moved or evicted between turns, one page at a time.
+   * Does nothing before the dispatcher runs, because an earlier incarnation's memory may not have been
+   * adopted yet. The caller repeats the call when the node is ready.
    */
   private async limitMemory(limits: readonly (readonly [bucket: string, bytes: number])[]): Promise<void> {
     if (this.dispatcher === undefined) return
@@ -222,14 +228,16 @@ class NodeThread {
     }
   }
 
-  /** Does nothing before the host runs: the caller repeats it when the node is ready. */
+  /** Does nothing before the dispatcher runs. The caller repeats the call when the node is ready. */
   private send<K extends 'hinted-handoff' | 'anti-entropy'>(kind: K, message: Protocol[K]): void {
     const to = singleAddress(kind, this.task.node)
     this.dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })
     this.loop?.wake()
   }
 
-  /** False before the host runs: the node does not know yet which objects are unflushed. */
+  /**
+   * Returns false before the dispatcher runs, because the node does not know yet which objects are unflushed.
+   */
   private async flush(): Promise<boolean> {
     const { dispatcher, openFlushes } = this
     const journal = dispatcher?.journal
@@ -247,7 +255,7 @@ class NodeThread {
   }
 
   private async drain(): Promise<void> {
-    // A client has its answer after w replicas: the message for the last replica may still be on its way.
+    // A client gets its response after w replicas, so the message to the last replica may still be in flight.
     await this.loop?.settle(settleMsMax)
     const journal = this.dispatcher?.journal
     if (journal !== undefined && !this.data.onlyReads) {
@@ -258,14 +266,14 @@ class NodeThread {
     this.loop?.stop()
     this.pulse?.end()
     await this.data.close()
-    // The port closes with the task, so the answer must leave first.
+    // The port closes when the task ends, so the response must be sent first.
     setImmediate(() => {
       this.task.port.close()
       this.onDrained()
     })
   }
 
-  /** When the disk is full, the node goes on to answer reads. */
+  /** Handles a store failure. If the disk is merely full, the node continues to serve reads. */
   private storeFailed(error: Error): void {
     const { task, transport, data } = this
     const { node, dir, ring } = task
@@ -276,7 +284,10 @@ class NodeThread {
     this.stopAwaitingRoom = awaitRoom(transport.status, full, () => this.fail(error))
   }
 
-  /** The machine then ends the thread, once it is in no native call, and with the thread all handles of the store. */
+  /**
+   * Fails the task. The machine then terminates the thread once it is outside any native call, which also
+   * releases all store handles.
+   */
   private fail(error: Error): void {
     this.stopAwaitingRoom()
     this.loop?.stop()
@@ -285,10 +296,12 @@ class NodeThread {
   }
 }
 
-// Notes when a node stores each put: from then on other threads read it there. `ringspun tune` switches it on in a cluster of its
-// own, whose keys are numbers. A node that was not asked runs no line of this.
+// Records when a node stores each put, which is when other threads can first read it there. `ringspun tune`
+// enables this in its own cluster, whose keys are numbers. Unless enabled, none of this code runs.
 
-/** By key: when the node stored its latest version, on the clock that all threads share. 0: never. */
+/**
+ * For each key, when the node stored its latest version, on the clock that all threads share. 0 means never.
+ */
 export type PutTimes = Float64Array
 
 export function createPutTimes(keys: number): PutTimes {
@@ -305,14 +318,14 @@ function notePutTimes(memory: ObjectBuffer, times: PutTimes): void {
   }
 }
 
-/** NaN for a key that is no number. */
+/** Returns NaN for a key that is not a number. */
 function numberOf(key: Key): number {
   return Number(key.slice(key.indexOf('\0') + 1))
 }
 
-// Faults that a node inflicts on itself when asked, for tests and `cluster.faults`.
+// Faults that a node injects into itself on request, for tests and `cluster.faults`.
 
-/** Each fault begins after the call was answered. */
+/** Each fault starts after the call has returned. */
 const faults: Pick<NodeControl, 'stall' | 'crash' | 'exhaust'> = {
   stall: async (ms) => {
     const word = new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
@@ -331,15 +344,15 @@ const faults: Pick<NodeControl, 'stall' | 'crash' | 'exhaust'> = {
   },
 }
 
-// Writes a node's heartbeat, the delay of its event loop and its counters to the status table, by the node's pulse. Every thread can read
-// them there without a message.
+// Periodically writes a node's heartbeat, event loop delay and counters to the status table, where every
+// thread can read them without sending a message.
 
-/** How long the greatest delay of the event loop is reported. */
+/** The window over which the maximum event loop delay is reported. */
 const delayWindowMs = 1000
 /** How often the high-water file is fsynced and the heap is measured. */
 const syncEveryMs = 1000
 
-/** Shared through the status table, because the nodes of a process share its cores. */
+/** Overload is shared through the status table, because the nodes of a process share its CPU cores. */
 function latenessOf(status: StatusTable, node: NodeId): Lateness {
   return {
     get lateUntil() {
@@ -366,7 +379,7 @@ function reportHints(status: StatusTable, node: NodeId, dispatcher: Dispatcher):
   status.setCounter(node, 'mended', antiEntropy.total.pulled + antiEntropy.total.pushed)
 }
 
-/** Starts reporting. The pulse ends it. */
+/** Starts reporting. Stop the returned timer to end it. */
 function startReporting(
   status: StatusTable,
   node: NodeId,
@@ -384,7 +397,7 @@ function startReporting(
       delayMax = 0
       windowEnds = at + delayWindowMs
     }
-    // A pulse that quickens is early.
+    // A timer that has just sped up fires early, so the difference can be negative.
     delayMax = Math.max(delayMax, at - expected)
     expected = at + pulse.everyMs
     status.beat(node, at)
@@ -415,7 +428,8 @@ function startReporting(
     reportHints(status, node, dispatcher)
     if (at > syncDue) {
       syncDue = at + syncEveryMs
-      // `process.memoryUsage` opens a file. With no file descriptor left it would throw and end the node.
+      // Avoid `process.memoryUsage`, which opens a file. With no file descriptors left, it would throw and
+      // crash the node.
       status.setCounter(node, 'heapBytes', getHeapStatistics().used_heap_size)
       sync()
     }

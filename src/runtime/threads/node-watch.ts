@@ -1,5 +1,5 @@
-// Watches the running nodes through the status table, and reports nodes that are slow, that have lost hints, whose store is
-// damaged or whose disk is full.
+// Monitors the running nodes through the status table. It reports nodes that are slow, have lost hints, or
+// have a corrupt store or a full disk.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
@@ -8,24 +8,36 @@ import { type CorruptionReports, hasFullDisk } from './full-disk.js'
 import type { Life, MachineEvents } from './machine-options.js'
 import { Pulse, silenceMax } from './pulse.js'
 
-/** A node that is silent for longer is worth a warning. Shorter silences are common on a busy machine, and requests avoid the node. */
+/**
+ * A node that is unresponsive for longer than this triggers a warning. Shorter pauses are common on a busy
+ * machine, and requests route around the node.
+ */
 const silentWarnMs = 1_000
-/** At the end of a rest each node is woken. One that has not beaten after this time hangs. */
+/**
+ * When the cluster stops being idle, every node is woken. A node that sends no heartbeat within this time is
+ * hung.
+ */
 const wakeMsMax = 200
-/** The cluster rests when it has had no write for so long. */
+/** The cluster becomes idle only after this long without a write. */
 const restAfterWriteMs: Millis = 60_000
-/** And no request for so long: enough to notice a node that hangs since that request. */
+/**
+ * The cluster becomes idle only after this long without a request, which is enough to detect a node that has
+ * hung since that request.
+ */
 const restAfterRequestMs: Millis = 500
-/** And every node has beaten so recently: one that hangs is noticed later during a rest. */
+/**
+ * The cluster becomes idle only if every node has sent a heartbeat this recently, because a hung node takes
+ * longer to detect while idle.
+ */
 const restBeatMsMax: Millis = 150
 
-/** Between two reports of lost hints of one node. */
+/** The minimum interval between two reports of lost hints for one node. */
 const hintsReportEveryMs: Millis = 10_000
 
 interface Silence {
-  /** The last heartbeat before it. */
+  /** The last heartbeat before the node became unresponsive. */
   readonly since: Millis
-  /** The application was warned, and hears of its end. */
+  /** True if the application was warned. It is then also notified when the node recovers. */
   isReported: boolean
 }
 
@@ -39,15 +51,17 @@ export class NodeWatch {
   private readonly events: MachineEvents
   private readonly damages: CorruptionReports
   private readonly slow = new Map<NodeId, Silence>()
-  /** Lost hints of each node in its present life, as reported last, and the time of that report. */
+  /**
+   * The number of lost hints last reported for each node's current incarnation, and the time of that report.
+   */
   private readonly hintsLost = new Map<NodeId, number>()
   private readonly hintsReportedAt = new Map<NodeId, Millis>()
-  /** By this the opener's thread looks at the nodes. */
+  /** The timer that the owning thread uses to check on the nodes. */
   readonly pulse: Pulse
-  /** Since then the nodes beat at their usual pace. */
+  /** When the nodes last resumed their normal heartbeat rate. */
   private awakeSince = now()
   private wasResting = false
-  /** The writes of all nodes, and when that number changed last. */
+  /** The total number of writes on all nodes, and when that number last changed. */
   private writes = 0
   private writtenAt = now()
 
@@ -68,7 +82,7 @@ export class NodeWatch {
     this.pulse.stop()
   }
 
-  /** The node has ended, so it is not slow any more. */
+  /** Call this when the node has exited, so that it no longer counts as slow. */
   forget(node: NodeId): void {
     this.slow.delete(node)
   }
@@ -104,12 +118,12 @@ export class NodeWatch {
     this.wasResting = true
   }
 
-  /** Lost hints leave a write one copy short until replicas are compared. */
+  /** A lost hint leaves a write one replica short until anti-entropy repairs it. */
   private checkHints(node: NodeId): void {
     const lost = this.status.counter(node, 'hintsLost')
     const known = this.hintsLost.get(node) ?? 0
     const isDue = now() > (this.hintsReportedAt.get(node) ?? 0) + hintsReportEveryMs
-    // A new life counts from 0.
+    // A new incarnation counts from 0.
     if (lost < known) this.hintsLost.set(node, lost)
     if (lost <= known || !isDue) return
     this.hintsLost.set(node, lost)

@@ -1,6 +1,9 @@
-// The pulse of a thread: nodes beat by it, and the opener looks at their beats. It runs 20 times a second, and once a second while the
-// cluster rests. The opener declares the rest after a minute without writes (node-watch.ts). Any request ends it, a read for half a second:
-// its client wakes all threads that have a pulse, so that a node which hangs is noticed as soon as it is needed.
+// A thread's heartbeat timer. Nodes use it to publish heartbeats, and the owning thread uses it to check
+// them. It fires 20 times per second, or once per second while the cluster is idle.
+//
+// The owning thread declares the cluster idle after a minute without writes (node-watch.ts). Any request ends
+// the idle state, although a read does so for only half a second. The client then wakes every thread that has
+// a heartbeat timer, so that a hung node is detected as soon as it is needed.
 
 import type { Millis } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
@@ -9,7 +12,10 @@ import { clearInterval, setInterval } from './clock.js'
 const beatMs: Millis = 50
 const restingBeatMs: Millis = 1_000
 
-/** A node that is silent for longer is slow. While the cluster rests, the opener notices it within three seconds. */
+/**
+ * Returns how long a node may go without a heartbeat before it counts as slow. While the cluster is idle, the
+ * owning thread detects a slow node within three seconds.
+ */
 export function silenceMax(status: StatusTable): Millis {
   return status.isAwake ? 6 * beatMs : 1_900
 }
@@ -17,7 +23,7 @@ export function silenceMax(status: StatusTable): Millis {
 export class Pulse {
   private readonly status: StatusTable
   private readonly beat: () => void
-  /** Until the next beat. */
+  /** The interval until the next heartbeat. */
   everyMs = beatMs
   private timer: NodeJS.Timeout
 
@@ -27,17 +33,20 @@ export class Pulse {
     this.timer = setInterval(this.due, beatMs)
   }
 
-  /** True when the rest has ended and this pulse is still slow: `adjust` is due. */
+  /**
+   * True if the cluster is no longer idle but this timer still runs at the idle rate, so `adjust` needs to be
+   * called.
+   */
   get isLate(): boolean {
     return this.everyMs !== beatMs && !this.status.isResting
   }
 
-  /** Beats at once when the rest has ended. Call it whenever the thread wakes. */
+  /** Fires immediately if the cluster is no longer idle. Call it whenever the thread wakes. */
   adjust(): void {
     if (this.isLate) this.due()
   }
 
-  /** Lets the process end while the pulse runs. */
+  /** Lets the process exit while the timer is running. */
   unref(): this {
     this.timer.unref()
     return this
@@ -47,7 +56,7 @@ export class Pulse {
     clearInterval(this.timer)
   }
 
-  /** Stops after a last beat. */
+  /** Fires one last time, then stops. */
   end(): void {
     this.beat()
     this.stop()

@@ -1,7 +1,8 @@
-// Begins the threads of nodes, also before the nodes are known. A thread takes longer to begin than a store takes to open, and needs
-// nothing of the data directory until then. So threads begin while their opener reads the directory and makes shared memory.
+// Spawns node threads, if possible before the nodes are known. Spawning a thread takes longer than opening a
+// store, and needs nothing from the data directory. Threads therefore start up while the owning thread reads
+// the directory and allocates shared memory.
 //
-// Invariant: each thread is taken once, and none that has ended.
+// Invariant: each thread is handed out at most once, and never after it has exited.
 
 import { getEnvironmentData, setEnvironmentData, type Worker } from 'node:worker_threads'
 import type { Piscina } from 'piscina'
@@ -21,14 +22,18 @@ export interface ReadyThread {
 
 const ready = new Set<ReadyThread>()
 
-/** 64 MiB, and less below 4 GiB of memory: every node touches all of its young generation. */
+/**
+ * The size of V8's young generation: 64 MiB, or less on machines with under 4 GiB of memory, because every
+ * node touches all of it.
+ */
 function youngMiB(): number {
   return Math.min(64, Math.max(8, Math.floor(availableBytes() / 64 / 2 ** 20)))
 }
 
 export function beginThread(): ReadyThread {
   const { href: filename } = findProgram(nodeProgram)
-  // In a bundle an import of this package would fail before this error.
+  // Load Piscina only now. In a bundle, a static import would fail before `findProgram` could throw its
+  // clearer error.
   const { Piscina: Pool } = loadPackage('piscina') as typeof import('piscina')
   const pool = new Pool({
     filename,
@@ -38,11 +43,11 @@ export function beginThread(): ReadyThread {
     concurrentTasksPerWorker: 1,
     atomics: 'disabled',
     ...threadFlags(),
-    // Most garbage dies with its turn: with a large young generation the collector seldom finds any of it alive.
-    // Objects of the store are not in the heap, so a node that reaches this limit is faulty.
+    // Most garbage dies within its turn, so with a large young generation the collector rarely finds
+    // survivors. Stored objects live outside the heap, so a node that reaches the heap limit is faulty.
     resourceLimits: { maxYoungGenerationSizeMb: youngMiB(), maxOldGenerationSizeMb: heapMiBMax },
   })
-  // Piscina reports errors here that belong to no task; the exit of the thread follows them.
+  // Piscina reports errors here that belong to no task. The thread exits afterwards.
   pool.on('error', () => {})
   const worker = pool.threads[0]
   const exited = new Promise<void>((resolve) => {
@@ -52,7 +57,10 @@ export function beginThread(): ReadyThread {
   return { pool, worker, exited }
 }
 
-/** Has so many threads ready for the next nodes. `begun`: threads that have begun already. */
+/**
+ * Ensures that `count` threads are ready for the next nodes. The second argument lists threads that were
+ * already spawned.
+ */
 export function prepareThreads(count: number, begun: readonly ReadyThread[] = []): void {
   for (const thread of begun) keep(thread)
   while (ready.size < count) keep(beginThread())
@@ -72,19 +80,19 @@ export function takeThread(): ReadyThread {
   return thread
 }
 
-/** Ends the threads that no node has taken. */
+/** Terminates the threads that no node has taken. */
 export async function endReadyThreads(): Promise<void> {
   const left = [...ready]
   ready.clear()
   await Promise.all(left.map(({ pool }) => pool.destroy()))
 }
 
-// Where the threads of this process find the code that V8 has made of their program in earlier processes (src/base/system/kept-code.ts). Node
-// hands the path to each new thread.
+// The folder in which this process's threads find V8's code cache from earlier processes
+// (src/base/system/kept-code.ts). Node passes the path to each new thread.
 
 const name = 'ringspun code'
 
-/** For threads that begin from now on. */
+/** Sets the folder for threads that are spawned from now on. */
 export function setCodeFolder(folder: string): void {
   setEnvironmentData(name, folder)
 }

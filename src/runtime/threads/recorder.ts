@@ -1,6 +1,8 @@
-// Notes the messages for some keys that a thread sends and receives, for requests that are explained (core/protocol/explain.ts).
+// Records the messages that a thread sends and receives for certain keys, to explain requests
+// (core/protocol/explain.ts).
 //
-// Invariant: without a recording no line of this runs. It takes the place of two methods of the transport meanwhile, and gives it back.
+// Invariant: none of this code runs unless a recording is active. While one is, the recorder overrides two
+// methods of the transport, and restores them afterwards.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
@@ -21,7 +23,7 @@ interface Recording {
   readonly hash: number
   readonly until: Millis
   readonly steps: Step[]
-  /** Messages whose answers belong to the recording. */
+  /** The requests whose responses belong to the recording. */
   readonly asked: Set<string>
 }
 
@@ -35,7 +37,7 @@ export class Recorder {
     this.thread = thread
   }
 
-  /** Begins a recording, or ends it and returns what it has. */
+  /** Starts a recording, or, if `until` is 0, stops it and returns its steps. */
   readonly record = ({ recording, key, hash, until }: Omit<Explain, 'type'>): readonly Step[] => {
     const { recordings } = this
     if (until !== 0) {
@@ -51,7 +53,7 @@ export class Recorder {
   private forget(recording: number): void {
     const { recordings, transport } = this
     if (!recordings.delete(recording) || recordings.size > 0) return
-    // Without its own methods, which were added last, the transport has its earlier shape again.
+    // These own properties were added last, so deleting them restores the transport's earlier V8 shape.
     delete (transport as Partial<Transport>).gather
     delete (transport as Partial<Transport>).post
   }
@@ -73,7 +75,7 @@ export class Recorder {
   private note(envelope: Envelope): void {
     const at = now()
     for (const [number, recording] of this.recordings) {
-      // Its client has ended.
+      // The client that started the recording is gone.
       if (at > recording.until) this.forget(number)
       else this.noteFor(recording, envelope, at)
     }
@@ -93,7 +95,7 @@ export class Recorder {
   }
 }
 
-/** Its key, or the prefix of the bucket whose range it is about. */
+/** Returns the message's key, or the bucket prefix for a range request. */
 function subjectOf(message: Message): unknown {
   if (message.type === 'range' || message.type === 'fetch-entries') return message.prefix
   return (message as { readonly key?: unknown }).key

@@ -1,11 +1,14 @@
-// Connects a thread to the thread that has a cluster open, given that thread's number and a name. The caller sends one end of a
-// new channel. The channel closes when either thread ends, so each learns of the other's death without a heartbeat.
+// Connects a thread to the owning thread of a cluster, given that thread's ID and a name. The caller sends
+// one end of a new channel. The channel closes when either thread exits, so each detects the other's death
+// without a heartbeat.
 //
-// Each copy of the library in a thread has one listener for all its open clusters. Applications have several copies: one by `import` and one
-// by `require`, or one for each test file. Each copy hears all calls. A call that none of them takes is refused at once.
+// Each copy of the library in a thread has one listener for all its open clusters. An application can have
+// several copies: one from `import` and one from `require`, or one per test file. Every copy receives every
+// call. A call that no copy accepts is refused immediately.
 
 import type { MessagePort } from 'node:worker_threads'
-// As a namespace: Node 22.0 to 22.4 lacks one of these exports, and an import by name would fail to load the whole library.
+// Imported as a namespace, because Node 22.0 to 22.4 is missing one of these exports, and a named import
+// would prevent the whole library from loading.
 import * as workers from 'node:worker_threads'
 import { RingspunError } from '../../base/errors.js'
 import { nodeProcess, runtime } from '../../base/system/node-process.js'
@@ -15,7 +18,7 @@ import { clearInterval, queueMicrotask, setInterval } from './clock.js'
 export type { MessagePort }
 
 const mark = 'ringspun-rendezvous'
-/** The other thread may be busy. */
+/** The timeout for a call. It is generous because the other thread may be busy. */
 const callMsMax: Millis = 10_000
 
 /** Called when another thread calls the name that was offered. */
@@ -28,15 +31,15 @@ interface Call {
   readonly port: MessagePort
 }
 
-/** Set on a port by the copy of the library that takes the call. */
+/** Set on a port by the copy of the library that accepts the call. */
 const taken = Symbol.for('ringspun.rendezvous.taken')
 
 const offers = new Map<string, OnCall>()
 
-/** The number of this thread, as other threads use it. */
+/** The ID by which other threads address this one. */
 export const ownThreadId: number = workers.threadId
 
-/** Accepts calls for this name on this thread, until the function that it returns is called. */
+/** Accepts calls to this name on this thread. Call the returned function to stop. */
 export function offer(name: string, greet: OnCall): () => void {
   if (offers.size === 0) nodeProcess.on('workerMessage', hear)
   offers.set(name, greet)
@@ -53,14 +56,17 @@ function hear(value: unknown): void {
     port[taken] = true
     greet(port, greeting)
   } else {
-    // By then all listeners have heard it.
+    // By the time the microtask runs, all listeners have received the call.
     queueMicrotask(() => {
       if (port[taken] !== true) port.close()
     })
   }
 }
 
-/** Calls a name on another thread, and answers with the channel to it. Fails with `closed` when the name is not offered there. */
+/**
+ * Calls a name on another thread, and returns the channel to it. Fails with `closed` if that thread does not
+ * offer the name.
+ */
 export async function call(thread: number, name: string, greeting: unknown): Promise<MessagePort> {
   if (runtime === 'deno') {
     const reason =
@@ -79,7 +85,8 @@ export async function call(thread: number, name: string, greeting: unknown): Pro
   port1.once('close', () => {
     isClosed = true
   })
-  // Node's wait for the answer keeps no event loop alive, so a thread without other work would end.
+  // Node's wait for the response does not keep the event loop alive, so a thread with no other work would
+  // exit.
   const alive = setInterval(() => {}, callMsMax)
   try {
     const message = { mark, name, greeting, port: port2 } satisfies Call

@@ -1,5 +1,5 @@
-// The shared memory of a cluster: mailboxes, object buffers, and the tables that all threads use. The thread that opens the cluster
-// makes it, and it outlives the threads of the nodes.
+// A cluster's shared memory: mailboxes, object buffers, and the tables that all threads use. The owning
+// thread creates it, and it outlives the node threads.
 
 import { markAsUntransferable } from 'node:worker_threads'
 import { limits } from '../../base/limits.js'
@@ -23,33 +23,33 @@ import { createLeases } from './leases.js'
 
 export interface SharedState {
   readonly status: SharedArrayBuffer
-  /** A row of numbers for each thread. */
+  /** One entry of counters per thread. */
   readonly counters: SharedArrayBuffer
   readonly bells: SharedArrayBuffer
-  /** By sender, then by addressee. */
+  /** Indexed by sender, then by recipient. */
   readonly mailboxes: (SharedArrayBuffer | undefined)[][]
   /** The object buffer of each node. */
   readonly memories: (SharedArrayBuffer | undefined)[]
-  /** What other threads may read of each node without a message (serving-table.ts). */
+  /** The data on each node that other threads may read without a message (serving-table.ts). */
   readonly serving: SharedArrayBuffer
-  /** Which node decides about each partition (decider-table.ts). */
+  /** The decider of each partition (decider-table.ts). */
   readonly deciders: SharedArrayBuffer
-  /** What threads have decided last, and why (decisions.ts). */
+  /** The threads' most recent decisions and the reasons for them (decisions.ts). */
   readonly decisions: SharedArrayBuffer
   /** The generation of each bucket that was ever cleared (generations.ts). */
   readonly generations: SharedArrayBuffer
-  /** Which buckets have a home, and which of their dead objects must stay (generations.ts). */
+  /** Which buckets have a home, and which of their dead objects must be retained (generations.ts). */
   readonly homes: SharedArrayBuffer
   readonly partitions: number
-  /** Links that are cut on purpose (`Links`, below). */
+  /** Links that are deliberately cut (`Links`, below). */
   readonly links: SharedArrayBuffer
   /** How far tests have moved the wall clock (clock.ts). */
   readonly clock: SharedArrayBuffer
-  /** Keys of caches that are being loaded (leases.ts). */
+  /** The cache keys that are being loaded (leases.ts). */
   readonly leases: SharedArrayBuffer
-  /** What caches have invalidated (invalidations.ts). */
+  /** The log of cache invalidations (invalidations.ts). */
   readonly invalidations: SharedArrayBuffer
-  /** Options of caches (cache-options.ts). */
+  /** The options of each cache (cache-options.ts). */
   readonly cacheOptions: SharedArrayBuffer
 }
 
@@ -58,7 +58,10 @@ export function keepOnThread(memory: ArrayBufferLike): void {
   markAsUntransferable(memory)
 }
 
-/** All tables that threads share, without nodes. A process without the cluster's memory keeps copies of them in such tables. */
+/**
+ * Creates all shared tables, without any nodes. A process that cannot map the cluster's memory keeps its
+ * copies in such tables.
+ */
 export function createTables(partitions: number): SharedState {
   return {
     status: createStatusTable(),
@@ -83,19 +86,19 @@ export function createTables(partitions: number): SharedState {
 export function createSharedState(ring: Ring, memoryBytes: number): SharedState {
   const { nodes, partitions } = ring
   const shared = createTables(partitions)
-  // Entries of caches are of use only with all that was invalidated since.
+  // Inherited cache entries are usable only together with the invalidations issued since they were written.
   const takesOver = new Invalidations(shared.invalidations).last > 0
   for (const node of nodes) addNode(shared, node, memoryBytes, takesOver)
   const serving = new ServingTable(shared.serving, partitions)
   serving.setEpoch(ring.epoch)
-  // The nodes may keep hints from an earlier process.
+  // The nodes may hold hints from an earlier process.
   serving.assumeHints(nodes)
   return shared
 }
 
 /**
- * Adds the mailboxes and the object buffer of a new node. Running threads must then be connected to it. `takesOver`: the object buffer may be
- * that of the last holder.
+ * Adds the mailboxes and the object buffer of a new node. Running threads must then be connected to it. If
+ * `takesOver` is true, the object buffer may be inherited from the previous holder process.
  */
 export function addNode(shared: SharedState, node: NodeId, memoryBytes: number, takesOver = false): void {
   const { mailboxes, memories } = shared
@@ -112,7 +115,7 @@ export function addNode(shared: SharedState, node: NodeId, memoryBytes: number, 
   memories[node] = left ?? createObjectBuffer(memoryBytes)
 }
 
-/** Adds the mailboxes of an application's thread, or reuses those of an earlier thread with the same number. */
+/** Adds the mailboxes of an application thread, or reuses those of an earlier thread with the same number. */
 export function addClient(shared: SharedState, thread: NodeId): void {
   const { mailboxes, memories } = shared
   mailboxes[thread] ??= []
@@ -138,9 +141,9 @@ export function wireBetween(shared: SharedState, thread: NodeId, other: NodeId):
   return out === undefined || into === undefined ? undefined : { other, out, into }
 }
 
-// Cuts links between threads on purpose, to test network partitions: one byte of shared memory for each ordered pair. Messages
-// over a cut link are lost, as between hosts. The supervisor's news still arrives, since threads also see each other's state in
-// shared memory.
+// Deliberately cuts links between threads, to test network partitions. There is one byte of shared memory per
+// ordered pair. Messages over a cut link are lost, as they would be between hosts. The supervisor's updates
+// still arrive, because threads can also see each other's state in shared memory.
 
 function createLinks(): SharedArrayBuffer {
   return createSharedMemory('links', threadsMax * threadsMax)

@@ -1,7 +1,8 @@
-// Chooses the Node.js flags of node threads. By default a thread inherits all flags of its parent, and loads again what the
-// application preloads with `--import` or `--require`: agents, setup code, even its own cluster. So when the application
-// preloads anything, node threads get only the flags that Node keeps per thread and that must hold there too. Flags of the
-// whole process, such as V8's, apply to all threads anyway, and a thread refuses them.
+// Chooses the Node.js flags for node threads. By default, a thread inherits all of its parent's flags, and
+// reloads whatever the application preloads with `--import` or `--require`: agents, setup code, even the
+// application's own cluster. If the application preloads anything, node threads therefore get only the
+// per-thread flags that must also apply to them. Process-wide flags, such as V8's, apply to all threads
+// anyway, and a thread rejects them.
 
 import { basename, resolve } from 'node:path'
 
@@ -14,7 +15,7 @@ const preloads: ReadonlySet<string> = new Set([
   '--experimental-loader',
 ])
 
-/** Flags per thread that take a value, either behind `=` or as the next word. */
+/** Per-thread flags that take a value, either after `=` or as the next argument. */
 const valued: ReadonlySet<string> = new Set([
   '--conditions',
   '-C',
@@ -24,7 +25,7 @@ const valued: ReadonlySet<string> = new Set([
   '--allow-fs-write',
 ])
 
-/** Flags per thread without a value: permissions, resolution of packages, warnings and errors. */
+/** Per-thread flags without a value: permissions, package resolution, warnings and errors. */
 const plain: ReadonlySet<string> = new Set([
   '--permission',
   '--experimental-permission',
@@ -62,7 +63,7 @@ interface Flag {
   readonly words: readonly string[]
 }
 
-/** Undefined when the application preloads nothing: then threads inherit all flags. */
+/** Returns undefined if the application preloads nothing. Threads then inherit all flags. */
 export function threadFlags(
   execArgv: readonly string[] = process.execArgv,
   env: NodeJS.ProcessEnv = process.env,
@@ -74,7 +75,7 @@ export function threadFlags(
   return { execArgv: kept.flatMap(({ words }) => words), env: rest }
 }
 
-/** The flags without which a new process would find no packages: the preloads of Yarn's Plug'n'Play. */
+/** Returns the flags that a new process needs to resolve packages: the preloads of Yarn's Plug'n'Play. */
 export function resolverFlags(
   execArgv: readonly string[] = process.execArgv,
   env: NodeJS.ProcessEnv = process.env,
@@ -89,7 +90,10 @@ function isKept({ name }: Flag): boolean {
   return plain.has(name) || valued.has(name) || preloads.has(name)
 }
 
-/** Yarn's Plug'n'Play preloads `.pnp.cjs`; without it a thread finds no packages. */
+/**
+ * True for the application's own preloads. Yarn's Plug'n'Play preloads `.pnp.cjs`, without which a thread
+ * cannot resolve packages.
+ */
 function isOfApplication({ name, value }: Flag): boolean {
   return preloads.has(name) && !basename(value ?? '').startsWith('.pnp.')
 }

@@ -1,5 +1,6 @@
-// Sends and receives envelopes between threads. It encodes them into the mailbox of each pair, publishes once a turn, and rings
-// the bell of a thread that sleeps. A full mailbox refuses requests, never answers: admitted requests bound their number.
+// Sends and receives envelopes between threads. It encodes them into each pair's mailbox, publishes once per
+// turn, and rings the doorbell of a sleeping recipient. A full mailbox refuses requests but never responses,
+// whose number is bounded by the requests already admitted.
 
 import { Malformed, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -20,7 +21,7 @@ function isNews({ message }: Envelope): boolean {
   return message.type === 'nodes-changed' || message.type === 'ring-changed'
 }
 
-/** Bytes that one turn takes from one mailbox, at most about. */
+/** The approximate maximum number of bytes that one gather takes from one mailbox. */
 const gatherBytes = 1024 * 1024
 
 export class Transport {
@@ -30,7 +31,7 @@ export class Transport {
   private readonly ringer: Ringer
   private readonly writers: (MailboxWriter | undefined)[] = []
   private readonly readers: (MailboxReader | undefined)[] = []
-  /** Acknowledgements of this turn, by addressee: they travel together. */
+  /** This turn's acknowledgements, by recipient. They are sent as one message. */
   private readonly acknowledgements: Acknowledgements[] = []
   private readonly peers: NodeId[] = []
   private readonly thread: NodeId
@@ -39,7 +40,7 @@ export class Transport {
   private readonly scratch = new Writer(64 * 1024)
   /** The envelope that `scratch` holds. */
   private lastEncoded: Envelope | undefined
-  /** Messages that could not be decoded. They are dropped. */
+  /** The number of messages that could not be decoded and were dropped. */
   malformed = 0
 
   constructor(
@@ -62,7 +63,7 @@ export class Transport {
     }
   }
 
-  /** Connects this thread to another one. Does nothing when they are connected already. */
+  /** Connects this thread to another one. Does nothing if they are already connected. */
   connect({ other, out, into }: Wire): void {
     if (this.writers[other] !== undefined) return
     this.peers.push(other)
@@ -79,7 +80,7 @@ export class Transport {
     if (this.links.isCut(this.thread, to) && !isNews(envelope)) return 'sent'
     if (Acknowledgements.accepts(envelope)) {
       const all = this.acknowledgements[to] as Acknowledgements
-      // The addressee has a new life since the last of them.
+      // The recipient has restarted since the last acknowledgement was queued.
       if (all.count > 0 && all.generation !== generation) this.acknowledge(writer, all)
       all.generation = generation
       all.add(envelope)
@@ -92,7 +93,7 @@ export class Transport {
     return 'sent'
   }
 
-  /** Encodes the envelope. For the same message to the next node, it changes only that node's number. */
+  /** Encodes the envelope. If the same message goes to another node, only the node number is patched. */
   private encoded(envelope: Envelope): Writer {
     const { scratch, lastEncoded: last } = this
     const { message, request, deadline, from, to } = envelope
@@ -118,13 +119,14 @@ export class Transport {
     writer.pushAlways(this.generation, all.generation, bytes, 0, bytes.length)
   }
 
-  /** Receives the messages in all mailboxes, a bounded part of each. */
+  /** Receives a bounded number of messages from each mailbox. */
   gather(receive: (envelope: Envelope) => void): void {
     for (const peer of this.peers) {
       const reader = this.readers[peer] as MailboxReader
       if (reader.isEmpty()) continue
       const generation = this.status.generation(peer)
-      // The fence: frames of a dead life are dropped, even if it wrote them after it was declared dead.
+      // The fence: frames from a dead incarnation are dropped, even if it wrote them after it was declared
+      // dead.
       const heard = this.status.isAlive(peer, generation) ? generation : -1
       reader.drain(limits.gatherMessagesMax, gatherBytes, this.generation, heard, (bytes, start, end) => {
         try {
@@ -137,7 +139,10 @@ export class Transport {
     }
   }
 
-  /** Makes sent messages visible and wakes their addressees. True when messages still wait for room in a mailbox. */
+  /**
+   * Makes sent messages visible and wakes their recipients. Returns true if messages are still waiting for
+   * space in a mailbox.
+   */
   publish(): boolean {
     let backlog = false
     for (const peer of this.peers) {
@@ -153,13 +158,16 @@ export class Transport {
     return backlog
   }
 
-  /** This thread has got requests of clients. */
+  /** Records that this thread has received client requests. */
   noteRequests(at: Millis): void {
     this.status.setCounter(this.thread, 'requestedAt', at)
     this.endRest()
   }
 
-  /** A client begins to ask nodes: while the cluster rests, this wakes all threads that beat. */
+  /**
+   * Called when a client starts sending requests. If the cluster is idle, wakes every thread that has a
+   * heartbeat timer.
+   */
   endRest(): void {
     const { status, ringer } = this
     if (!status.isResting) return

@@ -1,4 +1,5 @@
-// Waits for a promise no longer than a time limit and a signal allow. What was waited for goes on, and its result is ignored.
+// Waits for a promise until a timeout expires or a signal is aborted. The underlying work continues, and its
+// result is then ignored.
 
 import { onAbort } from '../../base/abort.js'
 import type { Millis } from '../../base/units.js'
@@ -6,13 +7,13 @@ import { clearTimeout, setTimeout } from './clock.js'
 
 interface Signalled {
   readonly signal?: AbortSignal | undefined
-  /** The error of a wait whose signal is aborted; without it, the reason of the signal. */
+  /** Creates the error to throw when the signal is aborted. The default is the signal's reason. */
   readonly aborted?: (() => unknown) | undefined
 }
 
 interface Limited extends Signalled {
   readonly ms: Millis
-  /** The error of a wait that takes longer than `ms`; without it, the wait ends with undefined. */
+  /** Creates the error to throw when the wait exceeds `ms`. Without it, the wait resolves to undefined. */
   readonly late?: (() => unknown) | undefined
 }
 
