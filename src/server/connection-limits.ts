@@ -1,36 +1,51 @@
-// What a connection of the Redis protocol may use.
+// Resource limits for Redis protocol connections.
 
 import type { Millis } from '../base/units.js'
 
 const MiB = 1024 * 1024
 
 export interface ConnectionLimits {
-  /** Open requests. */
+  /** The maximum number of requests in flight. */
   readonly inFlightMax: number
-  /** Bytes of open requests, and separately the estimated bytes of their replies. */
+  /** The maximum size of the requests in flight and, separately, the estimated size of their replies. */
   readonly inFlightBytesMax: number
-  /** Bytes of waiting replies at which the connection stops reading. */
+  /** The connection stops reading once this many bytes of replies are waiting (backpressure). */
   readonly outputPauseBytes: number
-  /** With more bytes of waiting replies, a client that has read nothing for `outputStallMsMax` is disconnected. */
+  /**
+   * If more bytes of replies are waiting, a client that has read nothing for `outputStallMsMax` is
+   * disconnected.
+   */
   readonly outputBytesMax: number
   readonly outputStallMsMax: Millis
-  /** Bytes of replies of all connections together, whether unread or still being built (reply-budget.ts). */
+  /**
+   * The maximum size of the replies of all connections together, whether unread or still being built
+   * (reply-budget.ts).
+   */
   readonly replyBytesTotalMax: number
   /** How long a client may read nothing while more than half of `replyBytesTotalMax` is in use. */
   readonly outputStallSecondsMaxTight: number
-  /** With more bytes of waiting messages of channels, the client is disconnected at once. */
+  /** If more bytes of pub/sub messages are waiting, the client is disconnected immediately. */
   readonly pushBytesMax: number
-  /** The longest time from the first to the last byte of a request, plus one second per `requestBytesPerSecond`. */
+  /**
+   * The maximum time from the first to the last byte of a request. One second is added for every
+   * `requestBytesPerSecond` bytes.
+   */
   readonly requestMsMax: Millis
   readonly requestBytesPerSecond: number
-  /** Bytes of large requests that have come in part, and of transactions before EXEC, of all connections together. Others wait. */
+  /**
+   * The maximum size of all connections' partly received large requests and queued transactions. Further
+   * connections must wait.
+   */
   readonly unfinishedBytesMax: number
-  /** How long nothing may come within a large request or transaction, and how long while others wait for its room. */
+  /**
+   * How long a client may send nothing in the middle of a large request or transaction. The second limit
+   * applies while other connections are waiting for its memory.
+   */
   readonly quietSecondsMax: number
   readonly quietSecondsMaxWanted: number
-  /** How long the client may go on sending after the server has closed its side. */
+  /** How long the client may keep sending after the server has closed its side. */
   readonly lingerMsMax: Millis
-  /** How long a client may stay connected without the password. */
+  /** How long a client may stay connected without authenticating. */
   readonly loginMsMax: Millis
 }
 
@@ -52,10 +67,10 @@ export const connectionLimits: ConnectionLimits = {
   loginMsMax: 60_000,
 }
 
-/** Expected bytes of a reply, before the first one. */
+/** The initial estimate of a reply's size. */
 const replyBytesGuess = 64 * 1024
 
-/** Predicts the size of the next reply: the largest recent one, which counts less with each further reply. */
+/** Predicts the size of the next reply as the largest recent one, which decays with each further reply. */
 export class SizeEstimate {
   bytes: number
 
@@ -68,9 +83,9 @@ export class SizeEstimate {
   }
 }
 
-/** Bounds the commands that run at the same time: those of a pipeline, or those of one EXEC. */
+/** Limits how many commands of a pipeline or an EXEC run concurrently. */
 export class CommandWindow {
-  /** Of the open requests. */
+  /** The total size of the requests in flight. */
   requestBytes = 0
   private readonly limits: ConnectionLimits
   private readonly replySize = new SizeEstimate(replyBytesGuess)
@@ -79,7 +94,10 @@ export class CommandWindow {
     this.limits = limits
   }
 
-  /** Whether one more command may join the `open` ones, while only this share of each bound may be used. */
+  /**
+   * Whether another command may start while `open` commands are in flight, using only this share of each
+   * limit.
+   */
   hasRoom(open: number, share: number): boolean {
     const { inFlightMax, inFlightBytesMax } = this.limits
     const bytes = Math.max(open * this.replySize.bytes, this.requestBytes)
@@ -91,20 +109,25 @@ export class CommandWindow {
   }
 }
 
-// The memory of requests that have come in part, and of transactions before EXEC, of all connections together. A connection takes room for
-// what its client has announced, and reads on once it has that. So clients that stop in the middle of a request are few at a time, and
-// smaller requests pass larger ones that wait.
+// The memory budget that all connections share for partly received requests and queued transactions. A
+// connection reserves the size that its client has announced, and continues reading once it has the
+// reservation. Only a few clients can therefore stall in mid-request at a time, and smaller requests can
+// overtake larger ones that are waiting.
 //
-// Invariants: the room that is taken exceeds the limit by one request at most, that of the connection which has asked first. It can always
-// read on, so none waits for ever: those that fall silent are disconnected (connection.ts). Small requests need no room.
+// Invariants: reservations exceed the limit by at most one request, which belongs to the connection that
+// asked first. That connection can always continue, and clients that stop sending are disconnected
+// (connection.ts), so no connection waits forever. Small requests need no reservation.
 
-/** Of one connection. As many bytes come at a time. */
+/** The size up to which a connection needs no reservation. It equals the size of one socket read. */
 export const smallBytes = 64 * 1024
 
 export class RequestRoom {
   private readonly bytesMax: number
   private bytes = 0
-  /** What connections have, 0 for those that wait for their first. By their turns, which go on with them, and in the order of asking. */
+  /**
+   * Each connection's reserved bytes, in the order of asking, or 0 while it waits for its first reservation.
+   * The key is the callback that resumes the connection.
+   */
   private readonly taken = new Map<() => void, number>()
   private readonly waiting = new Set<() => void>()
   private isWaking = false
@@ -113,14 +136,15 @@ export class RequestRoom {
     this.bytesMax = bytesMax
   }
 
-  /** Connections wait for others to make room. */
+  /** True if connections are waiting for others to release memory. */
   get isWanted(): boolean {
     return this.waiting.size > 0
   }
 
   /**
-   * Takes room for `bytes` in place of what the connection has; 0 gives all back. `isStalled`: it does not read for a reason of its own,
-   * and others go first. False: it must not read on before its turn is called.
+   * Changes a connection's reservation to `bytes`, where 0 releases it. `isStalled` means that the connection
+   * has stopped reading for another reason, so others go first. If this returns false, the connection must
+   * not read until `turn` is called.
    */
   take(turn: () => void, bytes: number, isStalled = false): boolean {
     const before = this.taken.get(turn) ?? 0

@@ -1,11 +1,11 @@
-// One connection of a client of the Redis protocol. The commands of a pipeline run at the same time, unless key-order.ts or their
-// own `order` forbids it. Replies that are ready go out together, in one write.
+// One client connection of the Redis protocol server. The commands of a pipeline run concurrently, unless
+// key-order.ts or their own `order` forbids it. Replies that are ready are sent together in one write.
 //
-//   chunk -> parser -> dispatch --(lanes of its keys)--> run -> finish -> encode -> send
+//     chunk -> parser -> dispatch --(lanes of its keys)--> run -> finish -> encode -> send
 //
-// Invariants: replies have the order of the requests. Open requests and unread replies are bounded for each
-// connection (connection-limits.ts) and for all together (reply-budget.ts). At a bound the connection stops
-// reading. A client that does not read its replies is disconnected (output.ts).
+// Invariants: replies are sent in request order. Requests in flight and unread replies are bounded per
+// connection (connection-limits.ts) and in total (reply-budget.ts). At a limit, the connection applies
+// backpressure by not reading. A client that does not read its replies is disconnected (output.ts).
 
 import type { Socket } from 'node:net'
 import type { Millis } from '../base/units.js'
@@ -32,7 +32,10 @@ import {
 } from './session-rules.js'
 import { type Slot, SlotQueue } from './slot.js'
 
-/** An argument that exceeds `valueBytesMax` by less is read and refused by its command. A longer one ends the connection. */
+/**
+ * An argument that exceeds `valueBytesMax` by less than this is read, and then refused by its command. A
+ * longer one closes the connection.
+ */
 const tooLargeBytes = 4 * 1024 * 1024
 
 export interface SharedByConnections {
@@ -47,23 +50,23 @@ export class Connection {
   readonly session: Session
   private readonly limits: ConnectionLimits
   private readonly room: RequestRoom
-  /** What the client's unfinished request needs of `room`; 0 for a small one. */
+  /** How much of `room` the client's unfinished request needs, or 0 if the request is small. */
   private roomBytes = 0
-  /** Seconds since the client has sent anything, while it has room. */
+  /** The seconds since the client last sent anything, counted while it has a reservation. */
   private quietSeconds = 0
   private readonly parser: RequestParser
   private readonly writer: ReplyWriter
   private readonly keys = new KeyOrder<Slot>()
   private readonly queue: SlotQueue
-  /** The open command with `order: 'alone'`. */
+  /** The command in flight that has `order: 'alone'`. */
   private alone: Slot | undefined
   private readonly window: CommandWindow
   private readonly output: Output
-  /** A bound was reached: the connection reads again when half of it is free. */
+  /** True if a limit was reached. The connection resumes reading when usage has dropped to half the limit. */
   private stalled = false
-  /** Bytes that the socket had not sent at the beginning of the turn. */
+  /** The bytes that the socket had not yet sent at the start of the turn. */
   private unsentBytes = 0
-  /** The name of the last command as the parser returned it, and what it names. */
+  /** A one-entry cache: the last command name that the parser returned, and its command. */
   private lastName: Buffer | undefined
   private lastCommand: Command | undefined
   private turnScheduled = false
@@ -71,10 +74,13 @@ export class Connection {
   private inputEnded = false
   private ended = false
   private endedAt: Millis = 0
-  /** When the first byte of an incomplete request arrived (0: there is none), and its bytes so far. */
+  /**
+   * When the first byte of the incomplete request arrived (0 if there is none), and how many bytes have
+   * arrived since.
+   */
   private begunAt: Millis = 0
   private begunBytes = 0
-  /** When the connection ends unless the client has authenticated. */
+  /** When the connection will be closed unless the client has authenticated. */
   private loginDue: Millis = Number.POSITIVE_INFINITY
   private readonly turn = (): void => this.runTurn()
 
@@ -102,11 +108,11 @@ export class Connection {
       this.inputEnded = true
       this.runTurn()
     })
-    // A reset by the client is no error of the server. `close` follows.
+    // A reset by the client is not a server error, and `close` follows it.
     socket.on('error', () => {})
   }
 
-  /** Answers the open requests, takes no new ones, and closes. */
+  /** Replies to the requests in flight, accepts no new ones, and closes. */
   drain(): void {
     this.session.closing = true
     this.runTurn()
@@ -120,7 +126,7 @@ export class Connection {
     this.output.close()
   }
 
-  /** Sends a message that is no reply. A client that does not read them is disconnected, as by Redis. */
+  /** Sends a push message. As in Redis, a client that does not read its messages is disconnected. */
   private push(message: Reply): void {
     if (this.ended || this.session.closing) return
     this.finish(this.queue.push([]), message)
@@ -149,13 +155,13 @@ export class Connection {
 
   private isTooSlow(now: Millis): boolean {
     if (this.begunAt === 0 || this.session.closing) return false
-    // While the connection does not read, the delay is not the client's.
+    // While the server has paused reading, the delay is not the client's fault.
     if (this.socket.isPaused()) this.begunAt = now
     const { requestMsMax, requestBytesPerSecond } = this.limits
     return now - this.begunAt > requestMsMax + (this.begunBytes / requestBytesPerSecond) * 1_000
   }
 
-  /** Counts seconds and not the time: this process may have stood still itself. */
+  /** Counts calls rather than elapsed time, because this process itself may have been stalled. */
   private isQuiet(): boolean {
     if (this.roomBytes === 0 || this.session.closing || this.socket.isPaused()) return false
     const { quietSecondsMax, quietSecondsMaxWanted } = this.limits
@@ -169,7 +175,10 @@ export class Connection {
     this.runTurn()
   }
 
-  /** The client may have authenticated, or has been reset. */
+  /**
+   * Updates the parser's limits and the login deadline, after the client may have authenticated or been
+   * reset.
+   */
   private noteLogin(): void {
     const isStranger = !this.session.isAuthenticated
     if (isStranger === this.parser.isStranger) return
@@ -187,7 +196,10 @@ export class Connection {
     this.runTurn()
   }
 
-  /** Sends the replies that are ready, takes requests up to the bounds, and sends again. Every event ends here. */
+  /**
+   * Encodes the finished replies, accepts requests up to the limits, and sends the result. Every event leads
+   * here.
+   */
   private runTurn(): void {
     this.turnScheduled = false
     if (this.inTurn || this.ended) return
@@ -224,7 +236,7 @@ export class Connection {
     else this.socket.resume()
   }
 
-  /** False: the room calls the next turn. */
+  /** Reserves memory for the unfinished request. If this returns false, `room` starts the next turn. */
   private hasRoom(): boolean {
     const request = Math.max(this.begunBytes, this.parser.announcedBytes) + this.parser.overheadBytes
     const bytes = request + (this.session.transaction?.bytes ?? 0)
@@ -278,7 +290,7 @@ export class Connection {
     }
   }
 
-  /** Has the GETs of a pipeline wait for main memory together. */
+  /** Prefetches the keys of a pipeline's GETs, so that their CPU cache misses overlap. */
   private expectReads(requests: readonly (readonly Buffer[])[]): void {
     const { server, database } = this.session
     const keys: Buffer[] = []
@@ -296,8 +308,9 @@ export class Connection {
   }
 
   /**
-   * Runs a command that changes nothing for later ones, while no other is open: most are reads that memory answers. Their replies need
-   * neither a slot nor a lane. False: nothing was done.
+   * The fast path for a command that cannot affect later ones, while no other is in flight. Most are reads
+   * served from shared memory, whose replies need neither a slot nor a lane. Returns false if the fast path
+   * does not apply.
    */
   private answerAtOnce(command: Command, args: readonly Buffer[]): boolean {
     const { session, writer, queue } = this
@@ -348,7 +361,7 @@ export class Connection {
     } catch (failure) {
       result = this.failure(slot, failure)
     }
-    // CLIENT REPLY and RESET change whether they are answered themselves.
+    // CLIENT REPLY and RESET can change whether they themselves get a reply.
     if (session.replies !== replies) slot.silent = false
     if (result instanceof Promise) result.then(slot.resolve, slot.reject)
     else this.finish(slot, result)
@@ -374,7 +387,7 @@ export class Connection {
       if (ready.length > from && from === 0) this.runReady(ready)
     }
     if (this.inTurn || this.turnScheduled || slot !== this.queue.head) return
-    // After the promises that are settled already: their replies go out in the same write.
+    // Run after the promises that have already settled, so that their replies share the same write.
     this.turnScheduled = true
     process.nextTick(this.turn)
   }
@@ -388,13 +401,16 @@ export class Connection {
     return slot.isPostponed
   }
 
-  /** Commands inside EXEC have no slot, and EXEC runs alone. */
+  /**
+   * Whether the command with these arguments is the oldest request. Commands inside EXEC have no slot, but
+   * EXEC runs alone.
+   */
   private isOldest(args: readonly Buffer[]): boolean {
     const { head } = this.queue
     return head !== undefined && (head === this.alone || head.args === args)
   }
 
-  /** Whether the oldest request has waited for its place, and can start now. */
+  /** Whether the oldest request was waiting to become the oldest, and can now start. */
   private mayStart(slot: Slot): boolean {
     if (!slot.isPostponed) return slot === this.alone && !slot.started
     const { output } = this
@@ -402,13 +418,16 @@ export class Connection {
     return !output.isExhausted || output.mayOverdraw()
   }
 
-  /** Commands that become ready meanwhile are appended to the same list, so there is no recursion. */
+  /**
+   * Runs the commands that have become ready. Further ones are appended to the same list, which avoids
+   * recursion.
+   */
   private runReady(ready: Slot[]): void {
     for (let i = 0; i < ready.length; i++) this.run(ready[i] as Slot)
     ready.length = 0
   }
 
-  /** Moves finished replies to the writer, in the order of the requests, while the socket has room. */
+  /** Moves finished replies to the writer in request order, while the socket has room. */
   private encode(): void {
     const { queue, writer, session } = this
     for (;;) {
@@ -451,7 +470,8 @@ export class Connection {
     this.ended = true
     this.endedAt = Date.now()
     this.socket.end()
-    // Further bytes are read and dropped: unread bytes would make the close a reset, and the client could lose the last reply.
+    // Read and discard further input. Unread bytes would turn the close into a TCP reset, and the client
+    // could lose the last reply.
     this.socket.resume()
   }
 
@@ -466,7 +486,10 @@ export class Connection {
     this.encode()
   }
 
-  /** A web page may have made a browser send this: no reply that it could read, and no further command. */
+  /**
+   * Drops a connection that has sent HTTP. A web page may have made a browser send it, so the server sends no
+   * reply and runs no further command.
+   */
   private hangUp(args: readonly Buffer[]): void {
     this.session.server.warnings.warn(
       `redis: disconnected ${this.session.address}: HTTP sent to the Redis port (${printable(args[0] as Buffer)})`,

@@ -1,12 +1,14 @@
-// Numbers for the cursors of SCAN: clients of Redis expect a decimal number, and the cursor of a bucket is text as long as a key.
+// Maps SCAN cursors to numbers. Redis clients expect a decimal number, whereas a bucket's cursor is a string
+// that can be as long as a key.
 //
-// Invariant: at most 4,096 cursors and 16 MiB of text; the least recently used go first. Each iteration keeps its two latest
-// cursors, so that a client can repeat its last request. Numbers of an earlier process are unknown.
+// Invariant: the table holds at most 4,096 cursors and 16 MiB of strings, and evicts the least recently used
+// first. Each iteration keeps its two latest cursors, so that a client can retry its last request. Numbers
+// issued by an earlier process are unknown.
 
 interface Entry {
   readonly bucket: string
   readonly cursor: string
-  /** The number from which this one was reached. */
+  /** The number of the preceding cursor in the same iteration. */
   readonly previous: number
 }
 
@@ -22,7 +24,7 @@ export class CursorTable {
   private bytes = 0
   private last: number
 
-  /** `first`: less than all numbers of this process, and below 2^52. */
+  /** All issued numbers are greater than `first`, which must be below 2^52. */
   constructor(first: number, limits: CursorLimits = {}) {
     this.last = first
     this.cursorsMax = limits.cursorsMax ?? 4096
@@ -33,7 +35,7 @@ export class CursorTable {
     return this.entries.size
   }
 
-  /** The cursor for `number`; undefined when it is unknown or was dropped. */
+  /** Returns the cursor for `number`, or undefined if it is unknown or was evicted. */
   find(number: number, bucket: string): string | undefined {
     const entry = this.entries.get(number)
     if (entry === undefined || entry.bucket !== bucket) return undefined
@@ -42,7 +44,7 @@ export class CursorTable {
     return entry.cursor
   }
 
-  /** A number for the cursor of the page after `previous` (0: the first page). */
+  /** Issues a number for the cursor that follows `previous`, which is 0 for the first page. */
   add(cursor: string, bucket: string, previous: number): number {
     this.forget(this.entries.get(previous)?.previous)
     const number = ++this.last
@@ -55,7 +57,9 @@ export class CursorTable {
     return number
   }
 
-  /** The page after `number` was the last one. `number` stays, in case the client repeats its request. */
+  /**
+   * Ends an iteration whose last page was read with `number`. That number is kept in case the client retries.
+   */
   end(number: number): void {
     this.forget(this.entries.get(number)?.previous)
   }

@@ -1,16 +1,16 @@
-// Connects to a server of the Redis protocol: by TCP, by TLS, or by the data directory that it has open. It is for clients: the command line
-// and the load generator.
+// Connects to a Redis protocol server via TCP, TLS, or the data directory that the server has open. It is
+// used by the command line and the load generator.
 
 import { connect, isIP, type Socket } from 'node:net'
 import { connect as connectByTls } from 'node:tls'
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 
-/** Texts in PEM form. Plain data, so that other threads can have it. */
+/** TLS settings as PEM strings. They are plain data, so that they can be passed to other threads. */
 export interface ClientTls {
-  /** The authority that has signed the server's certificate. Default: those that Node.js knows. */
+  /** The CA that signed the server's certificate. By default, Node.js uses its built-in CAs. */
   readonly ca?: string | undefined
-  /** The certificate of the client and its key, for a server that demands one. */
+  /** The client's certificate and key, for a server that requires one. */
   readonly cert?: string | undefined
   readonly key?: string | undefined
 }
@@ -18,23 +18,29 @@ export interface ClientTls {
 export interface Destination {
   readonly host: string
   readonly port: number
-  /** Undefined: without TLS. */
+  /** Undefined for an unencrypted connection. */
   readonly tls?: ClientTls | undefined
-  /** In place of the address: the data directory that the other process has open. It takes the commands of operators there. */
+  /**
+   * An alternative to the address: the data directory that the other process has open, where it accepts
+   * operator commands.
+   */
   readonly dir?: string | undefined
 }
 
-/** Of a destination, for a message. */
+/** Describes a destination for use in a message. */
 export function placeOf({ host, port, dir }: Destination): string {
   return dir ?? `${host}:${port}`
 }
 
 const connectMsMax: Millis = 5_000
 
-/** Resolves when the server has also proved its name. Listen for data at once, and then call `resume`. */
+/**
+ * Resolves once connected, and with TLS once the server's identity is verified. Add a data listener
+ * immediately, and then call `resume`.
+ */
 export async function dial(destination: Destination): Promise<Socket> {
   if (destination.dir !== undefined) {
-    // Most connections do without it.
+    // Imported lazily, because most connections do not need it.
     const { connectToOperator } = await import('../processes/reach-holder.js')
     return connectToOperator(destination.dir)
   }
@@ -53,7 +59,7 @@ export async function dial(destination: Destination): Promise<Socket> {
 
 function open({ host, port, tls }: Destination, connected: () => void): Socket {
   if (tls === undefined) return connect({ host, port, noDelay: true }, connected)
-  // TLS has names of servers, not addresses. The certificate is compared with the host in either case.
+  // SNI allows only host names, not addresses. The certificate is checked against the host in either case.
   const servername = isIP(host) === 0 ? host : ''
   try {
     const socket = connectByTls({ host, port, servername, ...tls }, connected)
@@ -66,7 +72,7 @@ function open({ host, port, tls }: Destination, connected: () => void): Socket {
 
 const unknownAuthority = /^(UNABLE_TO_|DEPTH_ZERO_|SELF_SIGNED_)/
 
-/** Why the connection has failed, for a message. */
+/** Describes why the connection failed, for use in a message. */
 export function failureOf({ code, message }: NodeJS.ErrnoException): string {
   if (!unknownAuthority.test(code ?? '')) return message
   return `${message}: name the CA that signed the server's certificate`

@@ -1,5 +1,5 @@
-// Commands for the operator: `cluster.admin` by the Redis protocol. They reply with JSON in one bulk string, a backup with its bytes. The
-// command line uses them.
+// Operator commands, which expose `cluster.admin` over the Redis protocol for the command line. They reply
+// with JSON in a single bulk string, except for a backup, which replies with raw bytes.
 
 import { queuesStatus } from '../../adapters/bullmq-status.js'
 import type { Millis } from '../../base/units.js'
@@ -23,14 +23,14 @@ function status({ server }: Session, args: Arguments): Reply {
   return JSON.stringify(server.cluster.status({ verbose: args.length === 2 }))
 }
 
-/** RS.QUEUES: the BullMQ queues, with their jobs by state. */
+/** RS.QUEUES: the BullMQ queues, with their job counts by state. */
 async function queues({ server }: Session): Promise<Reply> {
   return JSON.stringify(await queuesStatus(server.cluster))
 }
 
 const figures = new WeakMap<Session, () => object>()
 
-/** RS.FIGURES: what the live page shows now. Rates are those since the last question of this connection. */
+/** RS.FIGURES: the dashboard's current metrics. Rates cover the time since this connection last asked. */
 function showFigures(session: Session): Reply {
   const present = figures.get(session) ?? session.server.openFigures?.()
   if (present === undefined) throw new CommandError('ERR this server has no figures')
@@ -39,8 +39,8 @@ function showFigures(session: Session): Reply {
 }
 
 /**
- * RS.EXPLAIN GET bucket key, RS.EXPLAIN RANGE bucket options (as JSON): what has happened to this request, with a text for people. A bucket
- * that was not used yet stays so.
+ * RS.EXPLAIN GET bucket key, and RS.EXPLAIN RANGE bucket options (as JSON). Runs the request and returns its
+ * explanation, including a human-readable text. It never creates a bucket.
  */
 async function explain({ server }: Session, args: Arguments): Promise<Reply> {
   const what = word(args[1])
@@ -88,13 +88,13 @@ async function hints({ server }: Session, args: Arguments): Promise<Reply> {
   return ok
 }
 
-/** True when the command has this word as its only argument; any other argument is an error. */
+/** Whether the command has this flag as its only argument. Throws for any other argument. */
 function flag(args: Arguments, name: string): boolean {
   if (args.length > 2 || (args.length === 2 && word(args[1]) !== name)) throw new CommandError(syntaxError)
   return args.length === 2
 }
 
-/** JSON has no bytes: keys are `key` as text if they are valid UTF-8, and otherwise `hex`. */
+/** Encodes a comparison as JSON. A key appears as `key` if it is valid UTF-8, and as `hex` otherwise. */
 function toJson(comparison: Comparison): string {
   const keys = comparison.keys.map(({ bucket, key }) => {
     const text = Buffer.from(key).toString('utf8')
@@ -116,7 +116,7 @@ async function repair({ server }: Session, args: Arguments): Promise<Reply> {
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] }
 
-/** The options of RS.PLAN JOIN, REPLACE n and WEIGHT n. */
+/** Parses the options of RS.PLAN JOIN, REPLACE n and WEIGHT n. */
 function joinOptions(args: Arguments, from: number): Mutable<JoinOptions> {
   const join: Mutable<JoinOptions> = {}
   for (let i = from; i < args.length; i += 2) {
@@ -157,26 +157,27 @@ function transfers({ server }: Session): Reply {
 
 interface OpenBackup {
   readonly frames: AsyncGenerator<Uint8Array, unknown>
-  /** The frame that was asked for, and is not ready. */
+  /** The frame that has been requested but is not ready yet. */
   next?: Promise<IteratorResult<Uint8Array, unknown>> | undefined
 }
 
-/** By connection. */
+/** The backup in progress on each connection. */
 const backups = new WeakMap<Session, OpenBackup>()
 
-/** The client has left, or begins another one. */
+/** Cancels a connection's backup, because the client has disconnected or is starting another one. */
 export function endBackup(session: Session): void {
   const open = backups.get(session)
   backups.delete(session)
   open?.frames.return(undefined).catch(() => {})
 }
 
-/** A client could take a longer silence for a dead server. */
+/** The longest wait for a frame before replying with an empty one, so that the client does not time out. */
 const silentMsMax: Millis = 2_000
 const nothingYet = new Uint8Array(0)
 
 /**
- * RS.BACKUP [BUCKET name] begins a backup, and replies its first bytes. RS.BACKUP NEXT replies those that follow; null: there are none.
+ * RS.BACKUP [BUCKET name] starts a backup and replies with its first bytes. RS.BACKUP NEXT replies with the
+ * following bytes, or null at the end.
  */
 async function backup(session: Session, args: Arguments): Promise<Reply> {
   const bucket = args.length === 3 && word(args[1]) === 'BUCKET' ? String(args[2]) : undefined
@@ -188,7 +189,7 @@ async function backup(session: Session, args: Arguments): Promise<Reply> {
   if (open === undefined)
     throw new CommandError('ERR no backup has begun on this connection: send RS.BACKUP first')
   open.next ??= open.frames.next()
-  // The client may have left when it fails.
+  // Avoid an unhandled rejection if the frame fails after the client has disconnected.
   open.next.catch(() => {})
   const ready = await within(open.next, { ms: silentMsMax })
   if (ready === undefined) return nothingYet

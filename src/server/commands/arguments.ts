@@ -1,6 +1,6 @@
-// Parses numbers, options and instants from the arguments of a command, with the error texts of Redis.
+// Parses numbers, options and expiry times from a command's arguments, with the same error messages as Redis.
 //
-// Invariant: text that Redis refuses as a number is refused here too.
+// Invariant: a string that Redis rejects as a number is rejected here too.
 
 import type { Millis } from '../../base/units.js'
 import type { PutOptions, ReadOptions, WriteOptions } from '../../client/api.js'
@@ -11,7 +11,10 @@ import { CommandError, invalidExpiry, notAnInteger, syntaxError } from './errors
 
 const integerForm = /^(?:0|-?[1-9][0-9]{0,18})$/
 
-/** The text of a signed 64-bit integer without blank, plus or leading zero, as Redis demands; '' for other bytes. */
+/**
+ * Returns the bytes as a string if they are a signed 64-bit integer, and '' otherwise. Like Redis, it allows
+ * no spaces, plus sign or leading zeros.
+ */
 function integerText(bytes: Uint8Array | undefined): string {
   if (bytes === undefined || bytes.length > 20) return ''
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
@@ -23,21 +26,21 @@ export function isInteger(bytes: Uint8Array): boolean {
   return integerText(bytes) !== ''
 }
 
-/** A signed 64-bit integer. Exact up to 2^53. */
+/** Parses a signed 64-bit integer. The result is exact up to 2^53. */
 export function integer(bytes: Buffer | undefined, message = notAnInteger): number {
   const text = integerText(bytes)
   if (text === '') throw new CommandError(message)
   return Number(text)
 }
 
-/** A signed 64-bit integer, exact. */
+/** Parses a signed 64-bit integer without loss of precision. */
 export function largeInteger(bytes: Buffer | undefined): bigint {
   const text = integerText(bytes)
   if (text === '') throw new CommandError(notAnInteger)
   return BigInt(text)
 }
 
-/** An option or subcommand in upper case; '' for text that is too long to be one. */
+/** Returns an option or subcommand in upper case, or '' if the argument is too long to be one. */
 export function word(bytes: Buffer | undefined): string {
   if (bytes === undefined || bytes.length > 32) return ''
   return bytes.toString('latin1').toUpperCase()
@@ -49,20 +52,26 @@ export function isExpiryUnit(option: string): option is ExpiryUnit {
   return option === 'EX' || option === 'PX' || option === 'EXAT' || option === 'PXAT'
 }
 
-/** The instant of an option such as `EX 10`. An amount up to 0, or an instant after the year 9999, is refused. */
+/**
+ * Returns the expiry time for an option such as `EX 10`. Throws if the amount is not positive, or the time is
+ * after the year 9999.
+ */
 export function instant(unit: ExpiryUnit, amount: Buffer | undefined, command: string): Millis {
   if (integer(amount) <= 0) throw new CommandError(invalidExpiry(command))
   return Math.max(instantOf(unit, amount, command), expiresMin)
 }
 
-/** The least number of seconds that fits a signed 64-bit number of milliseconds. A BigInt, because no float is exactly this. */
+/**
+ * The lowest number of seconds whose milliseconds fit a signed 64-bit integer. It is a BigInt because no
+ * double represents it exactly.
+ */
 const secondsMin = -9_223_372_036_854_775n
 
-/** As `instant`, but amounts up to 0 are allowed: instants in the past. */
+/** Like `instant`, but also accepts zero and negative amounts, which give times in the past. */
 export function instantOf(unit: ExpiryUnit, amount: Buffer | undefined, command: string): Millis {
   const value = integer(amount)
   const isSeconds = unit === 'EX' || unit === 'EXAT'
-  // Redis refuses what overflows its milliseconds.
+  // Redis rejects amounts that overflow when converted to milliseconds.
   if (isSeconds && value < -1e15 && BigInt((amount as Buffer).toString('latin1')) < secondsMin) {
     throw new CommandError(invalidExpiry(command))
   }
@@ -74,7 +83,7 @@ export function instantOf(unit: ExpiryUnit, amount: Buffer | undefined, command:
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] }
 
-/** Pairs of a name and a value from place `start` on. A repeated name is an error. */
+/** Parses name-value pairs from index `start` on. A repeated name is an error. */
 export function namedOptions(args: Arguments, start: number): ReadonlyMap<string, Buffer> {
   const named = new Map<string, Buffer>()
   for (let i = start; i < args.length; i += 2) {
@@ -85,7 +94,10 @@ export function namedOptions(args: Arguments, start: number): ReadonlyMap<string
   return named
 }
 
-/** The options `CONTEXT c`, `CONDITION c`, `W n`, `DW n` and `PW n` from place `start` on. The condition is one of these. */
+/**
+ * Parses the options `CONTEXT c`, `CONDITION c`, `W n`, `DW n` and `PW n` from index `start` on. The
+ * condition must be one of `conditions`.
+ */
 export function writeOptions<C extends NonNullable<PutOptions['condition']>>(
   args: Arguments,
   start: number,
@@ -105,7 +117,7 @@ export function writeOptions<C extends NonNullable<PutOptions['condition']>>(
   return options
 }
 
-/** The options `R n` and `PR n` from place `start` on. */
+/** Parses the options `R n` and `PR n` from index `start` on. */
 export function readOptions(args: Arguments, start: number): ReadOptions {
   const options: Mutable<ReadOptions> = {}
   for (const [name, value] of namedOptions(args, start)) {

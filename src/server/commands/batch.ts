@@ -1,9 +1,10 @@
-// Runs the commands of EXEC. Commands with one key run at the same time if their keys differ, and in order if they do not
-// (key-order.ts). A command with several keys or none runs alone, after all earlier ones and before all later ones. So each
-// command sees the effects of earlier ones.
+// Runs the commands of an EXEC. Single-key commands run concurrently if their keys differ, and in order
+// otherwise (key-order.ts). A command with several keys or none runs alone, after all earlier commands and
+// before all later ones. Each command therefore sees the effects of the earlier ones.
 //
-// Invariant: a batch that fails as a whole has changed nothing. So writes run one at a time until the first has succeeded, and a
-// refusal by the cluster ends the batch until then. Later errors take the place of their command's reply.
+// Invariant: a batch that fails as a whole has changed nothing. To ensure that, writes run one at a time
+// until the first one succeeds, and until then a refusal by the cluster aborts the batch. After that, an
+// error replaces only its own command's reply.
 
 import { RingspunError } from '../../base/errors.js'
 import { CommandWindow, connectionLimits } from '../connection-limits.js'
@@ -14,19 +15,21 @@ import { CommandError, failureReply, failureText } from './errors.js'
 
 const MiB = 1024 * 1024
 
-/** With more bytes of replies, the remaining commands fail. */
+/** Once the replies exceed this size, the remaining commands fail. */
 const replyBytesMax = 256 * MiB
 
 export const abortedBy = (text: string): Reply => error(`EXECABORT Transaction discarded because of: ${text}`)
 
-/** Resolves with the replies in the order of the commands, or with the error that ended the batch without an effect. */
+/**
+ * Resolves with the replies in command order, or with the error that aborted the batch without any effect.
+ */
 export function runBatch(session: Session, queued: readonly QueuedCommand[]): Promise<Reply> {
   return new Promise((resolve) => new Batch(session, queued, resolve).advance())
 }
 
 interface Running extends Ticket<Running> {
   readonly queued: QueuedCommand
-  /** Its place in the batch. */
+  /** The command's index in the batch. */
   readonly at: number
 }
 
@@ -39,19 +42,19 @@ class Batch {
   /** Commands that waited for another one with the same key, and may run now. */
   private readonly ready: Running[] = []
   private readonly replies: Reply[] = []
-  /** Place of the next command to admit. */
+  /** The index of the next command to admit. */
   private next = 0
   private open = 0
   private readonly window = new CommandWindow(connectionLimits)
   private replyBytes = 0
   private readonly draft: ReplyDraft
   private isWaitingForMemory = false
-  /** A bound was reached: no command is admitted until half of it is free. */
+  /** True if a limit was reached. No command is admitted until usage has dropped to half the limit. */
   private isFull = false
-  /** The open command must run alone. */
+  /** True if the running command must run alone. */
   private isAlone = false
   private hasWritten = false
-  /** The refusal that ends the batch: of several, that of the earliest command. */
+  /** The refusal that aborts the batch. If several commands are refused, the earliest one counts. */
   private refusal: { readonly at: number; readonly reply: Reply } | undefined
   private isAdvancing = false
 
@@ -63,7 +66,10 @@ class Batch {
     this.draft = session.draftReply([])
   }
 
-  /** Runs all commands that may run. Commands that finish at once call it again, which returns to this loop. */
+  /**
+   * Runs all commands that are allowed to run. Commands that finish synchronously re-enter this method, which
+   * then returns to the outer loop.
+   */
   advance(): void {
     if (this.isAdvancing) return
     this.isAdvancing = true
@@ -86,7 +92,10 @@ class Batch {
     return !this.isFull && this.hasMemory()
   }
 
-  /** Reserves memory for the replies so far and one more. If there is none, the batch continues when there is. */
+  /**
+   * Reserves memory for the replies so far, plus one more. If memory is short, returns false and resumes the
+   * batch when it becomes available.
+   */
   private hasMemory(): boolean {
     if (this.isWaitingForMemory) return false
     const expected = (this.open + 1) * this.session.server.valueSize.bytes
@@ -198,7 +207,10 @@ function hasNoEffect(failure: unknown): boolean {
   )
 }
 
-/** Errors of the cluster. Wrong arguments, which Redis knows too, are answered in the place of their command. */
+/**
+ * Whether the error comes from the cluster. Argument errors that Redis also has do not abort the batch, and
+ * become their command's reply.
+ */
 function isOfCluster(failure: unknown): failure is RingspunError {
   return failure instanceof RingspunError && failure.code !== 'expiry-invalid'
 }

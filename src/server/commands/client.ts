@@ -1,7 +1,7 @@
-// CLIENT: lists, names and closes connections, and switches replies off. It runs alone on its connection, because CLIENT REPLY
-// changes how later commands are answered.
+// CLIENT lists, names and closes connections, and turns replies off. It runs alone on its connection, because
+// CLIENT REPLY changes whether later commands get replies.
 //
-// Invariant: names of clients have no blanks or line ends, so that each connection is one line of CLIENT LIST.
+// Invariant: client names contain no spaces or newlines, so each connection takes one line in CLIENT LIST.
 
 import { error, map, none, ok, type Reply } from '../resp/reply.js'
 import { integer, word } from './arguments.js'
@@ -9,7 +9,10 @@ import type { Arguments, Command, Session, TrackingOptions } from './command.js'
 import { CommandError, printable, syntaxError } from './errors.js'
 import { family, refusedSubcommands, type Subcommands } from './family.js'
 
-/** A name of printable characters without blanks. An empty one removes the name. */
+/**
+ * Validates a client name, which must consist of printable characters without spaces. An empty name removes
+ * the name.
+ */
 export function validName(bytes: Buffer): string {
   for (const byte of bytes) {
     if (byte < 33 || byte > 126) {
@@ -24,7 +27,7 @@ function flagsOf({ subscriptions, tracking }: Session): string {
   return `${subscriptions === undefined ? '' : 'P'}${tracking === undefined ? '' : 't'}` || 'N'
 }
 
-/** One line of CLIENT LIST, in the form of Redis. */
+/** Formats one line of CLIENT LIST, as Redis does. */
 function describe(session: Session): string {
   const now = Date.now()
   return [
@@ -89,7 +92,7 @@ function setInfo(session: Session, args: Arguments): Reply {
   return ok
 }
 
-/** The conditions of CLIENT KILL. A connection is closed when it meets all. */
+/** The filters of CLIENT KILL. A connection is closed if it matches all of them. */
 interface Chosen {
   readonly matches: readonly ((session: Session) => boolean)[]
   readonly skipsOwn: boolean
@@ -147,7 +150,7 @@ function onOff(_session: Session, args: Arguments): Reply {
 function reply(session: Session, args: Arguments): Reply {
   const mode = word(args[2])
   if (mode !== 'ON' && mode !== 'OFF' && mode !== 'SKIP') throw new CommandError(syntaxError)
-  // SKIP while replies are off changes nothing, as in Redis.
+  // As in Redis, SKIP has no effect while replies are off.
   if (mode !== 'SKIP') session.replies = mode === 'ON' ? 'on' : 'off'
   else if (session.replies !== 'off') session.replies = 'skip'
   return mode === 'ON' ? ok : none
@@ -174,7 +177,7 @@ const subcommands: Subcommands = {
   CACHING: { arity: 3, run: caching },
   GETREDIR: { arity: 2, run: redirection },
   TRACKINGINFO: { arity: 2, run: information },
-  // This server never pauses or blocks clients, so there is nothing to end.
+  // This server never pauses or blocks clients, so these have nothing to do.
   UNPAUSE: { arity: 2, run: () => ok },
   UNBLOCK: { arity: -3, run: () => 0 },
   ...refusedSubcommands('client', 'PAUSE', 'is not possible: it would delay every client of this server'),
@@ -184,7 +187,7 @@ export const clientCommands: readonly Command[] = [
   family('client', subcommands, { flags: ['loading', 'stale'], order: 'alone' }),
 ]
 
-// CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. What they switch on is in server/tracking.ts.
+// CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. Tracking itself is implemented in server/tracking.ts.
 
 const redirectMissing = 'ERR The client ID you want redirect to does not exist'
 const prefixWithoutBroadcast = 'ERR PREFIX option requires BCAST mode to be enabled'
@@ -225,7 +228,7 @@ function options(session: Session, args: Arguments): TrackingOptions {
   }
   if (prefixes.length > 0 && !broadcasts) throw new CommandError(prefixWithoutBroadcast)
   if (found.opts !== undefined && broadcasts) throw new CommandError(optWithBroadcast)
-  // Those of an earlier call stay.
+  // The prefixes from earlier calls stay in effect.
   const known = session.tracking?.options.broadcast ?? []
   const all = [...prefixes, ...known.filter((prefix) => !prefixes.includes(prefix))]
   checkOverlaps(all)

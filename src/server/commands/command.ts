@@ -1,8 +1,8 @@
-// The types of a command, and of what it uses of its connection (Session) and of the server (ServerState). Commands are grouped
-// in families: one file each, listed in table.ts.
+// The types that describe a command, and its view of the connection (`Session`) and the server
+// (`ServerState`). Commands are grouped into families, which table.ts lists.
 //
-// Invariant: a command returns a reply or a promise of one, and uses no socket. An error that it throws becomes an error reply
-// (errors.ts).
+// Invariant: a command returns a reply or a promise of one, and never touches the socket. An error that it
+// throws becomes an error reply (errors.ts).
 
 import type { Millis } from '../../base/units.js'
 import type { Bucket, Cluster, GetResult } from '../../client/api.js'
@@ -15,7 +15,10 @@ import type { Passwords } from '../passwords.js'
 import type { Reply } from '../resp/reply.js'
 import type { ProtocolVersion } from '../resp/writer.js'
 
-/** The name of the command and its arguments. The buffers are views of received bytes: do not change them. */
+/**
+ * The command's name, followed by its arguments. The buffers are views of the received bytes, and must not be
+ * modified.
+ */
 export type Arguments = readonly Buffer[]
 
 export type ByteBucket = Bucket<Uint8Array>
@@ -36,7 +39,7 @@ interface ServerSettings {
   readonly port: number
   readonly valueBytesMax: number
   readonly connectionsMax: number
-  /** Silence of a connection after which the operating system probes whether its client is alive. */
+  /** How long a connection must be idle before the operating system sends TCP keepalive probes. */
   readonly keepAliveMs: Millis
   /** Whether RS.FAULT is allowed. */
   readonly faults: boolean
@@ -46,27 +49,30 @@ export interface ServerState {
   readonly cluster: Cluster
   readonly tracking: ServerTracking
   readonly notifications: { readonly flags: string; set(flags: string): Promise<boolean> }
-  /** The bucket of database 0 to 15. */
+  /** Returns the bucket for database 0 to 15. */
   database(index: number): ByteBucket
-  /** Quicker reads of database 0 to 15, once it is in use. */
+  /** The fast read path for each of the databases 0 to 15, once the database is in use. */
   readonly reads: readonly (ValueReads | undefined)[]
-  /** Throws `bucket-invalid` for a wrong name. */
+  /** Returns the bucket with this name. Throws `bucket-invalid` if the name is invalid. */
   bucketNamed(name: string): ByteBucket
   readonly commands: CommandTable
   readonly sessions: ReadonlyMap<number, Session>
   readonly cursors: CursorTable
   readonly statistics: Statistics
   readonly settings: ServerSettings
-  /** Undefined: every client may do all. */
+  /** Undefined if the server requires no authentication. */
   readonly passwords: Passwords | undefined
-  /** Of the live page, for one connection. */
+  /** Creates a function that returns the dashboard's metrics, for use by one connection. */
   readonly openFigures: (() => () => object) | undefined
   /** The memory to reserve for each read that a command with many keys, or a transaction, has in flight. */
   readonly valueSize: SizeEstimate
   readonly startedAt: Millis
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
   readonly warnings: ClientWarnings
-  /** The reply of GET: the value, null, or an error for several siblings. It needs no `this`. */
+  /**
+   * Builds the reply to GET: the value, null, or an error if there are several siblings. It can be called
+   * without `this`.
+   */
   readonly valueReply: (result: GetResult<Uint8Array>) => Reply
 }
 
@@ -76,64 +82,82 @@ export interface QueuedCommand {
   readonly requestBytes: number
 }
 
-/** The commands since MULTI (transaction.ts). */
+/** The commands queued since MULTI (transaction.ts). */
 export interface Transaction {
   readonly queued: QueuedCommand[]
-  /** Bytes of the requests in `queued`. */
+  /** The total size of the requests in `queued`. */
   bytes: number
-  /** A command was refused instead of queued: EXEC must fail. */
+  /** True if a command was refused instead of queued, so that EXEC must fail. */
   isRefused: boolean
 }
 
 export interface TrackingOptions {
-  /** Tells of all keys that begin with one of these binary strings, whether or not the client has read them. */
+  /**
+   * BCAST mode: invalidate every key that starts with one of these binary strings, whether or not the client
+   * has read it.
+   */
   readonly broadcast: readonly string[] | undefined
-  /** Not of the connection's own writes. */
+  /** NOLOOP: send no invalidations for the connection's own writes. */
   readonly skipsOwn: boolean
-  /** 'in': only keys of commands behind CLIENT CACHING YES. 'out': not those behind CLIENT CACHING NO. */
+  /**
+   * OPTIN ('in') tracks only the keys of commands that follow CLIENT CACHING YES. OPTOUT ('out') tracks all
+   * keys except those of commands that follow CLIENT CACHING NO.
+   */
   readonly opts: 'in' | 'out' | undefined
-  /** The connection that is told in place of this one; 0 for none. */
+  /** The ID of the connection that receives the invalidations instead of this one, or 0 for none. */
   readonly redirect: number
 }
 
-/** The tracking of one connection (server/tracking.ts). */
+/** The tracking state of one connection (server/tracking.ts). */
 export interface SessionTracking {
   readonly options: TrackingOptions
-  /** What CLIENT CACHING has said for the next command. */
+  /** The CLIENT CACHING setting for the next command. */
   caching: boolean | undefined
-  /** The bucket that the connection uses in place of this one. With NOLOOP it notes its writes. */
+  /**
+   * Returns the bucket that the connection should use instead of `bucket`. With NOLOOP, that is a wrapper
+   * that records the connection's writes.
+   */
   bucketFor(bucket: ByteBucket): ByteBucket
-  /** Calls back unless the connection itself has made the write. An open write may be it, and is waited for. */
+  /**
+   * Calls the callback unless this connection made the write. First waits for any write in flight, since that
+   * might be the one.
+   */
   unlessOwn(stamp: number, tell: () => void): void
 }
 
-/** Keys that clients have read, and whose changes they are told. Beyond, the oldest are invalidated. */
+/** The maximum number of tracked keys. Beyond it, the oldest keys are invalidated. */
 export const trackedKeysMax = 1_000_000
 
-/** The tracking of all connections. */
+/** The tracking state of all connections. */
 export interface ServerTracking {
-  /** `readers`: how many connections have read each key, added up. */
+  /**
+   * Tracking statistics. `readers` is the number of connections that have read each key, summed over all
+   * keys.
+   */
   readonly counts: {
     readonly clients: number
     readonly keys: number
     readonly readers: number
     readonly prefixes: number
   }
-  /** Resolves when no further write is missed. */
+  /** Starts tracking for a connection. Resolves once no further write can be missed. */
   start(session: Session, options: TrackingOptions): Promise<void>
   stop(session: Session): void
-  /** Call it before the command runs: a write that comes meanwhile invalidates the key. */
+  /**
+   * Tracks the keys that a command reads. Call this before the command runs, so that a concurrent write
+   * invalidates the key.
+   */
   noteRead(session: Session, tracking: SessionTracking, command: Command, args: Arguments): void
 }
 
-/** What a connection has subscribed to. Names are binary strings. */
+/** A connection's subscriptions. The names are binary strings. */
 export interface Subscriptions {
   readonly channel: Set<string>
   readonly pattern: Set<string>
   readonly listener: ChannelListener
 }
 
-/** The memory of a reply that a command builds in steps, and that may become large. */
+/** The memory reservation for a potentially large reply that a command builds incrementally. */
 export interface ReplyDraft {
   /** Reserves this many bytes in total. When it returns a promise, the command must wait for it. */
   reserve(bytes: number): Promise<void> | undefined
@@ -150,27 +174,30 @@ export interface Session {
   readonly address: string
   readonly localAddress: string
   readonly connectedAt: Millis
-  /** Closes the connection at once, without replies to open requests. */
+  /** Closes the connection immediately, without replying to the requests in flight. */
   readonly disconnect: () => void
-  /** Sends a message that is no reply, after the replies to all commands so far. */
+  /** Sends a push message, after the replies to all commands received so far. */
   push: (message: Reply) => void
-  /** `args` are the arguments that the command was called with. */
+  /** Starts a memory reservation for a reply. `args` must be the array that the command was called with. */
   draftReply: (args: Arguments) => ReplyDraft
-  /** Undefined without any. */
+  /** Undefined if the connection has no subscriptions. */
   subscriptions: Subscriptions | undefined
-  /** Undefined without CLIENT TRACKING. */
+  /** Undefined unless CLIENT TRACKING is on. */
   tracking: SessionTracking | undefined
-  /** False before AUTH, where the server has a password. */
+  /** False until AUTH succeeds, if the server has a password. */
   isAuthenticated: boolean
-  /** The database that SELECT has chosen. */
+  /** The database chosen with SELECT. */
   readonly database: number
-  /** Its bucket, made when a command uses it: until then the database can become exact. */
+  /**
+   * The selected database's bucket. It is created on first use, and until then the database can still be made
+   * exact.
+   */
   readonly bucket: ByteBucket
-  /** Chooses a database. Call it also when `tracking` has changed. */
+  /** Selects a database. It must also be called whenever `tracking` changes. */
   readonly select: (database: number) => void
   /** Undefined outside of a transaction. */
   transaction: Transaction | undefined
-  /** A WATCH was refused: the next EXEC must fail, because the client relies on WATCH. */
+  /** True if a WATCH was refused. The next EXEC must then fail, because the client relies on WATCH. */
   watchRefused: boolean
   protocol: ProtocolVersion
   name: string
@@ -178,29 +205,42 @@ export interface Session {
   libraryVersion: string
   lastCommandAt: Millis
   lastCommand: string
-  /** CLIENT REPLY. After 'skip' the next command gets no reply; during that command it is 'skipping'. */
+  /**
+   * The CLIENT REPLY mode. After 'skip', the next command gets no reply, and the mode is 'skipping' while
+   * that command runs.
+   */
   replies: 'on' | 'off' | 'skip' | 'skipping'
-  /** True when the connection closes after the replies so far, as after QUIT. */
+  /** True if the connection should close once the outstanding replies are sent, as after QUIT. */
   closing: boolean
 }
 
 export interface Command {
-  /** Lower case. */
+  /** The command's name, in lower case. */
   readonly name: string
-  /** Number of arguments with the name, as in Redis. Negative: at least so many. */
+  /** The number of arguments including the name, as in Redis. A negative number -n means at least n. */
   readonly arity: number
-  /** Flags of COMMAND INFO. `no_auth`: it may run before AUTH. */
+  /** The flags shown by COMMAND INFO. `no_auth` allows the command before AUTH. */
   readonly flags: readonly string[]
-  /** Places of the first and the last key (negative: from the end), and the step, as in Redis. Undefined: no keys. */
+  /**
+   * The indexes of the first and last key, and the step between keys, as in Redis. A negative index counts
+   * from the end. Undefined if the command has no keys.
+   */
   readonly keys?: readonly [first: number, last: number, step: number]
-  /** Place of the name of the keys' bucket. Undefined: the database of the connection. */
+  /**
+   * The index of the argument that names the keys' bucket. If undefined, the keys are in the connection's
+   * database.
+   */
   readonly bucketAt?: number
   /**
-   * 'read' and 'write': runs in order with commands that have the same key; reads of a key run at the same time. 'free': runs at
-   * once. 'alone': runs after all earlier commands and before all later ones.
+   * How the command is ordered within a pipeline.
+   *
+   * - 'read' and 'write' run in order with other commands on the same key, but reads of a key run
+   *   concurrently.
+   * - 'free' runs immediately.
+   * - 'alone' runs after all earlier commands and before all later ones.
    */
   readonly order: 'free' | 'read' | 'write' | 'alone'
-  /** Throws CommandError for arguments that Redis refuses already when the command is queued. */
+  /** Throws a `CommandError` for arguments that Redis rejects as early as when the command is queued. */
   readonly check?: (args: Arguments) => void
   readonly run: (session: Session, args: Arguments) => Reply | Promise<Reply>
 }

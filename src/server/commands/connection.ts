@@ -1,5 +1,5 @@
-// Commands about the connection: PING ECHO HELLO AUTH SELECT QUIT RESET TIME. Commands that change the protocol, the database or the
-// user run alone.
+// Connection commands: PING, ECHO, HELLO, AUTH, SELECT, QUIT, RESET and TIME. Commands that change the
+// protocol, the database or the user run alone.
 
 import { databasesMax } from '../../client/keys.js'
 import type { Verdict } from '../passwords.js'
@@ -85,7 +85,7 @@ function reset(session: Session): Reply {
   session.transaction = undefined
   session.watchRefused = false
   session.isAuthenticated = session.server.passwords === undefined
-  // As in Redis: after CLIENT REPLY SKIP, RESET gets no reply either.
+  // As in Redis, a RESET that follows CLIENT REPLY SKIP gets no reply.
   if (session.replies === 'off') session.replies = 'on'
   return simple('RESET')
 }
@@ -108,9 +108,10 @@ export const connectionCommands: readonly Command[] = [
   { name: 'time', arity: 1, flags, order: 'free', run: time },
 ]
 
-// AUTH, and the log-in that HELLO … AUTH shares with it. There is one user, `default`, as in a Redis with `requirepass`.
+// AUTH, and the login that it shares with HELLO … AUTH. There is a single user, `default`, as in a Redis
+// server with `requirepass`.
 //
-// Invariant: without the password a client runs only the commands with the flag `no_auth`.
+// Invariant: without the password, a client can run only commands that have the `no_auth` flag.
 
 const wrongPassword = error('WRONGPASS invalid username-password pair or user is disabled.')
 const noPassword = error(
@@ -118,10 +119,10 @@ const noPassword = error(
 )
 const tooManyTries = error('ERR too many wrong passwords from this address: try again in a few seconds')
 
-/** The reply to a command before AUTH. */
+/** The reply to a command that is sent before AUTH. */
 export const notAuthenticated = error('NOAUTH Authentication required.')
 
-/** The error reply, or undefined when the client is `user` now. */
+/** Authenticates the client as `user`. Returns an error reply, or undefined on success. */
 function logIn(
   session: Session,
   user: Buffer,
@@ -131,7 +132,7 @@ function logIn(
   const { passwords } = session.server
   if (passwords === undefined) return undefined
   const { address, server } = session
-  // Without the port.
+  // Strip the port.
   const host = address.slice(0, address.lastIndexOf(':'))
   const verdict = passwords.check(host, password)
   const conclude = (is: Verdict): Reply | undefined => {
@@ -156,6 +157,6 @@ function auth(session: Session, args: Arguments): Reply | Promise<Reply> {
 }
 
 export const authCommands: readonly Command[] = [
-  // Alone: what the next command may do depends on it.
+  // AUTH runs alone, because it determines what the next command may do.
   { name: 'auth', arity: -2, flags: ['loading', 'stale', 'fast', 'no_auth'], order: 'alone', run: auth },
 ]

@@ -1,5 +1,6 @@
-// INCR and its variants, APPEND and SETRANGE: the node that decides for the key changes the value in place. A number that INCR has
-// changed is a counter, whose additions all count. The others write text, of which the last write stays.
+// INCR and its variants, APPEND and SETRANGE. The key's decider changes the value in place. A number that
+// INCR has changed becomes a CRDT counter, which preserves all concurrent additions. The other commands write
+// strings, for which the last write wins.
 
 import { RingspunError } from '../../base/errors.js'
 import { type Operation, operation, type Result } from '../../core/crdt/operation.js'
@@ -9,7 +10,7 @@ import type { Arguments, Command, Session } from './command.js'
 import { change, checkDecimal, countOf } from './data-types.js'
 import { CommandError, syntaxError } from './errors.js'
 
-/** Numbers beyond 2^53 need a reply of their own. */
+/** Returns the count as a number, or as a BigInt if it exceeds 2^53. */
 export function numberReply({ count }: Result): Reply {
   const rounded = Number(count)
   return Number.isSafeInteger(rounded) ? rounded : count
@@ -25,7 +26,7 @@ function addOne(amount: bigint): Command['run'] {
 
 function subtract(session: Session, args: Arguments): Promise<Reply> {
   const amount = largeInteger(args[2])
-  // Its opposite does not fit 64 bits.
+  // The negation of this amount does not fit in 64 bits.
   if (amount === -(2n ** 63n)) throw new CommandError('ERR decrement would overflow')
   return add(session, args[1] as Buffer, -amount)
 }
@@ -51,7 +52,10 @@ function setRange({ bucket }: Session, args: Arguments): Promise<Reply> {
 
 type Mutable<T> = { -readonly [Name in keyof T]?: T[Name] }
 
-/** RS.INCRBY bucket key amount [MIN n] [MAX n] [ID id]. Null: the number would leave the bounds, and stays. */
+/**
+ * RS.INCRBY bucket key amount [MIN n] [MAX n] [ID id]. If the result would be out of bounds, replies with
+ * null and leaves the number unchanged.
+ */
 function addWithin({ server }: Session, args: Arguments): Promise<Reply> {
   const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
   const more: Mutable<Operation> = { amount: largeInteger(args[3]) }

@@ -1,7 +1,8 @@
-// What the commands of counters, hashes and sets share: they read and change keys by their type (client/types/typed-keys.ts), and their
-// errors have the texts of Redis. A counter is a string to Redis, a map is a hash.
+// Helpers for the counter, hash and set commands. They read and change typed keys
+// (client/types/typed-keys.ts), and translate errors into the messages of Redis. To a Redis client, a counter
+// is a string and a map is a hash.
 //
-// Invariant: a command on a key of another type is answered with WRONGTYPE, and has no effect.
+// Invariant: a command on a key of the wrong type fails with WRONGTYPE, and has no effect.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Held, TypedKeys } from '../../client/types/typed-keys.js'
@@ -18,7 +19,7 @@ export const wrongTypeText = 'WRONGTYPE Operation against a key holding the wron
 export const wrongType = error(wrongTypeText)
 const notAFloat = 'ERR value is not a valid float'
 
-/** What this server uses of a bucket beside its public methods. */
+/** The internal bucket API that this server uses in addition to the public methods. */
 export interface WithTypes {
   readonly types: Pick<TypedKeys, 'read' | 'operate'>
 }
@@ -27,7 +28,10 @@ export function typesOf(bucket: ByteBucket): WithTypes['types'] {
   return (bucket as ByteBucket & WithTypes).types
 }
 
-/** Calls `reply` with the value of the key, if it has this type; with undefined for an absent key. */
+/**
+ * Calls `reply` with the key's value, or with undefined if the key is absent. Returns WRONGTYPE if the key
+ * has a different type.
+ */
 export function readTyped(
   { server, bucket }: Session,
   key: Buffer,
@@ -45,7 +49,10 @@ export function readTyped(
   return held instanceof Promise ? held.then(answer) : answer(held)
 }
 
-/** The texts of Redis for a number that cannot be changed. `hash value`: it is in a field. */
+/**
+ * Selects the Redis error messages for a number that cannot be changed. 'hash value' is for a number in a
+ * hash field.
+ */
 export type NumberText = 'value' | 'hash value'
 
 export function change(
@@ -70,10 +77,13 @@ const inWordsOfRedis =
     throw new CommandError(`ERR hash value is not ${refused === 'not-a-decimal' ? 'a float' : 'an integer'}`)
   }
 
-/** For replies that are a number of things. */
+/** Converts a result's count into an integer reply. */
 export const countOf = ({ count }: Result): Reply => Number(count)
 
-/** What the key holds. Several concurrent values are all strings, and the first stands for them. */
+/**
+ * Returns the key's value and type. Concurrent values are always strings, so the first one represents them
+ * all.
+ */
 export async function heldAt(bucket: ByteBucket, key: Uint8Array): Promise<Held | undefined> {
   try {
     return await typesOf(bucket).read(key)
@@ -84,14 +94,17 @@ export async function heldAt(bucket: ByteBucket, key: Uint8Array): Promise<Held 
   }
 }
 
-/** As TYPE names it. */
+/** Returns the name that TYPE reports for the value. */
 export function typeName(held: Held | undefined): string {
   if (held === undefined) return 'none'
   if (held.type === dataTypes.map) return 'hash'
   return held.type === dataTypes.set ? 'set' : 'string'
 }
 
-/** The pattern of HSCAN or SSCAN. All that the key holds is in the first page, so `COUNT` has no effect. */
+/**
+ * Parses the arguments of HSCAN or SSCAN, and returns the pattern. The first page contains everything, so
+ * `COUNT` has no effect.
+ */
 export function partScanPattern(args: Arguments): Buffer | undefined {
   if (!/^[0-9]{1,20}$/.test((args[2] as Buffer).toString('latin1', 0, 24))) {
     throw new CommandError('ERR invalid cursor')
@@ -107,25 +120,27 @@ export function partScanPattern(args: Arguments): Buffer | undefined {
   return pattern
 }
 
-/** Checks the amount of INCRBYFLOAT or HINCRBYFLOAT. */
+/** Validates the amount of INCRBYFLOAT or HINCRBYFLOAT. */
 export function checkDecimal(amount: Buffer, infinite: string): void {
   const text = amount.toString('latin1')
   if (/^[+-]?inf(inity)?$/i.test(text)) throw new CommandError(infinite)
   if (!isDecimal(text)) throw new CommandError(notAFloat)
 }
 
-/** Names in one reply with repetitions, and its bytes. */
+/** Limits on the number of names, and on the bytes, in a reply that allows repetitions. */
 const repeatedMax = 1_048_576
 const repeatedBytesMax = 256 * 1024 * 1024
 
-/** The count of SRANDMEMBER or HRANDFIELD. Negative: with repetitions. */
+/** Parses the count of SRANDMEMBER or HRANDFIELD. A negative count allows repetitions. */
 export function chosenCount(argument: Buffer | undefined): number {
   const count = integer(argument)
   if (count < -repeatedMax) throw new CommandError('ERR value is out of range')
   return count
 }
 
-/** `valueBytes`: of all values, if they go into the reply with their names. */
+/**
+ * Picks `count` names at random. `valueBytes` is the total size of all values, if the reply includes them.
+ */
 export function chosen(names: readonly string[], count: number, valueBytes = 0): string[] {
   if (count >= 0) return membersByChance(names, count, Math.random)
   if (names.length === 0) return []

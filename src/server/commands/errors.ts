@@ -1,13 +1,14 @@
-// Error replies. Errors that Redis has too use its texts. Errors of ringspun are `-PREFIX code: reason (remedy)`; clients may
-// rely on the prefix and the code. INDETERMINATE: the write may have happened. Every other prefix: it had no effect.
+// Error replies. Errors that also exist in Redis use its messages. ringspun's own errors have the form
+// `-PREFIX code: reason (remedy)`, and clients may rely on the prefix and the code. INDETERMINATE means that
+// the write may have happened, and every other prefix means that it had no effect.
 //
-// Invariant: clients never see a stack, nor the text of an unexpected exception.
+// Invariant: clients never see a stack trace, or the message of an unexpected exception.
 
 import { type ErrorCode, RingspunError } from '../../base/errors.js'
 import { error, type Reply } from '../resp/reply.js'
 import type { Arguments, Command } from './command.js'
 
-/** Its message is the whole error reply, prefix included. */
+/** An error whose message is the complete error reply, including the prefix. */
 export class CommandError extends Error {}
 
 export const syntaxError = 'ERR syntax error'
@@ -26,7 +27,7 @@ const prefixes: Partial<Record<ErrorCode, string>> = {
   'decider-changed': 'LOADING',
 }
 
-/** INDETERMINATE is for writes only: a failed read has no effect. */
+/** Returns the error's prefix. INDETERMINATE applies only to writes, because a failed read has no effect. */
 function prefixOf(failure: RingspunError, write: boolean): string {
   if (failure.outcome === 'indeterminate') return write ? 'INDETERMINATE' : 'UNAVAILABLE'
   return prefixes[failure.code] ?? 'ERR'
@@ -56,17 +57,20 @@ export function invalidExpiry(name: string): string {
   return `ERR invalid expire time in '${name}' command`
 }
 
-/** `name` of a subcommand: `client|setname`. */
+/** For a subcommand, `name` has the form `client|setname`. */
 export function wrongArity(name: string): string {
   return `ERR wrong number of arguments for '${name}' command`
 }
 
-/** For a connection with subscriptions and RESP2. */
+/** The error for a command that is not allowed on a RESP2 connection with subscriptions. */
 export function onlySubscriptions(name: string): string {
   return `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`
 }
 
-/** For commands of Redis that this server refuses. `name` is in lower case; `reason` continues the sentence. */
+/**
+ * The error for a Redis command that this server does not support. `name` is in lower case, and `reason`
+ * continues the sentence.
+ */
 export function notSupported(name: string, reason: string): string {
   return `ERR NOTSUPPORTED '${name}' ${reason}`
 }
@@ -75,14 +79,16 @@ export function unknownSubcommand(family: string, name: Buffer): string {
   return `ERR unknown subcommand '${printable(name)}'. Try ${family} HELP.`
 }
 
-/** The error for an unknown command or a wrong number of arguments; undefined for a valid call. */
+/**
+ * Returns the error for an unknown command or a wrong number of arguments, or undefined if the call is valid.
+ */
 export function refusalOf(command: Command | undefined, args: Arguments): string | undefined {
   if (command === undefined) return unknownCommand(args)
   const { arity } = command
   return (arity < 0 ? args.length >= -arity : args.length === arity) ? undefined : wrongArity(command.name)
 }
 
-/** The name and about 128 bytes of the arguments, as in Redis. */
+/** As in Redis, the message includes the name and about 128 bytes of the arguments. */
 function unknownCommand(args: Arguments): string {
   let shown = ''
   for (let i = 1; i < args.length && shown.length < 128; i++) {
@@ -91,7 +97,7 @@ function unknownCommand(args: Arguments): string {
   return `ERR unknown command '${printable(args[0] as Buffer)}', with args beginning with: ${shown}`
 }
 
-/** Up to 128 bytes from a client, as text for a message. */
+/** Converts up to 128 bytes of client input into a string for an error message. */
 export function printable(bytes: Buffer): string {
   return bytes.toString('latin1', 0, 128)
 }

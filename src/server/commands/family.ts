@@ -1,5 +1,5 @@
-// Commands with subcommands, such as CLIENT LIST. As in Redis, an unknown subcommand or a wrong number of arguments is refused
-// already when the command is queued in a transaction (`check`).
+// Commands with subcommands, such as CLIENT LIST. As in Redis, an unknown subcommand or a wrong number of
+// arguments is rejected as soon as the command is queued in a transaction (`check`).
 
 import { error, type Reply, simple } from '../resp/reply.js'
 import { word } from './arguments.js'
@@ -7,16 +7,19 @@ import type { Arguments, Command } from './command.js'
 import { CommandError, notSupported, unknownSubcommand, wrongArity } from './errors.js'
 
 export interface Subcommand {
-  /** Number of arguments with both names. Negative: at least so many. */
+  /**
+   * The number of arguments, including the command and subcommand names. A negative number -n means at least
+   * n.
+   */
   readonly arity: number
   readonly run: Command['run']
-  /** The error reply, for a subcommand of Redis that this server refuses. */
+  /** The error reply, if this is a Redis subcommand that this server does not support. */
   readonly refusal?: string
 }
 
 export type Subcommands = Readonly<Record<string, Subcommand>>
 
-/** Subcommands of Redis that this server refuses for the same reason. */
+/** Defines Redis subcommands that this server refuses, all for the same reason. */
 export function refusedSubcommands(family: string, names: string, reason: string): Subcommands {
   const entries = names.split(' ').map((name): [string, Subcommand] => {
     const refusal = notSupported(`${family} ${name.toLowerCase()}`, reason)
@@ -25,14 +28,16 @@ export function refusedSubcommands(family: string, names: string, reason: string
   return Object.fromEntries(entries)
 }
 
-/** The reply of HELP: a line for each subcommand. */
+/** Builds the reply to HELP, with one line per subcommand. */
 function helpOf(name: string, subcommands: Subcommands): Reply {
   const names = Object.keys(subcommands).filter((each) => subcommands[each]?.refusal === undefined)
   const title = `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`
   return [title, ...names, 'HELP'].map(simple)
 }
 
-/** `name` in lower case; the names of the subcommands in upper case. */
+/**
+ * Defines a command with subcommands. `name` must be in lower case, and the subcommand names in upper case.
+ */
 export function family(
   name: string,
   own: Subcommands,

@@ -1,5 +1,6 @@
-// Hashes: a map of fields and values under one key. HSET writes fields, whatever else the hash holds; HINCRBY adds to a field, and all
-// additions count. The hash is stored as one value, so each change writes it whole.
+// Hash commands. A hash is a CRDT map of fields under one key. HSET writes fields without affecting the
+// others, and HINCRBY preserves all concurrent additions to a field. The hash is stored as a single value, so
+// every change rewrites all of it.
 
 import { globMatches } from '../../base/glob.js'
 import type { Field } from '../../core/crdt/map.js'
@@ -50,7 +51,10 @@ function deleteFields({ bucket }: Session, args: Arguments): Promise<Reply> {
   return change(bucket, args[1] as Buffer, operation('delete-fields', args.slice(2))).then(countOf)
 }
 
-/** The bytes of a field. A set, which only the library writes, is its members with commas between them. */
+/**
+ * Returns a field's value as bytes. A set, which only the library can write, becomes a comma-separated list
+ * of its members.
+ */
 function fieldReply(field: Field): Buffer {
   if (field.type === 'number') return Buffer.from(field.number.toString())
   if (field.type === 'set') return bytesOf(field.members.join(','))
@@ -60,7 +64,9 @@ function fieldReply(field: Field): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** Replies by the value of one field; undefined for an absent one. */
+/**
+ * Builds a command that computes its reply from one field's value, which is undefined if the field is absent.
+ */
 function ofField(reply: (value: Buffer | undefined) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {
@@ -81,7 +87,7 @@ function getSeveral(session: Session, args: Arguments): Reply | Promise<Reply> {
 
 type Entries = readonly (readonly [Buffer, Buffer])[]
 
-/** Replies by all fields and values. */
+/** Builds a command that computes its reply from all fields and values. */
 function ofAll(reply: (entries: Entries, args: Arguments) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {

@@ -1,5 +1,6 @@
-// INFO and CONFIG. INFO has the state of the server, in the sections of Redis and one of ringspun. The section `keyspace` may have
-// to read the databases, so it is included only by name or with ALL: many clients send INFO when they connect.
+// INFO and CONFIG. INFO reports the server's state in the standard Redis sections, plus one for ringspun. The
+// `keyspace` section may have to read the databases, and many clients send INFO when they connect, so it is
+// included only by name or with ALL.
 
 import { globMatches } from '../../base/glob.js'
 import type { ClusterStatus } from '../../client/api-reports.js'
@@ -12,7 +13,7 @@ import { CommandError, printable, wrongArity } from './errors.js'
 import { family } from './family.js'
 import { promises } from './refused.js'
 
-/** The version of Redis whose replies this server follows. Client libraries compare it. */
+/** The Redis version whose replies this server imitates. Client libraries check it. */
 export const redisVersion = '7.0.15'
 
 type Lines = readonly (readonly [name: string, value: string | number])[]
@@ -63,7 +64,7 @@ function memory(session: Session): Lines {
 
 function persistence(session: Session): Lines {
   return [
-    // Some clients wait until it is 0.
+    // Some clients wait until this is 0.
     ['loading', 0],
     ['aof_enabled', promises(session).isLogged ? 1 : 0],
   ]
@@ -88,7 +89,10 @@ function stats(session: Session): Lines {
   ]
 }
 
-/** A database on disk loses no key by eviction. Otherwise the nodes count copies, of which a key has n. */
+/**
+ * A database on disk never loses a key to eviction. Otherwise, the nodes count evicted replicas, and each key
+ * has n of them.
+ */
 function evictedKeys(session: Session): number {
   if (promises(session).eviction === 'noeviction') return 0
   const { cluster } = session.server
@@ -131,7 +135,7 @@ function ringspun({ server: { cluster } }: Session): Lines {
   ]
 }
 
-/** For a cluster that shares buckets with other hosts. */
+/** The replication metrics, for a cluster that shares buckets with other hosts. */
 function homeLines({ home }: ClusterStatus): Lines {
   if (home === undefined) return []
   return [
@@ -180,8 +184,9 @@ export const infoCommands: readonly Command[] = [
   { name: 'info', arity: -1, flags: ['loading', 'stale'], order: 'free', run: info },
 ]
 
-// CONFIG: GET returns the settings that clients of Redis ask for, in terms of Redis. Only the notifications about keys can
-// change while the server runs: for all other settings, SET accepts the current value alone.
+// CONFIG GET returns the settings that Redis clients ask for, expressed in Redis terms. Only keyspace
+// notifications can be changed at run time. For every other setting, CONFIG SET accepts only the current
+// value.
 
 function settings(session: Session): readonly (readonly [string, string])[] {
   const { server } = session

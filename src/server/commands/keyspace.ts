@@ -1,6 +1,8 @@
-// Commands for keys of any type: DEL, EXISTS, TYPE, TOUCH, SCAN, KEYS, DBSIZE and FLUSH; their expiry; OBJECT and MEMORY.
+// Commands for keys of any type: DEL, EXISTS, TYPE, TOUCH, SCAN, KEYS, DBSIZE and FLUSH, the expiry commands,
+// OBJECT and MEMORY.
 //
-// FLUSHDB clears the chosen database and FLUSHALL all sixteen. Buckets of the application are never cleared.
+// FLUSHDB clears the selected database, and FLUSHALL clears all sixteen. Neither clears the application's
+// buckets.
 
 import { globMatches, literalPrefix, patternBytesMax } from '../../base/glob.js'
 import type { Millis } from '../../base/units.js'
@@ -20,12 +22,12 @@ import { readMany } from './read-many.js'
 import { unlessConditionFailed } from './strings.js'
 
 /**
- * Keys of one page of a scan, at least and at most, whatever COUNT says. That is a hint in Redis too, and each page costs requests to
- * the nodes: small ones, as redis-cli asks for, would be slow.
+ * The bounds on a scan's page size, regardless of COUNT, which is only a hint in Redis too. Each page costs
+ * requests to the nodes, so the small pages that redis-cli asks for would be slow.
  */
 const scanKeysMin = 512
 const scanKeysMax = 4096
-/** The largest reply of KEYS. */
+/** The maximum size of a reply to KEYS. */
 const keysBytesMax = 64 * 1024 * 1024
 
 async function remove({ bucket }: Session, args: Arguments): Promise<Reply> {
@@ -54,7 +56,7 @@ interface ScanRequest {
   readonly number: number
   readonly count: number
   readonly pattern: Buffer | undefined
-  /** In lower case. */
+  /** The TYPE filter, in lower case. */
   readonly type: string | undefined
 }
 
@@ -174,11 +176,11 @@ export const keyspaceCommands: readonly Command[] = [
   { name: 'flushall', arity: -1, order: 'alone', flags: ['write'], run: flushAll },
 ]
 
-// EXPIRE, TTL, PERSIST and their variants. A change of the expiry is a write of a new version, so repair cannot bring an expired
-// value back.
+// EXPIRE, TTL, PERSIST and their variants. Changing the expiry writes a new version, so a repair cannot
+// resurrect an expired value.
 //
-// NX, XX, GT, LT and PERSIST read the key and then write. Another connection may write in between; the later write wins. An
-// instant in the past deletes the key, as in Redis.
+// NX, XX, GT, LT and PERSIST read the key and then write it. If another connection writes in between, the
+// later write wins. As in Redis, an expiry time in the past deletes the key.
 
 interface Conditions {
   nx: boolean
@@ -206,7 +208,10 @@ function conditions(args: Arguments): Conditions | undefined {
   return found
 }
 
-/** `current` is 0 for a key without expiry, which is later than any instant. */
+/**
+ * Whether the conditions allow the new expiry. `current` is 0 for a key without an expiry, which counts as
+ * later than any time.
+ */
 function allowed(wanted: Conditions, current: Millis, next: Millis): boolean {
   if (wanted.nx && current !== 0) return false
   if (wanted.xx && current === 0) return false
@@ -238,7 +243,10 @@ function expire(unit: ExpiryUnit, name: string): Command['run'] {
   }
 }
 
-/** Replies -2 for an absent key, -1 for one without expiry, and otherwise `of(expiresAt)`. */
+/**
+ * Builds a command that replies with -2 for an absent key, -1 for a key without an expiry, and
+ * `of(expiresAt)` otherwise.
+ */
 function readExpiry(of: (expiresAt: Millis) => number): Command['run'] {
   return ({ bucket }, args) =>
     bucket.get(args[1] as Buffer).then((result) => {
@@ -270,16 +278,16 @@ export const expiryCommands: readonly Command[] = [
   { name: 'pexpiretime', arity: 2, ...read, run: readExpiry((at) => at) },
 ]
 
-// OBJECT and MEMORY: the encoding and size of one value. Values are stored as bytes; the reply is the encoding that Redis would
-// choose.
+// OBJECT and MEMORY report the encoding and size of a value. Values are stored as plain bytes, so the reply
+// is the encoding that Redis would have chosen.
 
-/** The longest text with the encoding `embstr`. */
+/** The longest string that has the `embstr` encoding. */
 const embeddedBytesMax = 44
 
-/** Bytes in memory beside key and value: the header of the entry, the version, and its place in the table. */
+/** The memory overhead per key: the entry's header, the version, and its slot in the hash table. */
 const entryBytes = 80
 
-/** The largest hashes and sets with the encodings `listpack` and `intset`. */
+/** The size limits for hashes and sets with the `listpack` and `intset` encodings. */
 const namesMax = 512
 const fieldBytesMax = 64
 
@@ -305,7 +313,7 @@ function encodingOf({ type, value }: Held): string {
   return value.length <= embeddedBytesMax ? 'embstr' : 'raw'
 }
 
-/** MEMORY USAGE key [SAMPLES n]: the bytes of one replica. SAMPLES has no effect. */
+/** MEMORY USAGE key [SAMPLES n]: the size of one replica in bytes. SAMPLES has no effect. */
 function usage(session: Session, args: Arguments): Promise<Reply> {
   for (let i = 3; i < args.length; i += 2) {
     if (word(args[i]) !== 'SAMPLES' || args[i + 1] === undefined) throw new CommandError(syntaxError)

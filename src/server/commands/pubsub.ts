@@ -1,7 +1,7 @@
-// SUBSCRIBE, PSUBSCRIBE and their ends, PUBLISH and PUBSUB. A channel belongs to the cluster: subscribers of all its servers and threads
-// get a message, at most once.
+// SUBSCRIBE, PSUBSCRIBE, their UNSUBSCRIBE counterparts, PUBLISH and PUBSUB. Channels are cluster-wide: a
+// message reaches the subscribers on all servers and threads, at most once.
 //
-// Invariant: a message comes to a connection after the replies to all commands that it had sent before.
+// Invariant: a connection receives a message only after the replies to all commands that it sent earlier.
 
 import { globMatches } from '../../base/glob.js'
 import { checkMessageBytes, eventsOf } from '../../client/watch/messaging.js'
@@ -15,7 +15,7 @@ type Kind = 'channel' | 'pattern'
 const textOf = (name: Buffer): string => name.toString('latin1')
 const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1')
 
-/** The subscriptions of a connection, which begin with its first one. */
+/** Returns the connection's subscriptions, creating the record on first use. */
 function subscriptionsOf(session: Session): Subscriptions {
   session.subscriptions ??= {
     channel: new Set(),
@@ -49,7 +49,7 @@ function subscribe(kind: Kind, name: string): Command['run'] {
   }
 }
 
-/** Without names: from all of this kind. */
+/** Without arguments, the command removes all subscriptions of this kind. */
 function unsubscribe(kind: Kind, name: string): Command['run'] {
   return (session, args) => {
     const { subscriptions } = session
@@ -70,7 +70,7 @@ function unsubscribe(kind: Kind, name: string): Command['run'] {
   }
 }
 
-/** For a connection that closes, and for RESET. */
+/** Removes all subscriptions, when the connection closes or on RESET. */
 export function endSubscriptions(session: Session): void {
   const { subscriptions } = session
   if (subscriptions === undefined) return
@@ -105,7 +105,7 @@ async function patterns({ server }: Session): Promise<Reply> {
 }
 
 const flags = ['pubsub', 'noscript', 'loading', 'stale']
-/** A reply of several parts would break the reply of EXEC. */
+/** These commands send several replies, which would corrupt the reply to EXEC. */
 const check = (): never => {
   throw new CommandError('ERR Command not allowed inside a transaction')
 }

@@ -6,11 +6,16 @@ import type { GetResult } from '../../client/api.js'
 import type { Arguments, Session } from './command.js'
 import { CommandError } from './errors.js'
 
-/** A page is read from the nodes at once. It has as many keys as are expected to fill `pageBytes`. */
+/**
+ * The keys of a page are read from the nodes together. A page has as many keys as are expected to fill
+ * `pageBytes`.
+ */
 const pageKeysMax = 256
 const pageBytes = 4 * 1024 * 1024
 
-/** Calls `keep` for each key of the command, in order. It returns how many bytes it keeps for the reply. */
+/**
+ * Calls `keep` for each key of the command, in order. `keep` returns how many bytes it retains for the reply.
+ */
 export async function readMany(
   session: Session,
   args: Arguments,

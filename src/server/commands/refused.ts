@@ -1,5 +1,5 @@
-// Commands of Redis that this server refuses, with the reason and an alternative. Some change several keys at once. Others need types
-// of values that this store does not have.
+// The Redis commands that this server refuses, each with the reason and an alternative. Some would change
+// several keys atomically, and others need data types that this store does not have.
 //
 // Invariant: a refused command has no effect, whatever its arguments.
 
@@ -73,13 +73,13 @@ export const refusedCommands: readonly Command[] = groups.flatMap(([reason, name
   refusals(reason, names),
 )
 
-// SCRIPT and FUNCTION, without a scripting engine: clients may list and flush scripts, of which there are none. Subcommands that
-// need the engine are refused.
+// SCRIPT and FUNCTION. There is no scripting engine, so clients can only list and flush an empty set of
+// scripts. Subcommands that need an engine are refused.
 
 const reason = 'needs a scripting engine, which this server does not have'
 const notBusy = error('NOTBUSY No scripts in execution right now.')
 
-/** SCRIPT FLUSH and FUNCTION FLUSH, with SYNC or ASYNC or neither. */
+/** SCRIPT FLUSH and FUNCTION FLUSH, with an optional SYNC or ASYNC. */
 function flush(refusal: string): Command['run'] {
   return (_session, args) => {
     const isFine = args.length === 2 || (args.length === 3 && ['SYNC', 'ASYNC'].includes(word(args[2])))
@@ -113,14 +113,18 @@ export const scriptingCommands: readonly Command[] = [
   ),
 ]
 
-// Eviction and durability of a connection's database in terms of Redis, for INFO and CONFIG. docs/reference/guarantees.md has the exact guarantees.
+// The eviction and durability of a connection's database, expressed in Redis terms for INFO and CONFIG.
+// docs/reference/guarantees.md gives the exact guarantees.
 
 interface Promises {
   /** `maxmemory-policy`. */
   readonly eviction: 'noeviction' | 'allkeys-lru'
   /** `appendonly`: whether values are written to disk. */
   readonly isLogged: boolean
-  /** `appendfsync`: before the reply, in the background, or left to the operating system. */
+  /**
+   * `appendfsync`: whether the fsync happens before the reply, in the background, or is left to the operating
+   * system.
+   */
   readonly fsync: 'always' | 'everysec' | 'no'
 }
 

@@ -1,5 +1,6 @@
-// Commands for buckets, siblings, contexts and quorums, which Redis does not have. RS.GET replies with the context and then each
-// sibling, or with an empty array for an absent key. RS.PUT and RS.DEL reply with the new context (Dynamo 4.1).
+// Commands for features that Redis does not have: buckets, siblings, contexts and quorums. RS.GET replies
+// with the context followed by each sibling, or with an empty array if the key is absent. RS.PUT and RS.DEL
+// reply with the new context (Dynamo 4.1).
 
 import type { BucketProperties, WriteResult } from '../../client/api.js'
 import { propertiesOf, setDatabase } from '../../client/databases.js'
@@ -34,7 +35,10 @@ function remove({ server }: Session, args: Arguments): Promise<Reply> {
   return bucket.delete(args[2] as Buffer, writeOptions(args, 3, ['unchanged'])).then(answerContext)
 }
 
-/** `EQUALS ["ann", 5]`, `FROM 5`: with an index, bounds are JSON, since its order knows types. */
+/**
+ * Parses a bound of an index range, as in `EQUALS ["ann", 5]` or `FROM 5`. These bounds are JSON because an
+ * index sorts by type as well as by value.
+ */
 function jsonOf(value: Buffer): unknown {
   try {
     return JSON.parse(value.toString())
@@ -43,7 +47,10 @@ function jsonOf(value: Buffer): unknown {
   }
 }
 
-/** Replies as SCAN does: the cursor of the next page, empty at the end, and then keys with their values. */
+/**
+ * RS.RANGE replies like SCAN: with the next page's cursor (empty at the end), followed by the keys and their
+ * values.
+ */
 async function range({ server }: Session, args: Arguments): Promise<Reply> {
   const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
   const given = namedOptions(args, 2)

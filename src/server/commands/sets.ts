@@ -1,5 +1,5 @@
-// Sets: members under one key. An addition wins over a removal that runs beside it on another node. Commands that combine several sets
-// read them at different moments.
+// Set commands. A set is a CRDT under one key, in which an addition wins over a concurrent removal on another
+// node. Commands that combine several sets read each of them at a different time.
 
 import { globMatches } from '../../base/glob.js'
 import { operation } from '../../core/crdt/operation.js'
@@ -31,7 +31,7 @@ function take({ bucket }: Session, args: Arguments): Reply | Promise<Reply> {
   )
 }
 
-/** Replies by all members. */
+/** Builds a command that computes its reply from all members. */
 function ofAll(reply: (members: readonly string[], args: Arguments) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.set, (value) =>
@@ -64,7 +64,7 @@ const scanMembers = ofAll((members, args) => {
 
 type Combine = (first: ReadonlySet<string>, others: readonly ReadonlySet<string>[]) => readonly string[]
 
-/** The result for these keys, or the error of one that is no set. */
+/** Returns the combination of these keys' sets, or an error reply if one of the keys is not a set. */
 async function combined(
   session: Session,
   keys: Arguments,

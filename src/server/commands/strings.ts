@@ -1,7 +1,8 @@
-// GET and SET with their variants, MGET, MSET, STRLEN and GETRANGE. Each write is one put (Dynamo 4.5). One node decides NX and
-// XX; when threads disagree about which nodes are up, two nodes may decide, and both may write.
+// GET and SET with their variants, MGET, MSET, STRLEN and GETRANGE. Each write is one put (Dynamo 4.5). The
+// key's decider evaluates NX and XX. While threads disagree about which nodes are up, two nodes may act as
+// the decider, and both may write.
 //
-// MSET is not atomic: after an error, some of its keys may be written.
+// MSET is not atomic: after an error, some of its keys may have been written.
 
 import { RingspunError } from '../../base/errors.js'
 import type { GetResult, PutOptions, WriteResult } from '../../client/api.js'
@@ -13,10 +14,13 @@ import { wrongType } from './data-types.js'
 import { CommandError, syntaxError, wrongArity } from './errors.js'
 import { readMany } from './read-many.js'
 
-/** The largest reply of MGET. */
+/** The maximum size of a reply to MGET. */
 const replyBytesMax = 256 * 1024 * 1024
 
-/** The value, or null. A database has siblings only if RS.BUCKET has allowed them for the bucket `default`. */
+/**
+ * Returns the value, null, or an error if there are siblings. A database can have siblings only if RS.BUCKET
+ * has enabled them for the bucket `default`.
+ */
 export function singleValue(values: readonly Uint8Array[]): Reply {
   if (values.length <= 1) return stringOf(values[0])
   return error(
@@ -24,7 +28,7 @@ export function singleValue(values: readonly Uint8Array[]): Reply {
   )
 }
 
-/** A hash or a set is no bytes. */
+/** Returns WRONGTYPE for a hash or a set, whose value is not a byte array. */
 function stringOf(value: Uint8Array | undefined): Reply {
   if (value === undefined) return null
   return value instanceof Uint8Array ? value : wrongType
@@ -34,7 +38,10 @@ export function previousValue(result: WriteResult<Uint8Array>): Reply {
   return singleValue(result.previous)
 }
 
-/** Replies `reply` when a condition (NX, XX, a live key) was not met. Other errors are thrown again. */
+/**
+ * Returns an error handler that replies with `reply` if a condition (NX, XX, or that the key exists) was not
+ * met, and rethrows other errors.
+ */
 export function unlessConditionFailed(reply: Reply): (failure: unknown) => Reply {
   return (failure) => {
     if (failure instanceof RingspunError && failure.code === 'condition-failed') return reply
@@ -42,7 +49,10 @@ export function unlessConditionFailed(reply: Reply): (failure: unknown) => Reply
   }
 }
 
-/** A write that returns the value before it leaves a key of another type as it is. */
+/**
+ * Runs a write that returns the previous value, unless the key has another type. Such a key is left
+ * unchanged.
+ */
 async function ifString({ bucket }: Session, key: Buffer, write: () => Promise<Reply>): Promise<Reply> {
   const [value] = (bucket.getSync(key) ?? (await bucket.get(key))).values
   return stringOf(value) === wrongType ? wrongType : write()
@@ -56,7 +66,7 @@ const answerOne = (): Reply => 1
 function get(session: Session, args: Arguments): Reply | Promise<Reply> {
   const { server, bucket } = session
   const key = args[1] as Buffer
-  // From memory without a promise: a pipeline of reads is one loop.
+  // Read from shared memory without a promise, so that a pipeline of reads runs as one loop.
   const value = server.reads[session.database]?.read(key)
   if (value !== undefined) {
     if (value === null) server.statistics.misses++
@@ -72,7 +82,7 @@ interface SetRequest {
   readonly wantsPrevious: boolean
 }
 
-/** The options of SET. */
+/** Parses the options of SET. */
 function setOptions(args: Arguments): SetRequest {
   let condition: 'absent' | 'present' | undefined
   let expiresAt: number | undefined
@@ -109,7 +119,7 @@ function set(session: Session, args: Arguments): Promise<Reply> {
   return ifString(session, key, () =>
     bucket.put(key, value, options).then(previousValue, async (failure) => {
       refusedCondition(failure)
-      // XX: the key had no value. NX: its value has to be read.
+      // If XX failed, the key had no value. If NX failed, its value must be read.
       if (options.condition === 'present') return null
       return singleValue((await bucket.get(key)).values)
     }),
@@ -151,7 +161,7 @@ function getExpire(session: Session, args: Arguments): Promise<Reply> {
   else if (option !== 'PERSIST' || args.length !== 3) throw new CommandError(syntaxError)
   const wanted = { returnPrevious: true }
   return ifString(session, key, () => {
-    // An instant in the past deletes the key.
+    // An expiry time in the past deletes the key.
     if (expiresAt !== 0 && expiresAt <= wall()) return bucket.delete(key, wanted).then(previousValue)
     return bucket.expire(key, expiresAt, wanted).then(previousValue, refusedCondition)
   })
@@ -177,7 +187,7 @@ async function getSeveral(session: Session, args: Arguments): Promise<Reply> {
 
 function setSeveral({ bucket }: Session, args: Arguments): Promise<Reply> {
   if (args.length % 2 === 0) throw new CommandError(wrongArity('mset'))
-  // The puts run at the same time. So a key that is named twice is written once, with its last value.
+  // The puts run concurrently, so a repeated key is written only once, with its last value.
   const entries = new Map<string, readonly [Buffer, Buffer]>()
   for (let i = 1; i < args.length; i += 2) {
     const key = args[i] as Buffer
@@ -200,7 +210,7 @@ function getRange({ server, bucket }: Session, args: Arguments): Promise<Reply> 
     if (value === null) return ''
     if (!(value instanceof Uint8Array)) return value
     if (from < 0 && to < 0 && from > to) return ''
-    // As in Redis, places before the first byte count as the first byte.
+    // As in Redis, offsets before the first byte are clamped to it.
     const start = from < 0 ? Math.max(value.length + from, 0) : from
     const end = to < 0 ? Math.max(value.length + to, 0) : to
     return value.subarray(start, Math.max(end + 1, start))

@@ -1,5 +1,5 @@
-// All commands by name, in lower case and in upper case. `findCommand` takes any other spelling too, with a second look-up.
-// COMMAND lists them.
+// The table of all commands, indexed by their lower-case and upper-case names. `findCommand` also accepts
+// mixed case, at the cost of a second lookup.
 
 import { globMatches } from '../../base/glob.js'
 import { error, map, type Reply } from '../resp/reply.js'
@@ -21,13 +21,13 @@ import { setCommands } from './sets.js'
 import { stringCommands } from './strings.js'
 import { transactionCommands } from './transaction.js'
 
-// COMMAND: lists the commands of this server for Redis clients and redis-cli. Commands that are always refused are not listed.
-// DOCS is empty: docs/reference/redis-protocol.md has the documentation.
+// COMMAND lists this server's commands for Redis clients and redis-cli, omitting those that are always
+// refused. COMMAND DOCS is empty, because the documentation is in docs/reference/redis-protocol.md.
 
 function describe(command: Command): Reply {
   const [first, last, step] = command.keys ?? [0, 0, 0]
   const flags = command.flags.map((text): Reply => ({ type: 'simple', text }))
-  // The last four, from Redis 7: categories, tips, key specifications, subcommands.
+  // The last four fields were added by Redis 7: categories, tips, key specifications and subcommands.
   return [command.name, command.arity, { type: 'set', items: flags }, first, last, step, [], [], [], []]
 }
 
@@ -130,7 +130,10 @@ export function commandTable(): CommandTable {
   return tableOf(families)
 }
 
-/** For connections that look at a cluster and change its members, and are no clients of its data. */
+/**
+ * Returns the commands for operator connections, which inspect and administer a cluster but are not data
+ * clients.
+ */
 export function operatorTable(): CommandTable {
   return tableOf([connectionCommands, adminCommands])
 }
@@ -147,7 +150,7 @@ function tableOf(chosen: typeof families): CommandTable {
   return table
 }
 
-/** Bytes of the longest name of a command. */
+/** The maximum length of a command name. */
 const nameBytesMax = 64
 
 export function findCommand(table: CommandTable, name: string): Command | undefined {

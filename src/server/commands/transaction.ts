@@ -1,7 +1,8 @@
-// MULTI, EXEC, DISCARD and WATCH. The queued commands are a batch (batch.ts), not a transaction of a database: other clients see
-// states in between, and nothing is rolled back.
+// MULTI, EXEC, DISCARD and WATCH. The queued commands form a batch (batch.ts), not a database transaction:
+// other clients see intermediate states, and nothing is rolled back.
 //
-// Invariant: a batch that fails as a whole has changed nothing. So wrong arguments are refused already when a command is queued.
+// Invariant: a batch that fails as a whole has changed nothing. Invalid arguments are therefore rejected when
+// a command is queued.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -11,13 +12,16 @@ import { abortedBy, runBatch } from './batch.js'
 import type { Arguments, Command, Session, Transaction } from './command.js'
 import { CommandError, failureReply, notSupported } from './errors.js'
 
-/** Commands that run at once between MULTI and EXEC, as in Redis. */
+/** The commands that run immediately between MULTI and EXEC, as in Redis. */
 const immediate: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset'])
 
 const queuedReply = simple('QUEUED')
 const aborted = error('EXECABORT Transaction discarded because of previous errors.')
 
-/** Queues a command between MULTI and EXEC and returns its reply; undefined for a command that must run now. */
+/**
+ * Queues a command between MULTI and EXEC, and returns its reply. Returns undefined if the command must run
+ * now.
+ */
 export function enqueue(
   session: Session,
   command: Command,
@@ -41,7 +45,10 @@ export function enqueue(
   return queuedReply
 }
 
-/** The reply to an unknown command or a wrong number of arguments. Between MULTI and EXEC it makes EXEC fail. */
+/**
+ * Returns the reply to an unknown command or a wrong number of arguments. Between MULTI and EXEC, this also
+ * makes EXEC fail.
+ */
 export function refuseRequest(session: Session, command: Command | undefined, text: string): Reply {
   if (command?.name !== 'exec') return refuse(session, error(text))
   endTransaction(session)
@@ -102,7 +109,7 @@ function endTransaction(session: Session): void {
   session.watchRefused = false
 }
 
-/** CLIENT CACHING before MULTI, or within, is about all commands of the transaction. */
+/** Resets CLIENT CACHING, which applies to the whole transaction if it was sent before MULTI or inside it. */
 function endCaching({ tracking }: Session): void {
   if (tracking !== undefined) tracking.caching = undefined
 }
