@@ -1,9 +1,10 @@
-// Reads through partitions, or through the hints for owners, one page at a time. The reaper, hinted handoff, anti-entropy and vnodes all
-// do. The walk is plain state of the actor, which decides when the next page is read and what becomes of its rows.
+// Iterates over partitions, or over the hints of several owners, one page at a time. The reaper, hinted
+// handoff, anti-entropy and vnodes all use it. A walk is plain state inside the actor, which decides when to
+// read the next page and what to do with its rows.
 //
-//     newWalk --> askPage --> `rows-read` --> takePage --> askPage, while `parts` has any
+//     newWalk --> requestPage --> `rows-read` --> takePage --> requestPage, until `parts` is empty
 //
-// Invariant: a walk waits for one page at most. The answer to an earlier request moves nothing.
+// Invariant: a walk waits for at most one page. A response to an earlier request does not advance it.
 
 import type { Millis, RequestId } from '../base/units.js'
 import type { RowsRead } from '../core/protocol/pages.js'
@@ -11,14 +12,17 @@ import type { RowsWanted, Turn } from './actor.js'
 
 export interface PageWalk {
   readonly of: 'objects' | 'hints'
-  /** The partitions, or the owners of hints, that are left. The first one is being read. */
+  /** The remaining partitions or hint owners. The first one is being read. */
   readonly parts: number[]
-  /** Where the next page of that part begins. */
+  /** Where the next page of the current part starts. */
   after: string
-  /** The page being read; 0 for none. */
+  /** The request ID of the page being read, or 0 for none. */
   request: RequestId
   askedAt: Millis
-  /** What was stored by then is in the pages. Undefined: what was stored when each page was asked for. */
+  /**
+   * The pages contain everything stored by this time. If undefined, each page contains everything stored by
+   * the time it was requested.
+   */
   readonly begunAt: Millis | undefined
 }
 
@@ -26,7 +30,7 @@ export function newWalk(of: PageWalk['of'], parts: number[] = [], begunAt?: Mill
   return { of, parts, after: '', request: 0, askedAt: 0, begunAt }
 }
 
-/** The host answers `asker` with `rows-read` and this request. */
+/** Requests the next page. The dispatcher responds to `asker` with `rows-read`, under this request ID. */
 export function askPage(
   walk: PageWalk,
   asker: RowsWanted['asker'],
@@ -47,7 +51,10 @@ export function awaitsPage(walk: PageWalk, request: RequestId): boolean {
   return request !== 0 && walk.request === request
 }
 
-/** Moves behind a page that has come, and returns its part. After a page that has failed, the walk goes on with the next part. */
+/**
+ * Advances past a page that has arrived, and returns the part that it belongs to. After a failed page, the
+ * walk continues with the next part.
+ */
 export function takePage(walk: PageWalk, page: RowsRead): number {
   const next = page.failed ? undefined : page.next
   const part = walk.parts[0] as number

@@ -1,10 +1,10 @@
-// Which replicas of a direct put write to their log before they answer: dw of them, chosen by the gateway (Dynamo 6.1 asks one
-// of n). The same nodes serve many puts in a row. A busy log gathers the puts that arrive during an fsync, and the next fsync
-// covers them all. Spread over the logs of all nodes the same puts need more batches, fsyncs and wake-ups
-// (docs/internals/hot-path.md has the figures).
+// Selects the dw replicas of a direct put that write to their log before they acknowledge (Dynamo 6.1 asks
+// one of n). The same nodes serve many consecutive puts, which favors group commit: a busy log collects the
+// puts that arrive during an fsync, and the next fsync covers them all. Spreading the same puts over the logs
+// of all nodes would take more batches, fsyncs and wake-ups (measured in docs/internals/hot-path.md).
 //
-// Then the shift of the next node begins, so that logs grow alike. A shift ends early when the node has logged nothing for a while,
-// so that new puts do not wait for a log that is stuck.
+// The nodes take shifts, so that their logs grow evenly. A shift ends early if the node has logged nothing
+// for a while, so that new puts do not wait for a stalled log.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
@@ -14,10 +14,10 @@ const putsPerShift = 1024
 const silentMsMax = 10
 
 export interface LogRotation {
-  /** The node whose shift it is, 0 before the first put, and how many more puts it serves. */
+  /** The node on shift (0 before the first put), and the number of puts left in its shift. */
   node: NodeId
   left: number
-  /** When it last confirmed a put, or when its shift began. */
+  /** When that node last acknowledged a put, or when its shift started. */
   answeredAt: Millis
 }
 
@@ -25,7 +25,7 @@ export function startLogRotation(): LogRotation {
   return { node: 0, left: 0, answeredAt: 0 }
 }
 
-/** The dw primaries that log the next put, a bit for each slot. */
+/** Returns a slot bitmask of the dw primaries that log the next put. */
 export function chooseLogWriters(
   writers: LogRotation,
   { nodes }: Ring,
@@ -34,10 +34,10 @@ export function chooseLogWriters(
   dw: number,
   now: Millis,
 ): number {
-  // None, or all.
+  // There is nothing to choose if no replica or every replica must log.
   if (dw === 0 || dw === n) return (1 << dw) - 1
   if (--writers.left < 0 || now - writers.answeredAt > silentMsMax) {
-    // A node that has left the ring has index -1: the first node follows it.
+    // A node that has left the ring has index -1, so the first node succeeds it.
     writers.node = nodes[(nodes.indexOf(writers.node) + 1) % nodes.length] as NodeId
     writers.left = putsPerShift - 1
     writers.answeredAt = now
@@ -58,7 +58,7 @@ export function logWriterAnswered(writers: LogRotation, node: NodeId, now: Milli
   if (writers.node === node) writers.answeredAt = now
 }
 
-/** True when `node` comes before `other`, counting up from `from` and around. */
+/** Whether `node` comes before `other` when counting up from `from` and wrapping around. */
 function isNearer(node: NodeId, other: NodeId, from: NodeId): boolean {
   return (node - from + threadsMax) % threadsMax < (other - from + threadsMax) % threadsMax
 }

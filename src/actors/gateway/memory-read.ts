@@ -18,7 +18,10 @@ import type { SettledTerm } from '../deciders.js'
 
 export type ReplicaRead = Omit<PriorRead, 'term'>
 
-/** Returns what a read of all primaries by messages could find now, or undefined if it takes messages. */
+/**
+ * Returns what querying all primaries with messages could find right now, or undefined if the read must use
+ * messages.
+ */
 export function readMemory(message: Get | Put, turn: Turn): ReplicaRead | undefined {
   const { key, hash, conflicts, n, w = n } = message
   const copies = turn.rarely('read-by-messages') ? undefined : turn.primaryCopies(key, hash, n)
@@ -34,7 +37,7 @@ export function readMemory(message: Get | Put, turn: Turn): ReplicaRead | undefi
     for (const copy of copies)
       if (copy !== undefined) merged = merge(merged, decodeObject(copy, hash), conflicts)
   } catch (error) {
-    // A read by messages repairs the corrupt copy.
+    // Fall back to a read with messages, which repairs the corrupt copy.
     onlyMalformed(error)
     return undefined
   }

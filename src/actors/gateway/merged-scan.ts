@@ -1,8 +1,10 @@
-// A page of a listing, when no replica can vouch for that of another (scan.ts): the same page from r replicas of a
-// partition, merged row by row. Replicas may end their pages at different keys. The merged page ends at the first of these.
+// Reads a page of a listing when no replica can vouch for another's page (scan.ts). The gateway gets the same
+// page from r replicas of the partition and merges it row by row. The replicas may end their pages at
+// different keys, so the merged page ends at the smallest of those keys.
 //
-// Invariant: every row of an answered page was read by r replicas. So a damaged row never passes for an absent key: a replica's
-// page ends before its first damaged row, and a replica whose page begins with one has failed.
+// Invariant: every row of a returned page was read by r replicas. A corrupt row is therefore never mistaken
+// for an absent key: a replica's page ends before its first corrupt row, and a replica whose page starts with
+// one counts as failed.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'
@@ -23,7 +25,10 @@ import { slotsWithHints } from './hint-reads.js'
 import { fail, open, type RequestKind } from './open-requests.js'
 import type { GatewayState, PendingScan, ReadPage, ReadRow } from './state.js'
 
-/** How long other replicas are waited for when one that has answered may lack writes that are still hints elsewhere. */
+/**
+ * How long to wait for other replicas if one that has responded may be missing writes that are still stored
+ * as hints.
+ */
 const hintedWaitMs: Millis = 250
 
 export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envelope<Scan>, turn: Turn): void {
@@ -106,8 +111,9 @@ function settleScan(state: GatewayState, request: RequestId, pending: PendingSca
 }
 
 /**
- * Whether one of the pages has each acknowledged write: r replicas answered for which no other node may keep hints; or all of them, and only
- * nodes that are down may keep some. Each write has a copy on another node than these.
+ * Whether every acknowledged write is in at least one of the pages. That holds if r replicas responded for
+ * which no other node may store hints. It also holds if all replicas responded and only nodes that are down
+ * may store hints, because every write has a copy outside those nodes.
  */
 function hasAllWrites({ tally, hintsCome }: PendingScan): boolean {
   const { n, r, complete, mayLackHints } = tally
@@ -122,7 +128,7 @@ export const scanKind: RequestKind<PendingScan> = {
     settleScan(state, request, pending, turn)
   },
 
-  /** Has pages count that may lack hinted writes, when the other replicas have had their time. */
+  /** Once the other replicas have had enough time, counts the pages that may be missing hinted writes. */
   due(state, request, pending, turn) {
     const { isStrict } = pending.envelope.message
     if (isStrict || pending.tally.mayLackHints === 0 || turn.now < pending.hintsDue) return false
@@ -137,7 +143,7 @@ export const scanKind: RequestKind<PendingScan> = {
   }),
 }
 
-/** Answers the client with a page of objects, in the form that it wants. */
+/** Sends the client a page of objects in the form that it requested. */
 export function answer(envelope: Envelope<Scan>, { rows, next }: ReadPage, turn: Turn): void {
   const client = envelope.from as Address<'client'>
   const { form, since } = envelope.message
@@ -153,7 +159,7 @@ export function answer(envelope: Envelope<Scan>, { rows, next }: ReadPage, turn:
 
 const noKeys = new Uint8Array(0)
 
-/** The page up to its first damaged row; undefined when that is the first of all. */
+/** Decodes a page up to its first corrupt row. Returns undefined if the very first row is corrupt. */
 export function readablePage(ring: Ring, { rows, next }: PageFetched): ReadPage | undefined {
   const read: ReadRow[] = []
   for (const { key, object } of rows) {

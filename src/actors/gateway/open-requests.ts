@@ -1,5 +1,5 @@
-// The table of open requests: a request enters it here, and a failed one is answered here. What happens to it meanwhile is in the record
-// of its kind (gateway.ts).
+// The table of pending requests. This file registers requests and sends the error responses for failed ones.
+// Each kind of request defines its own `RequestKind` handlers, which gateway.ts calls.
 
 import { unreachable } from '../../base/assert.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
@@ -8,18 +8,26 @@ import type { Address } from '../../core/protocol/address.js'
 import type { Turn } from '../actor.js'
 import type { GatewayState, Pending } from './state.js'
 
-/** How exact deadlines are. A lower value costs a walk over the table more often. */
+/**
+ * The interval between sweeps, and thus the precision of deadlines. A lower value means scanning the table
+ * more often.
+ */
 export const sweepMs = 25
 
-/** What open requests of one kind do while no answer comes. */
+/** The timeout and failure handlers for one kind of pending request. */
 export interface RequestKind<P extends Pending> {
-  /** A node that has died or begun a new life has lost what it was asked. */
+  /** Called when node states change. A node that has died or restarted has lost the requests sent to it. */
   nodesChanged(state: GatewayState, request: RequestId, pending: P, turn: Turn): void
-  /** Called every 25 ms. True: the deadline, if it has passed, does not end the request. */
+  /**
+   * Called on every sweep, every 25 ms. Returning true exempts the request from its deadline in this sweep.
+   */
   due?(state: GatewayState, request: RequestId, pending: P, turn: Turn): boolean
-  /** The deadline has passed, and the request is no longer open. True: the client has its answer already. */
+  /**
+   * Called after the deadline has passed and the request has been removed. Returns true if the client already
+   * has its response.
+   */
   expired?(state: GatewayState, pending: P, turn: Turn): boolean
-  /** Why it is too late, if not 'deadline', and the details of that error. */
+  /** The error code for a timeout, if it is not 'deadline', and the error's details. */
   code?(pending: P): ErrorCode
   details?(pending: P): ErrorDetails
 }
@@ -35,7 +43,7 @@ export function open(state: GatewayState, request: RequestId, pending: Pending, 
   turn.after(sweepMs, state.self, { type: 'request-sweep-due' })
 }
 
-/** Answers the client with an error, in the message of its kind of request. */
+/** Sends the client an error, using the failure message that matches its request. */
 export function fail(
   pending: Pick<Pending, 'envelope'>,
   code: ErrorCode,

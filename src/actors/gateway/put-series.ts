@@ -1,14 +1,20 @@
-// Assigns each coordinated put its number in a series (core/versions/attempts.ts). Every series that has written
-// a key adds an entry to the key's clock, so the gateway reuses the same few series for the same keys.
+// Assigns each coordinated put its number in a series (core/versions/attempts.ts). Every series that has
+// written a key adds an entry to the key's clock, so the gateway reuses the same few series for the same
+// keys.
 //
 // Invariant: a series has at most one put in flight, and continues only if that put was never retried.
 
 import type { Incarnation } from '../../base/units.js'
 import { isFirstAttempt, nextInSeries, nextSeries } from '../../core/versions/attempts.js'
 
-/** Keys are grouped by their hash. With this many groups, concurrent puts of different keys rarely meet. */
+/**
+ * Keys are grouped by their hash. With this many groups, concurrent puts of different keys rarely collide.
+ */
 const groups = 1024
-/** Idle series that are kept for each group. More are needed only while as many puts of it are in flight. */
+/**
+ * The maximum number of idle series kept per group. More are needed only while that many puts of one group
+ * are in flight.
+ */
 const idleMax = 128
 
 export class PutSeries {
@@ -29,7 +35,9 @@ export class PutSeries {
     return this.lastStarted
   }
 
-  /** Reports that a put was acknowledged, so `last` remains its last attempt. A failed put ends its series. */
+  /**
+   * Reports that a put was acknowledged, so `last` remains its last attempt. A failed put ends its series.
+   */
   acknowledged(hash: number, last: Incarnation): void {
     const next = isFirstAttempt(last) ? nextInSeries(last) : undefined
     if (next === undefined) return

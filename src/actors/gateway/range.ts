@@ -1,8 +1,9 @@
-// A page of a range. Nodes are asked for their entries until r replicas of each partition have answered that lack nothing, as for a count
-// (tally.ts). The union of their pages has the entry of each acknowledged write. The client reads the keys, and drops what is older.
+// Reads a page of a range query. As for a count (tally.ts), the gateway queries nodes until r complete
+// replicas of each partition have responded. The union of their pages contains the entry of every
+// acknowledged write. The client then reads the keys and discards outdated entries.
 //
-// A node that is still building its list has no answer, nor has one for which others keep hints: the gateway goes on with other nodes, or begins
-// again after a pause, until the deadline.
+// A node cannot contribute while it is still building its list, or while other nodes store hints for it. The
+// gateway then tries other nodes, or retries after a pause, until the deadline.
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
@@ -20,7 +21,7 @@ import { fail, isOver, open, type RequestKind } from './open-requests.js'
 import type { GatewayState, PendingRange } from './state.js'
 import { hintedReplicas } from './tally.js'
 
-/** Until nodes are asked again that had no answer. */
+/** The pause before retrying nodes that could not contribute. */
 const pauseMs: Millis = 50
 
 export function range(
@@ -75,7 +76,7 @@ function noteAnswer(
 }
 
 export const rangeKind: RequestKind<PendingRange> = {
-  /** A node that is silent or has begun a new life is not waited for. */
+  /** Stops waiting for nodes that are unresponsive or have restarted. */
   nodesChanged(state, request, pending, turn) {
     const { waiting, answers } = pending
     if (waiting.size === 0) return
@@ -87,7 +88,7 @@ export const rangeKind: RequestKind<PendingRange> = {
     settleRange(state, request, pending, turn)
   },
 
-  /** Begins again after a pause. */
+  /** Retries the request after a pause. */
   due(state, request, pending, turn) {
     if (turn.now < pending.resumesAt || isOver(pending, turn)) return false
     state.pending.delete(request)
@@ -104,7 +105,7 @@ export const rangeKind: RequestKind<PendingRange> = {
   },
 }
 
-/** Answers when enough nodes have, and else asks others. */
+/** Responds to the client if enough nodes have responded, and otherwise queries more nodes. */
 function settleRange(state: GatewayState, request: RequestId, pending: PendingRange, turn: Turn): void {
   if (pending.waiting.size > 0) return
   const { envelope, answers } = pending
@@ -130,8 +131,9 @@ function settleRange(state: GatewayState, request: RequestId, pending: PendingRa
 }
 
 /**
- * The nodes that are missing; an empty set when there are enough answers. 'none': no other node can help now. 'too-few': fewer than r
- * replicas of a partition are alive.
+ * Returns the nodes that still have to be queried, or an empty set if there are enough responses. Returns
+ * 'none' if no other node can help at the moment, and 'too-few' if some partition has fewer than r live
+ * replicas.
  */
 function nodesToAsk(
   state: GatewayState,
@@ -140,7 +142,7 @@ function nodesToAsk(
 ): ReadonlySet<NodeId> | 'none' | 'too-few' {
   const { n, r, limit } = envelope.message
   const chosen = new Set<NodeId>()
-  // All nodes must have counted.
+  // A count needs every node to have finished counting.
   let isStuck = limit === 0 && [...answers.values()].includes('recovering')
   for (let partition = 0; partition < ring.partitions; partition++) {
     const list = preferenceList(ring, partition)
@@ -156,7 +158,7 @@ function nodesToAsk(
       if (counts && lacking?.includes(node) !== true) missing--
     }
     if (alive < r) return 'too-few'
-    // Another node begins each time, and one that is slow comes last.
+    // Rotate the starting node with each request, and try slow nodes last.
     for (const isWanted of [isReadable, isAlive]) {
       for (let i = 0; i < slots && missing > 0; i++) {
         const node = list[(i + request) % slots] as NodeId
@@ -168,13 +170,13 @@ function nodesToAsk(
     }
     if (missing > 0) isStuck = true
   }
-  // Counts are compared, so all nodes tell theirs.
+  // Counts are compared across nodes, so query all of them.
   if (limit === 0)
     for (const node of ring.nodes) if (!answers.has(node) && isReadable(state, node)) chosen.add(node)
   return isStuck ? 'none' : chosen
 }
 
-/** The node lacked no write of the partition, by the same ring. */
+/** Whether the node used the same ring and was missing no write of the partition. */
 function isWhole(answer: EntriesFetched | ErrorCode, ring: Ring, partition: Partition): boolean {
   return typeof answer !== 'string' && answer.epoch === ring.epoch && !answer.lacking.includes(partition)
 }
@@ -183,7 +185,7 @@ function answerRange({ envelope, answers }: PendingRange, turn: Turn): void {
   const fetched = [...answers.values()].filter((answer) => typeof answer !== 'string')
   const [first, ...others] = fetched as [EntriesFetched, ...EntriesFetched[]]
   const { limit, isReverse } = envelope.message
-  // Mostly the nodes have the same.
+  // Usually all nodes return the same entries.
   const isSame = others.every(
     ({ entries, isCut }) => isCut === first.isCut && Buffer.compare(entries, first.entries) === 0,
   )
@@ -199,12 +201,12 @@ function answerRange({ envelope, answers }: PendingRange, turn: Turn): void {
 }
 
 /**
- * Of each slot, the nodes together have all keys once. Where r slots have the same, that is the number of keys, unless another has more: as in
- * a tally.
+ * Responds with the number of keys. For each slot, the nodes together hold every key exactly once. If r slots
+ * agree on a sum and no other slot has more keys, that sum is the count, as in tally.ts.
  */
 function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Turn): void {
   const { n, r } = envelope.message
-  // Each node has all keys: then it stands for a slot.
+  // If every node holds all keys, each node takes the place of a slot.
   const areWhole = ring.nodes.length <= n
   const sums: (Tally | undefined)[] = Array.from({ length: areWhole ? 0 : n }, () => new Int32Array(2))
   const forget = (slot: number) => {

@@ -1,4 +1,5 @@
-// The end of a read: enough replicas have answered, or too many cannot. A get is answered, a put goes on to its decider or coordinator.
+// Finishes a read once enough replicas have responded or too many have failed. A get returns its result, and
+// a put continues to its decider or coordinator. Read repair follows.
 
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
@@ -22,15 +23,15 @@ export function settleRead(state: GatewayState, request: RequestId, pending: Pen
   if (mustHearOthers(state, pending)) return
   if (verdict === 'enough' || maySufficeForPut(pending)) conclude(state, pending, turn)
   else failUnavailable(pending, turn)
-  // A failed read repairs too. Otherwise a damaged copy would fail every later read of all replicas.
+  // A failed read also repairs. Otherwise one corrupt copy would fail every later read with r = n.
   pending.answered = true
   pending.restDue = turn.now + repairWaitMs
   settleRepair(state, request, pending, turn)
 }
 
 /**
- * An exact get has found nothing so far. It waits a little for all n replicas: when none of them has the key, the decider need not write
- * before it answers (vnode/conditional-puts.ts).
+ * Whether an exact get that has found nothing so far should wait briefly for all n replicas. If none of them
+ * has the key, the decider can respond without writing first (vnode/conditional-puts.ts).
  */
 function mayBeNowhere(state: GatewayState, pending: PendingRead, turn: Turn): boolean {
   const { choice, envelope, object, tally, replicas, hasHints, restDue } = pending
@@ -47,8 +48,9 @@ function isOpen(state: GatewayState, { incomplete, failed }: ReadTally, node: No
 }
 
 /**
- * A condition must be judged with the last write. With fewer than r answers that lack no hint, that write may be on the other primaries
- * alone. So the gateway waits for them, also when it suspects them, unless their threads stand still.
+ * Whether the read must wait for the remaining primaries. A condition has to be checked against the latest
+ * write, and with fewer than r responses that are missing no hints, only the remaining primaries may have
+ * that write. The gateway waits even for suspected primaries, unless their threads are hung.
  */
 export function mustHearOthers(state: GatewayState, pending: PendingRead): boolean {
   const { choice, envelope, tally, replicas, generations, refused } = pending
@@ -63,7 +65,10 @@ export function mustHearOthers(state: GatewayState, pending: PendingRead): boole
   )
 }
 
-/** A put goes on with fewer answers than wanted: its coordinator refuses it if that is not enough. */
+/**
+ * Whether a put may proceed with fewer responses than it wanted. Its coordinator refuses it if they are not
+ * enough.
+ */
 function maySufficeForPut({ envelope, tally }: PendingRead): boolean {
   const { message } = envelope
   if (message.type !== 'put' || message.exact) return false
@@ -94,7 +99,10 @@ function failUnavailable(pending: PendingRead, turn: Turn): void {
   fail(pending, 'unavailable', details, turn)
 }
 
-/** Nodes that answered or still may. The verdict can be certain before all have answered. A fallback counts once. */
+/**
+ * Counts the nodes that have responded or still may, since the verdict can be certain before all responses
+ * are in. Each fallback counts once.
+ */
 function reachedOf({ tally, hintReads }: PendingRead): number {
   const { n, primariesLost, incomplete, primariesAnswered } = tally
   const primaries = n - countBits(primariesLost | (incomplete & primariesAnswered))
@@ -102,14 +110,15 @@ function reachedOf({ tally, hintReads }: PendingRead): number {
   return primaries + Math.min(countBits(primariesLost), new Set(fallbacks).size)
 }
 
-// Read repair, Dynamo 5: after its answer a read waits a little for the other replicas, merges all answers, and sends the result
-// to each replica that lacks some of it. `replicate` merges, so a late or repeated repair changes nothing.
+// Read repair (Dynamo 5). After responding to the client, a read waits briefly for the other replicas, merges
+// all responses, and sends the result to each replica that is missing part of it. `replicate` merges, so a
+// late or repeated repair is harmless.
 //
-// Best effort, bounded in time and number. Keys that are never read are left to anti-entropy.
+// Repair is best effort, and bounded in time and number. Keys that are never read are left to anti-entropy.
 
-/** How long a read waits for the replicas that its answer did not need. */
+/** How long a read waits for the replicas that were not needed for its quorum. */
 const repairWaitMs: Millis = 100
-/** With more open requests than this, an answered read does not wait. */
+/** With more pending requests than this, a read does not wait for the remaining replicas. */
 const openMax = 4_096
 
 function settleRepair(state: GatewayState, request: RequestId, pending: PendingRead, turn: Turn): void {
@@ -128,7 +137,7 @@ export function endRead(state: GatewayState, request: RequestId, pending: Pendin
   const { key, hash } = envelope.message
   const encoded = encodeObject(object, hash)
   const partition = partitionOf(ring, hash)
-  // A replica with a damaged copy has failed to answer, and can store the good copy.
+  // A replica with a corrupt copy counts as failed, but it can still store the good copy.
   const reached = tally.complete | tally.incomplete | damaged
   for (let slot = 0; slot < replicas.length; slot++) {
     const node = replicas[slot] as NodeId

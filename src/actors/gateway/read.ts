@@ -1,7 +1,8 @@
-// A read of the replicas, Dynamo 4.5: ask all n, wait for r, merge their answers. A fallback of a primary that is not healthy
-// is asked for its hint (hint-reads.ts). read-verdict.ts says when the read is over, and read-verdict.ts what follows.
+// Performs a quorum read (Dynamo 4.5): query all n replicas, wait for r of them, and merge their responses.
+// For an unhealthy primary, the fallbacks are queried for their hints (hint-reads.ts). read-verdict.ts
+// decides when the read is over and what happens next.
 //
-// Any gateway may do it, since a read makes no version.
+// Any gateway may coordinate a read, because a read creates no version.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { NodeId } from '../../base/units.js'
@@ -21,12 +22,18 @@ import { open } from './open-requests.js'
 import { settleRead } from './read-verdict.js'
 import type { Choice, GatewayState, PendingRead } from './state.js'
 
-/** How long other replicas are waited for when one that has answered may lack writes that are still hints elsewhere. */
+/**
+ * How long to wait for other replicas if one that has responded may be missing writes that are still stored
+ * as hints.
+ */
 const hintedWaitMs = 50
-/** How long a get of an exact bucket that finds nothing waits for the last healthy replica: without it, the decider writes. */
+/**
+ * How long an exact get that finds nothing waits for the last healthy replica. Without that replica's
+ * response, the decider has to write.
+ */
 const nowhereWaitMs = 400
 
-/** `choice`: the decider that gets the result (decided.ts). */
+/** Starts a quorum read. If `choice` is given, the result goes to that decider (decided.ts). */
 export function readReplicas(
   state: GatewayState,
   ring: Ring,
@@ -39,7 +46,7 @@ export function readReplicas(
   const partition = partitionOf(ring, message.hash)
   const replicas = preferenceList(ring, partition).slice(0, message.n)
   const pr = message.type === 'get' ? message.pr : 0
-  // Answers of an exact bucket rest on primaries alone.
+  // Results for an exact bucket depend on primaries only.
   const isForExact = isExact(message)
   const hinted = slotsWithHints(replicas, turn)
   const pending: PendingRead = {
@@ -94,7 +101,7 @@ export function fetched(state: GatewayState, envelope: Envelope, message: Fetche
   settleRead(state, envelope.request, pending, turn)
 }
 
-/** False when the copy has a wrong checksum. */
+/** Merges a replica's response into the result. Returns false if its copy has a bad checksum. */
 function mergeAnswer(pending: PendingRead, slot: number, message: Fetched): boolean {
   const bytes = message.object
   const isFirst = (pending.tally.complete | pending.tally.incomplete) === 0

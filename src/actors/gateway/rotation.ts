@@ -1,11 +1,12 @@
-// Server-driven coordination (Dynamo 6.4): which node's gateway serves the client's next request. The nodes take turns. A node
-// is passed over while it
+// Selects the node whose gateway serves the client's next request under server-driven coordination (Dynamo
+// 6.4). Nodes are used round-robin, but a node is skipped in two cases:
 //
-// - is slow or suspected. The host of the client's thread probes it, and it is back with its first answer (membership/suspicion);
-// - has let a request run into its deadline, for a time that doubles. It may answer probes all the same: a node that the client
-//   reaches, but the other nodes do not, completes no request.
+// - It is slow or suspected. The dispatcher of the client's thread probes it, and it is used again as soon as
+//   it responds (membership/suspicion).
+// - It has let a request time out. It is then skipped with exponential backoff, even if it responds to
+//   probes: a node that the client can reach but the other nodes cannot completes no requests.
 //
-// When every node is to be passed over, the least doubtful one serves.
+// If every node would be skipped, the least suspect one is used.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { isHealthy } from '../active-preference.js'
@@ -16,11 +17,14 @@ const pauseMsMax: Millis = 60_000
 
 export class GatewayRotation {
   private last: NodeId = 0
-  /** By node number: until when it is passed over, and how many pauses it had since it last answered in time. */
+  /**
+   * Indexed by node ID: until when the node is skipped, and how many backoffs it has had since it last
+   * responded in time.
+   */
   private readonly passedOverUntil: Millis[] = []
   private readonly pauses: number[] = []
 
-  /** Undefined when no node is alive. */
+  /** Returns the next node, or undefined if no node is alive. */
   next(state: GatewayState, now: Millis, isAlive: (node: NodeId) => boolean): NodeId | undefined {
     const nodes = state.ring?.nodes ?? []
     const at = nodes.indexOf(this.last)
@@ -38,14 +42,14 @@ export class GatewayRotation {
     return best
   }
 
-  /** A request that this node served has ended, in time or by its deadline. */
+  /** Records that a request served by this node has completed in time or has timed out. */
   ended(state: GatewayState, node: NodeId, isInTime: boolean, now: Millis): void {
     if (isInTime) {
       this.passedOverUntil[node] = 0
       this.pauses[node] = 0
       return
     }
-    // Requests of one node that end together count as one pause.
+    // Requests to one node that time out together cause only one backoff.
     if (!isHealthy(state, node) || now < (this.passedOverUntil[node] ?? 0)) return
     const pauses = this.pauses[node] ?? 0
     this.passedOverUntil[node] = now + Math.min(pauseMsMax, pauseMs * 2 ** pauses)

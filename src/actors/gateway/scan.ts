@@ -1,8 +1,10 @@
-// A page of a listing from one replica. It tells the sum of its objects with the page, and further replicas tell theirs: where r have
-// the same sum, they hold the same objects, and the page is that of all. A write that is on its way makes sums differ, so the
-// gateway asks a second time. After that, or when a replica fails, all replicas read the page (merged-scan.ts).
+// Reads a page of a listing from a single replica. That replica returns the sum of its objects along with the
+// page, and other replicas return only their sums. If r sums match, those replicas hold the same objects, so
+// the page is valid for all of them. A write in flight makes the sums differ, so the gateway tries a second
+// time. If that fails too, or a replica fails, all replicas read the page (merged-scan.ts).
 //
-// Invariant: a page is answered only if r replicas that lack nothing had its sum after the request came.
+// Invariant: a page is returned only if r complete replicas had its sum at some time after the request
+// arrived.
 
 import type { Millis, RequestId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
@@ -16,7 +18,10 @@ import { open, type RequestKind } from './open-requests.js'
 import type { GatewayState, PendingVouchedScan } from './state.js'
 
 const attemptsMax = 2
-/** A page that is read from the store of a busy node may take long. A node that is lost is noticed earlier. */
+/**
+ * How long to wait for the chosen replicas. Reading a page from a busy node's store can be slow, and a lost
+ * node is detected sooner anyway.
+ */
 const silentMs: Millis = 2_000
 
 export function scan(state: GatewayState, envelope: Envelope<Scan>, turn: Turn): void {
@@ -25,7 +30,7 @@ export function scan(state: GatewayState, envelope: Envelope<Scan>, turn: Turn):
     const client = envelope.from as Address<'client'>
     turn.send(client, { type: 'scan-failed', code: 'unavailable', details: {} }, envelope.request)
   } else if (envelope.message.since === undefined) readPage(state, envelope, 1, turn)
-  // Sums do not count dead objects.
+  // Sums do not cover dead objects, which this scan must include.
   else readAllReplicas(state, ring, envelope, turn)
 }
 
@@ -50,7 +55,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     attempt,
     silentAt: turn.now + silentMs,
   }
-  // Only objects that have come since `begunAt` may make a sum unknown.
+  // Only objects that arrived after `begunAt` can make a sum unknown.
   const begunAt = attempt === 1 ? envelope.message.begunAt : turn.now
   const question = {
     type: 'fetch-page',
@@ -91,7 +96,7 @@ export function pageFailed(state: GatewayState, envelope: Envelope, turn: Turn):
   else mergedPageFailed(state, envelope, turn)
 }
 
-/** How many replicas hold the same as the reader of the page, which counts itself. */
+/** Counts the replicas that hold the same objects as the one that read the page, including that replica. */
 function countEqual({ sums }: PendingVouchedScan, { sum }: PageFetched): number {
   const isEqual = (mine: readonly number[], other: readonly number[]) =>
     mine.length > 0 && mine.length === other.length && mine.every((word, at) => word === other[at])
@@ -112,7 +117,7 @@ function answerPage(
   const { envelope } = pending
   if (envelope.message.form === 'objects') {
     const read = state.ring && readablePage(state.ring, page)
-    // The first object is damaged.
+    // The first object is corrupt.
     if (read === undefined) return readAgain(state, request, pending, turn)
     state.pending.delete(request)
     return answer(envelope, read, turn)
@@ -123,7 +128,7 @@ function answerPage(
   turn.send(client, { type: 'scan-answered', rows: [], keys, count, next }, envelope.request)
 }
 
-/** Tries other replicas, or at last all of them. */
+/** Retries with other replicas, and as a last resort with all of them. */
 function readAgain(
   state: GatewayState,
   request: RequestId,
@@ -141,7 +146,7 @@ export const vouchedScanKind: RequestKind<PendingVouchedScan> = {
       readAgain(state, request, pending, turn)
   },
 
-  /** Has all replicas read the page when the chosen ones are silent. */
+  /** Falls back to reading the page from all replicas if the chosen ones do not respond. */
   due(state, request, pending, turn) {
     if (turn.now < pending.silentAt || state.ring === undefined) return false
     state.pending.delete(request)

@@ -1,7 +1,9 @@
-// What a gateway remembers: the requests that are open, in one table by their number. A gateway serves the requests of
-// clients. One lives in every client's thread (client-driven coordination) and one on every node (server-driven), Dynamo 6.4.
+// The state of a gateway, mainly its pending requests, which are kept in one table by request ID. A gateway
+// serves client requests. There is one in every client thread for client-driven coordination, and one on
+// every node for server-driven coordination (Dynamo 6.4).
 //
-// A slot is the index of a primary in the key's preference list, and the bit of that primary in a tally.
+// A slot is the index of a primary in the key's preference list, and also that primary's bit in a quorum
+// tally.
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { NumberMap } from '../../base/number-map.js'
@@ -22,79 +24,90 @@ import type { LogRotation } from './log-writers.js'
 import type { PutSeries } from './put-series.js'
 import type { UnseenWrites } from './unseen-writes.js'
 
-/** Replicas that were asked, and the generation of each at that moment. A later generation has lost the question. */
+/**
+ * The replicas that were queried, and their start counts at that time. A replica that has restarted since
+ * then has lost the request.
+ */
 export interface Asked {
   readonly replicas: readonly NodeId[]
   readonly generations: readonly number[]
 }
 
-/** A fallback that was asked for its hint of the key, for the primary of one slot. */
+/** A request to a fallback for its hint of the key, on behalf of the primary in one slot. */
 export interface HintRead {
   readonly node: NodeId
   readonly slot: number
   answered: boolean
-  /** It holds a hint for this slot. */
+  /** Whether the fallback has a hint for this slot. */
   hasHint: boolean
-  /** Its hint for this slot, if there is one, could not be read. */
+  /** Whether the fallback's hint for this slot, if it has one, could not be read. */
   failed: boolean
 }
 
 /** The node that was chosen to decide a request (decided.ts). */
 export interface Choice {
   readonly decider: NodeId
-  /** The stamp of the partition's word. The replicas are read after it. */
+  /** The timestamp in the partition's ownership word, which is read before the replicas are. */
   readonly term: Timestamp
-  /** How often the gateway has begun again. */
+  /** How many times the gateway has restarted the request. */
   readonly tries: number
 }
 
-/** A read of the replicas: for a get, or before a put that depends on what is stored. */
+/** A quorum read, either for a get or ahead of a put that depends on the stored value. */
 export interface PendingRead extends Asked {
   readonly type: 'read'
   readonly envelope: Envelope<Get | Put>
-  /** Set when a decider gets what the replicas answer. */
+  /** Set if the result of the read goes to a decider. */
   readonly choice: Choice | undefined
   readonly tally: ReadTally
-  /** All answers so far, merged, and until when they may be under way. */
+  /** The merge of all responses so far, and the deadline for messages that carry it. */
   object: StoredObject | undefined
   travelEnd: Millis
   readonly hintReads: HintRead[]
-  /** A node beside the primaries kept hints for one of them when the read began. */
+  /** Whether a node other than the primaries stored hints for one of them when the read started. */
   readonly hasHints: boolean
-  /** The first answer, encoded: an equal one need not be decoded. */
+  /** The first response, encoded. An identical response need not be decoded. */
   first: Uint8Array | undefined
-  /** The replica that answered first, 0 for none. */
+  /** The replica that responded first, or 0 for none. */
   fastest: NodeId
-  /** The client has its answer. Further answers of replicas serve read repair. */
+  /** Whether the client has its response. Later responses from replicas are used only for read repair. */
   answered: boolean
-  /** When the gateway stops waiting for them. */
+  /** When the gateway stops waiting for the remaining replicas. */
   restDue: Millis
-  /** The answer of each replica, by slot; undefined for none, or for a damaged copy. */
+  /**
+   * Each replica's response, indexed by slot. It is undefined if there is no object or the copy is corrupt.
+   */
   readonly answers: (Uint8Array | undefined)[]
   differ: boolean
-  /** Slots, as bits, of replicas whose copy has a wrong checksum. */
+  /** A bitmask of the slots whose copy has a bad checksum. */
   damaged: number
-  /** Slots, as bits, whose primary was not asked, or has answered with a failure. */
+  /** A bitmask of the slots whose primary was not queried or responded with an error. */
   refused: number
 }
 
-/** A put that a coordinator makes the version of. A silent coordinator is joined by another: each is one attempt. */
+/**
+ * A put whose version is created by a coordinator. If the coordinator is unresponsive, another is added, and
+ * each coordinator is one attempt.
+ */
 export interface CoordinatedPut {
   readonly envelope: Envelope<Put>
-  /** When the first attempt began, and the stamp of that moment (protocol/write). */
+  /** When the first attempt started, and the timestamp taken at that moment (protocol/write). */
   readonly begunAt: Millis
   readonly stamp: Timestamp
-  /** What the gateway read before, if the version depends on what is stored. */
+  /** The result of the gateway's prior read, if the version depends on the stored value. */
   readonly read: PriorRead | undefined
-  /** Coordinators that refused for a reason of their own, or fell silent. */
+  /** The coordinators that refused for a local reason or stopped responding. */
   readonly tried: NodeId[]
-  /** A replica may have stored a version of it: the gateway must not answer "refused" any more. */
+  /**
+   * Whether a replica may have stored a version of this put. If so, the gateway must no longer report it as
+   * refused.
+   */
   mayBeStored: boolean
-  /** The same put as it went to all replicas at once before, if it did. */
+  /** The direct put that was tried first, if any. */
   readonly direct: PendingDirectPut | undefined
-  /** The number of the last attempt, 0 before the first. */
+  /** The number of the latest attempt, or 0 before the first. */
   attempt: Incarnation
-  /** Requests of the attempts that are still open. */
+  /** The request IDs of the attempts that are still pending. */
   readonly requests: RequestId[]
 }
 
@@ -105,54 +118,61 @@ export interface PendingAttempt {
   readonly put: CoordinatedPut
   readonly coordinator: NodeId
   readonly generation: number
-  /** The coordinator was a primary of the key when it was asked, and no fallback. */
+  /** Whether the coordinator was a primary of the key, rather than a fallback, when it was sent the put. */
   readonly wasPrimary: boolean
-  /** When another coordinator is asked too, if this one is silent. */
+  /** When to add a second coordinator if this one has not responded. */
   readonly silentAt: Millis
-  /** Another coordinator was asked too. */
+  /** Whether a second coordinator has been added. */
   hasSecondCoordinator: boolean
 }
 
-/** A request that one node decides. */
+/** A request that has been sent to a decider. */
 export interface PendingDecision {
   readonly type: 'decision'
   readonly envelope: Envelope<Get | Put>
   readonly choice: Choice
-  /** Of the decider, when it was asked. */
+  /** The decider's start count when the request was sent. */
   readonly generation: number
-  /** A decider that is not healthy has been silent too long then. */
+  /** When to stop waiting for the decider if it is unhealthy. */
   readonly silentAt: Millis
   readonly stage: 'asked' | 'pausing'
-  /** When a pause ends. */
+  /** When a paused request is resumed. */
   readonly resumesAt: Millis
-  /** False: the gateway may begin again. */
+  /** Whether the request may have taken effect. If not, the gateway may retry it. */
   readonly mayHaveEffect: boolean
 }
 
-/** A put that the gateway sent to all its replicas itself. A class, as `PlainEnvelope`. */
+/**
+ * A put that the gateway itself sent to all replicas. It is a class for the same reason as `PlainEnvelope`.
+ */
 export class PendingDirectPut {
   readonly type = 'direct-put'
   readonly envelope: Envelope<Put>
-  /** The preference list when the put began. */
+  /** The preference list when the put started. */
   readonly list: readonly NodeId[]
-  /** The nodes when the put began. */
+  /** The node states when the put started. */
   readonly nodes: GatewayState['nodes']
   readonly tally: WriteTally
-  /** A copy of the message's field, which no cache holds any more when answers come. */
+  /**
+   * A copy of the message's field, because the message has left the CPU cache by the time responses arrive.
+   */
   readonly level: Level
-  /** The version, encoded, and until when it may be under way. */
+  /** The encoded version, and the deadline for messages that carry it. */
   readonly object: Uint8Array
   readonly travelEnd: Millis
-  /** The version's stamp and the counter of its dot. */
+  /** The version's timestamp and the counter of its dot. */
   readonly stamp: Timestamp
   readonly counter: number
-  /** Slots, as bits, of the replicas that write to the log before they answer. */
+  /** A bitmask of the slots whose replicas write to the log before they acknowledge. */
   readonly logWriters: number
-  /** A replica held a live value before; and for a delete, the stamp of that or of a later tombstone. */
+  /**
+   * Whether a replica held a live value before. For a delete, `before` is the timestamp of that value or of a
+   * later tombstone.
+   */
   existed = false
   before: Timestamp = 0
   answered = false
-  /** Slots, as bits, of replicas that failed and may have stored the version all the same. */
+  /** A bitmask of the slots whose replicas failed but may still have stored the version. */
   unsure = 0
 
   constructor(
@@ -177,16 +197,16 @@ export class PendingDirectPut {
   }
 }
 
-/** A hint that a node was asked to keep, for a replica that did not answer a direct put. */
+/** A hint that a node was asked to store for a replica that did not acknowledge a direct put. */
 export interface PendingHint {
   readonly type: 'hint'
-  /** Of the put. */
+  /** The envelope of the put. */
   readonly envelope: Envelope<Put>
   readonly put: PendingDirectPut
   readonly slot: number
   readonly keeper: NodeId
   readonly generation: number
-  /** Nodes that were asked before and do not keep it. */
+  /** The nodes that were tried earlier and did not store the hint. */
   readonly tried: readonly NodeId[]
 }
 
@@ -195,10 +215,10 @@ export interface ReadRow {
   readonly object: StoredObject
 }
 
-/** A replica's page of a listing, as far as it could be read. */
+/** The readable part of one replica's page of a listing. */
 export interface ReadPage {
   readonly rows: readonly ReadRow[]
-  /** The key after which the next page begins; undefined at the end of the partition. */
+  /** The key after which the next page starts, or undefined at the end of the partition. */
   readonly next: string | undefined
 }
 
@@ -208,27 +228,30 @@ export interface PendingScan extends Asked {
   readonly envelope: Envelope<Scan>
   readonly tally: ReadTally
   readonly pages: ReadPage[]
-  /** Until then, replicas that may lack hinted writes do not count. */
+  /** Until this time, replicas that may be missing hinted writes do not count. */
   readonly hintsDue: Millis
-  /** When the replicas were asked, a living node kept hints for one of them. */
+  /** Whether a live node stored hints for one of the replicas when they were queried. */
   readonly hintsCome: boolean
 }
 
-/** A page that one replica reads, while others vouch for it by their sums. */
+/** A page that one replica reads, while others vouch for it with their sums. */
 export interface PendingVouchedScan extends Asked {
   readonly type: 'vouched-scan'
   readonly envelope: Envelope<Scan>
-  /** The replicas that were asked, the reader first. */
+  /** The replicas that were queried, starting with the one that reads the page. */
   readonly replicas: readonly NodeId[]
-  /** By place in `replicas`; undefined for a replica that has not answered. */
+  /** Indexed like `replicas`. The sum is undefined until the replica responds. */
   readonly sums: (ReplicaSum | undefined)[]
   page: PageFetched | undefined
   readonly attempt: number
-  /** When all replicas read the page instead, if these are silent. */
+  /** When to fall back to reading the page from all replicas, if these have not responded. */
   readonly silentAt: Millis
 }
 
-/** `replicas` holds one node: it compares itself with each of `peers`, one after the other. */
+/**
+ * A running `verify` or `repair`. `replicas` holds a single node, which compares itself with each of `peers`
+ * in turn.
+ */
 export interface PendingAudit extends Asked {
   readonly type: 'audit'
   readonly envelope: Envelope<Audit>
@@ -237,26 +260,30 @@ export interface PendingAudit extends Asked {
   report: SyncReport
 }
 
-/** What a node has told of its accounts. It is read once, in the order of the partitions. */
+/**
+ * A node's per-partition key statistics (accounts), with a cursor. They are read once, in partition order.
+ */
 export interface NodeAccounts {
-  /** An account without keys, then those of `accounts-fetched`, then Infinity. */
+  /**
+   * An empty account, followed by the accounts from `accounts-fetched`, followed by Infinity as a sentinel.
+   */
   readonly numbers: Float64Array
-  /** The first account that is not behind the present partition. */
+  /** The offset of the first account whose partition is not before the current one. */
   next: number
-  /** The account of the present partition. */
+  /** The offset of the current partition's account. */
   at: number
 }
 
 export interface PendingTally {
   readonly type: 'tally'
   readonly envelope: Envelope<Tally>
-  /** By which the nodes were asked. */
+  /** The ring that was used to select the nodes. */
   readonly ring: Ring
-  /** By partition the replicas that may lack writes, because other nodes keep hints for them. */
+  /** For each partition, the replicas that may be missing writes because other nodes store hints for them. */
   readonly hinted: ReadonlyMap<Partition, readonly NodeId[]>
-  /** The generation of each node that has yet to answer. */
+  /** The start count of each node that has yet to respond. */
   readonly waiting: Map<NodeId, number>
-  /** By node. */
+  /** Indexed by node ID. */
   readonly answers: (NodeAccounts | undefined)[]
 }
 
@@ -264,17 +291,20 @@ export interface PendingTally {
 export interface PendingRange {
   readonly type: 'range'
   readonly envelope: Envelope<Range>
-  /** By which the nodes are asked. */
+  /** The ring that is used to select the nodes. */
   readonly ring: Ring
-  /** As in a tally. */
+  /** For each partition, the replicas that may be missing writes because other nodes store hints for them. */
   readonly hinted: PendingTally['hinted']
-  /** The generation of each node that has yet to answer. */
+  /** The start count of each node that has yet to respond. */
   readonly waiting: Map<NodeId, number>
-  /** What the others have answered: a page, or why they have none. */
+  /** The responses so far: each node's page, or the reason why it has none. */
   readonly answers: Map<NodeId, EntriesFetched | ErrorCode>
   /** The progress of each node that is building the list, in percent. It is kept across retries. */
   readonly building: Map<NodeId, number>
-  /** When the gateway begins again, because too few replicas lack nothing. Infinity while it waits for answers. */
+  /**
+   * When the gateway retries because too few replicas were complete. It is Infinity while responses are
+   * outstanding.
+   */
   resumesAt: Millis
 }
 
@@ -293,10 +323,13 @@ export type Pending =
 export interface GatewayState {
   readonly self: Address<'gateway'>
   ring: Ring | undefined
-  /** By node number. */
+  /** Indexed by node ID. */
   nodes: readonly (NodeView | undefined)[]
   lastRequest: RequestId
-  /** Names this gateway in the dots of the versions that it makes; counter and stamp are the last issued. */
+  /**
+   * The actor ID in the dots of the versions that this gateway creates, followed by the last counter and
+   * timestamp that it issued.
+   */
   readonly actor: Incarnation
   counter: number
   lastStamp: Timestamp
@@ -304,7 +337,9 @@ export interface GatewayState {
   readonly logRotation: LogRotation
   readonly pending: NumberMap<Pending>
   readonly unseenWrites: UnseenWrites
-  /** Exact keys whose latest write through this gateway has not been decided yet. Their gets ask the decider. */
+  /**
+   * Exact keys whose latest write through this gateway has not been decided yet. Their gets ask the decider.
+   */
   readonly exactWrites: UnseenWrites
   sweeping: boolean
 }

@@ -1,8 +1,11 @@
-// Counts a bucket by the accounts of its replicas. A partition is counted when r replicas that lack nothing hold equal live objects,
-// and none holds more keys: after n was raised, the new replicas are equal as long as they hold nothing.
-// The answer names the others: a write was on its way to them, or a replica is behind. The client asks again, or reads them.
+// Counts the keys of a bucket from its replicas' accounts (per-partition key statistics). A partition is
+// counted if r complete replicas hold equal live objects and no replica holds more keys. The second condition
+// matters after n has been raised, when the new replicas agree merely because they are all empty.
 //
-// Plain loops over numbers, because the first counts of a process run before V8 has compiled this.
+// The response lists the partitions that could not be counted, because a write was in flight or a replica is
+// behind. The client retries those partitions or scans them.
+//
+// The code uses plain loops over numbers, because a process runs its first counts before V8 has optimized it.
 
 import type { NodeId, Partition, RequestId } from '../../base/units.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
@@ -20,9 +23,9 @@ import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { fail, open, type RequestKind } from './open-requests.js'
 import type { GatewayState, NodeAccounts, PendingTally } from './state.js'
 
-/** Of an account: the keys and the two words of signatures. */
+/** The offsets of the account fields that are compared: the key count and the two signature words. */
 const comparedNumbers = [1, 4, 5] as const
-/** Where `NodeAccounts` has the account of a partition without keys. */
+/** The offset of the empty account in `NodeAccounts`, which stands for any partition without keys. */
 const noAccount = 0
 
 export function tally(state: GatewayState, envelope: Envelope<Tally>, turn: Turn): void {
@@ -43,7 +46,7 @@ export function tally(state: GatewayState, envelope: Envelope<Tally>, turn: Turn
   settleTally(state, request, pending, turn)
 }
 
-/** By node the partitions of which it is a replica, as `fetch-accounts` wants them. */
+/** Returns, for each node, the partitions that it replicates, as the runs that `fetch-accounts` expects. */
 function runsByNode(ring: Ring, partitions: readonly Partition[], n: number): readonly number[][] {
   const runs: number[][] = []
   for (const partition of partitions) {
@@ -61,7 +64,10 @@ function runsByNode(ring: Ring, partitions: readonly Partition[], n: number): re
 
 const noHints: PendingTally['hinted'] = new Map()
 
-/** By partition the replicas that may lack writes, because other nodes keep hints for them. */
+/**
+ * Returns, for each partition, the replicas that may be missing writes because other nodes store hints for
+ * them.
+ */
 export function hintedReplicas(
   ring: Ring,
   { partitions, n }: Pick<Tally, 'partitions' | 'n'>,
@@ -106,7 +112,7 @@ function noteAnswer(
 }
 
 export const tallyKind: RequestKind<PendingTally> = {
-  /** A node that is silent or has begun a new life is not waited for. */
+  /** Stops waiting for nodes that are unresponsive or have restarted. */
   nodesChanged(state, request, pending, turn) {
     for (const [node, generation] of pending.waiting)
       if (!isReadable(state, node) || generationOf(state, node) !== generation) pending.waiting.delete(node)
@@ -114,7 +120,7 @@ export const tallyKind: RequestKind<PendingTally> = {
   },
 }
 
-/** Answers when all nodes have told what they hold. */
+/** Responds to the client once all nodes have reported their accounts. */
 function settleTally(state: GatewayState, request: RequestId, pending: PendingTally, turn: Turn): void {
   const { ring, envelope, waiting } = pending
   if (waiting.size > 0) return
@@ -142,7 +148,10 @@ function settleTally(state: GatewayState, request: RequestId, pending: PendingTa
   turn.send(envelope.from as Address<'client'>, answer, envelope.request)
 }
 
-/** Puts the answers of all replicas that know the partition into `told`, each at its account. */
+/**
+ * Fills the output array with the responses of all replicas that know the partition's count, each positioned
+ * at the partition's account.
+ */
 function findTold(
   { envelope, hinted, answers }: PendingTally,
   list: readonly NodeId[],
@@ -163,7 +172,7 @@ function findTold(
   }
 }
 
-/** One of r replicas that tell the same; undefined: there are not so many. */
+/** Returns one of r replicas that agree, or undefined if fewer agree or another replica has more keys. */
 function agreedOf(told: readonly NodeAccounts[], r: number): NodeAccounts | undefined {
   for (const one of told) {
     let equal = 0

@@ -1,23 +1,28 @@
-// Keys that this gateway has written and whose first replica may lack the write: another replica coordinated it, or answered
-// sooner. Where r + w <= n a read from shared memory mostly looks at the first replica alone. For these keys it asks by message
-// instead, so that a thread sees its own writes (docs/internals/shared-reads.md).
+// Tracks the keys that this gateway has written and whose first replica may not have the write yet, because
+// another replica coordinated it or acknowledged it sooner. If r + w <= n, a shared-memory read usually
+// checks only the first replica. For the tracked keys it uses messages instead, so that a thread reads its
+// own writes (docs/internals/shared-reads.md).
 //
-// Invariant: from its answer on, a write to such a bucket is at the first replica, or its key is noted here. A note lasts until
-// the replica has shown the write, or until the copy cannot be under way any more. Then only a hint or a sync can bring it.
+// Invariant: once a write to such a bucket is acknowledged, either the first replica has it or its key is
+// tracked here. A key stays tracked until the replica is seen to have the write, or until the copy can no
+// longer be in flight. After that, only a hint or a sync can deliver it.
 
 import type { Millis } from '../../base/units.js'
 
-/** Notes of one generation. Beyond that every key counts as noted. */
+/** The maximum number of keys in one map. Beyond this limit, every key counts as tracked. */
 const notesMax = 1 << 17
 
 export class UnseenWrites {
-  /** How long a copy may be under way. */
+  /** How long a copy may be in flight. */
   private readonly travelMs: Millis
-  /** By the hash of the key: the counter of the put, 0 for a coordinated one. Two generations, of which the older is dropped. */
+  /**
+   * Maps a key's hash to the put's counter, or to 0 for a coordinated put. Entries age from `young` to `old`,
+   * and are then dropped.
+   */
   private young = new Map<number, number>()
   private old = new Map<number, number>()
   private agesAt: Millis = 0
-  /** Until then every key counts as noted; 0: not. */
+  /** Until this time, every key counts as tracked. It is 0 if there has been no overflow. */
   private overflowUntil: Millis = 0
 
   constructor(travelMs: Millis) {
@@ -39,7 +44,10 @@ export class UnseenWrites {
     return now < this.overflowUntil || this.young.has(hash | 0) || this.old.has(hash | 0)
   }
 
-  /** The first replica has the write of this counter; without a counter, every write of the key. */
+  /**
+   * Records that the first replica has the write with this counter, or every write of the key if no counter
+   * is given.
+   */
   forget(hash: number, counter?: number): void {
     for (const notes of [this.young, this.old])
       if (counter === undefined || notes.get(hash | 0) === counter) notes.delete(hash | 0)

@@ -1,7 +1,7 @@
-// Gossip (Dynamo 4.8.1): spreads the history of membership, and the ring, until all nodes have the same. Each node has one such
-// actor.
+// The gossip actor (Dynamo 4.8.1), which spreads the membership history and the ring until all nodes agree.
+// Every node has one.
 //
-// Invariant: only a client's request changes membership. A node that fails stays a member.
+// Invariant: membership changes only at a client's request. A failed node remains a member.
 
 import { unreachable } from '../../base/assert.js'
 import { RingspunError } from '../../base/errors.js'
@@ -25,31 +25,36 @@ import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { Actor, Turn } from '../actor.js'
 
-// State of gossip: the history of membership, the nodes to exchange it with, and clients whose change is not on disk yet.
+// The state of the actor: the membership history, the peers to exchange it with, and the clients whose
+// changes are not on disk yet.
 
 export interface GossipOptions {
-  /** What earlier lives of the node have persisted; empty for a new node. */
+  /** The history that the node's earlier incarnations persisted. It is empty for a new node. */
   readonly history: History
-  /** Nodes that all nodes know from the start (Dynamo 4.8.2). Without seeds, separate groups of nodes never find each other. */
+  /**
+   * The nodes that every node knows from the start (Dynamo 4.8.2). Without seeds, separate groups of nodes
+   * never find each other.
+   */
   readonly seeds: readonly NodeId[]
   /** Mean time between two rounds of one node. A change reaches all nodes in about log2(nodes) rounds. */
   readonly everyMs: Millis
   /** Number of nodes to which a requested change is sent at once, without waiting for the next round. */
   readonly fanout: number
   /**
-   * Share of the rounds that go to a seed, 0 to 1. A seed takes part in nodes * seedShare / seeds rounds of others per `everyMs`.
-   * With 0, groups of nodes that know only each other stay apart.
+   * The fraction of rounds that go to a seed, from 0 to 1. Each seed takes part in `nodes * seedShare /
+   * seeds` rounds of other nodes per `everyMs`. With 0, groups of nodes that know only each other stay
+   * separate.
    */
   readonly seedShare: number
-  /** Threads that are no members and get each requested change at once: the claimant's. */
+  /** Non-member threads that receive each requested change immediately, namely the claimant's thread. */
   readonly observers: readonly NodeId[]
 }
 
 export const gossipDefaults = { everyMs: 1_000, fanout: 3, seedShare: 1 / 4, observers: [] } as const
 
-/** A client that is answered when its change is on disk. */
+/** A client that gets its response once its change is on disk. */
 export interface UnpersistedChange {
-  /** The first `persist-membership` that has the change. */
+  /** The version of the first `persist-membership` that contains the change. */
   readonly version: number
   readonly client: Address<'client'>
   readonly request: RequestId
@@ -62,18 +67,18 @@ export interface GossipState {
   readonly fanout: number
   readonly seedShare: number
   readonly observers: readonly NodeId[]
-  /** Without this node. */
+  /** The seeds, excluding this node. */
   readonly seeds: readonly NodeId[]
   history: History
   digest: string
-  /** All members but this node, in ascending order. */
+  /** All members except this node, in ascending order. */
   otherMembers: readonly NodeId[]
   ring: Ring | undefined
   /** Nodes that are neither up nor slow. */
   avoided: ReadonlySet<NodeId>
-  /** Counts the `persist-membership` messages to the host. */
+  /** Counts the `persist-membership` messages sent to the dispatcher. */
   version: number
-  /** By ascending version. */
+  /** Sorted by ascending version. */
   unpersisted: UnpersistedChange[]
 }
 
@@ -94,12 +99,12 @@ function startGossip(self: Address<'gossip'>, options: GossipOptions, turn: Turn
     version: 0,
     unpersisted: [],
   }
-  // Random, so that nodes which start together do not gossip in step.
+  // Jitter keeps nodes that start together from gossiping in lockstep.
   turn.after(everyMs * turn.random(), self, { type: 'gossip-due' })
   return state
 }
 
-/** Replaces the history by one with more entries, and has the host persist it. */
+/** Replaces the history with one that has more entries, and asks the dispatcher to persist it. */
 function adoptHistory(state: GossipState, history: History, turn: Turn): void {
   state.history = history
   state.digest = digestOf(history)
@@ -147,21 +152,27 @@ export function gossipActor(options: GossipOptions): Actor<GossipState, GossipMe
   }
 }
 
-// A gossip round: two nodes compare digests of their histories, and if they differ, both end with the union. No node waits for an
-// answer: a later round, with any node, makes up for a lost message.
+// Gossip rounds. Two nodes compare digests of their histories, and if these differ, both end up with the
+// union. No node waits for a response, because a later round with any node makes up for a lost message.
 
-/** While the cluster rests, one of so many rounds takes place. A change of members still goes to other nodes at once. */
+/**
+ * The factor by which rounds slow down while the cluster is idle. A membership change is still sent to other
+ * nodes immediately.
+ */
 const restingRoundsApart = 20
 
 function gossipDue(state: GossipState, turn: Turn): void {
   const peer = choosePeer(state, turn)
   if (peer !== undefined) sendDigest(state, peer, turn)
-  // Random, so that nodes do not stay in step.
+  // Jitter keeps the nodes from running in lockstep.
   const everyMs = turn.isResting ? restingRoundsApart * state.everyMs : state.everyMs
   turn.after(everyMs * (0.75 + turn.random() / 2), state.self, { type: 'gossip-due' })
 }
 
-/** The node with the shorter history certainly lacks entries: the peer sends its history, or is asked for it by a digest. */
+/**
+ * Handles a peer's digest. The node with the shorter history is certainly missing entries, so this node
+ * either sends its history or requests the peer's by replying with a digest.
+ */
 export function gossip(state: GossipState, envelope: Envelope, message: Gossip, turn: Turn): void {
   const { node } = envelope.from
   exchangeRings(state, node, message.epoch, turn)
@@ -173,18 +184,24 @@ export function gossip(state: GossipState, envelope: Envelope, message: Gossip, 
 function gossipHistory(state: GossipState, envelope: Envelope, message: GossipHistory, turn: Turn): void {
   const merged = mergeHistories(state.history, message.history)
   if (merged !== state.history) adoptHistory(state, merged, turn)
-  // The peer's history is a subset of the merged one: a shorter one lacks entries.
+  // The peer's history is a subset of the merged one, so if it is shorter, it is missing entries.
   const isPeerBehind = message.history.entries.length < merged.entries.length
   if (isPeerBehind) sendHistory(state, envelope.from.node, turn)
 }
 
-/** Sends a change that was requested here to some nodes at once; the others learn it in later rounds. */
+/**
+ * Sends a change that was requested at this node to a few nodes immediately. The others learn of it in later
+ * rounds.
+ */
 function spreadHistory(state: GossipState, turn: Turn): void {
   for (const peer of choosePeers(state, state.fanout, turn)) sendHistory(state, peer, turn)
   for (const observer of state.observers) sendHistory(state, observer, turn)
 }
 
-/** Sends the ring to a peer with an earlier one. A peer with a later ring gets a digest, and sends its ring. */
+/**
+ * Sends the ring to a peer that has an older one. A peer with a newer ring gets a digest, which makes it send
+ * its ring.
+ */
 function exchangeRings(state: GossipState, peer: NodeId, epoch: number, turn: Turn): void {
   const { ring } = state
   if (ring !== undefined && ring.epoch > epoch) {
@@ -205,8 +222,8 @@ function sendHistory(state: GossipState, peer: NodeId, turn: Turn): void {
   turn.send(singleAddress('gossip', peer), { type: 'gossip-history', history: state.history })
 }
 
-// Chooses the peers of gossip. Nodes that are neither up nor slow are avoided. When no other node is left, one of them is tried all
-// the same: the news may be old, and a round costs two short messages.
+// Peer selection. Nodes that are neither up nor slow are avoided. If no other node is left, one of them is
+// tried anyway, because its reported state may be stale and a round costs only two short messages.
 
 function nodesChanged(state: GossipState, message: NodesChanged): void {
   const avoided = new Set<NodeId>()
@@ -218,7 +235,10 @@ function ringChanged(state: GossipState, message: RingChanged): void {
   state.ring = message.ring
 }
 
-/** The peer of one round: a seed in `seedShare` of the rounds, and always while no other member is known. */
+/**
+ * Selects the peer for one round. It is a seed in `seedShare` of the rounds, and in every round while no
+ * other member is known.
+ */
 function choosePeer(state: GossipState, turn: Turn): NodeId | undefined {
   const withoutAvoided = (nodes: readonly NodeId[]) => nodes.filter((node) => !state.avoided.has(node))
   const seeds = withoutAvoided(state.seeds)
@@ -228,7 +248,7 @@ function choosePeer(state: GossipState, turn: Turn): NodeId | undefined {
   return oneOf(candidates.length > 0 ? candidates : [...state.otherMembers, ...state.seeds], turn)
 }
 
-/** Up to `count` different members. */
+/** Selects up to `count` distinct members at random. */
 function choosePeers(state: GossipState, count: number, turn: Turn): readonly NodeId[] {
   const candidates = state.otherMembers.filter((node) => !state.avoided.has(node))
   const chosen: NodeId[] = []
@@ -242,8 +262,9 @@ function oneOf(nodes: readonly NodeId[], turn: Turn): NodeId | undefined {
   return nodes[Math.floor(turn.random() * nodes.length)]
 }
 
-// Changes of membership that clients request. The node adds the change to its history, or refuses it, and answers when the history
-// is on disk. It sends the change to other nodes before that: if it dies and forgets the change, it learns it from them.
+// Membership changes requested by clients. The node either refuses the change, or appends it to its history
+// and responds once the history is on disk. It sends the change to other nodes before that, so if it dies and
+// loses the change, it relearns it from them.
 
 function changeMembership(
   state: GossipState,

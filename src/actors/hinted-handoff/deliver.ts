@@ -1,9 +1,10 @@
-// Delivers hints (Dynamo 4.6). When an owner is healthy, all hints for it are sent to it, in rounds of pages, with at most
-// limits.hintsInFlightMax under way. A round that the death of either node cuts short begins again: a hint that arrives twice
-// changes nothing. Hints for an owner that has left the cluster go to another node. A new life first counts the hints that it finds.
+// Delivers hints (Dynamo 4.6). When an owner is healthy, all its hints are sent to it in rounds, page by
+// page, with at most `limits.hintsInFlightMax` in flight. If either node dies, the round restarts, which is
+// safe because delivery is idempotent. Hints for an owner that has left the cluster go to another node. A new
+// incarnation first counts the hints that it has inherited.
 //
-// Invariant: a delivery deletes a hint only after its receiver has confirmed it, or has found that no replica can store it, or when
-// its bucket was cleared.
+// Invariant: delivery deletes a hint only if the receiver has acknowledged it, if the receiver has found that
+// no replica can store it, or if its bucket was cleared.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
@@ -34,7 +35,9 @@ const checkEveryMs: Millis = 200
 /** A new round starts if the hints of a page are not acknowledged within this time. */
 const deliveryMsMax: Millis = 10_000
 
-/** Sets the timer of `hints-due`, if there is an owner to deliver to. An earlier timer stays. */
+/**
+ * Sets the `hints-due` timer if there is an owner to deliver to, unless it is already set to fire earlier.
+ */
 export function armDelivery(state: HintedHandoffState, turn: Turn, delay: Millis = checkEveryMs): void {
   if (state.deliveryDue !== 0 && state.deliveryDue <= turn.now + delay) return
   for (const owner of state.owners.keys()) {
@@ -46,12 +49,12 @@ export function armDelivery(state: HintedHandoffState, turn: Turn, delay: Millis
 }
 
 export function hintsDue(state: HintedHandoffState, turn: Turn): void {
-  // A timer that an earlier one has replaced.
+  // Ignore a timer that was superseded by an earlier one.
   if (turn.now < state.deliveryDue || state.deliveryDue === 0) return
   state.deliveryDue = 0
   for (const [owner, hints] of state.owners) {
     const { round } = hints
-    // The host answers every page, however slow its disk is. Only deliveries can be lost.
+    // The dispatcher responds to every page request, however slow the disk is. Only deliveries can be lost.
     const isLate = round?.walk.request === 0 && turn.now > round.pageAt + deliveryMsMax
     const isCutShort = round !== undefined && (generationOf(state, owner) !== round.generation || isLate)
     if (isCutShort) endRound(state, owner, hints)
@@ -74,7 +77,10 @@ function beginRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints,
   readPage(state, hints.round, turn)
 }
 
-/** Forgets the hints under way, so later confirmations delete nothing. The next round sends these hints again. */
+/**
+ * Abandons the deliveries in flight, so that late acknowledgements delete nothing. The next round resends
+ * these hints.
+ */
 export function endRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints): void {
   hints.round = undefined
   for (const [request, delivery] of state.deliveries) {
@@ -87,7 +93,7 @@ export function endRound(state: HintedHandoffState, owner: NodeId, hints: OwnerH
 function readPage(state: HintedHandoffState, { walk, rewritten }: DeliveryRound, turn: Turn): void {
   rewritten.clear()
   const limit = turn.rarely('hint-alone') ? 1 : limits.hintsInFlightMax
-  // The first page tells whether there are any hints, and reads of shared memory wait for that.
+  // The first page shows whether there are any hints, and shared-memory reads are waiting to know that.
   askPage(
     walk,
     state.self,
@@ -108,7 +114,7 @@ export function rowsRead(state: HintedHandoffState, envelope: Envelope, message:
     round.pageAt = turn.now
     round.found += message.rows.length
     for (const row of message.rows) {
-      // No request reads a cleared key any more.
+      // No request will read a cleared key again.
       if (turn.isCleared(keyOfHint(row.key))) deleteHint(hints, ring, row, turn)
       else deliver(state, ring, owner, round, row, turn)
     }
@@ -138,14 +144,16 @@ function deliver(
     vnodeAddress(targetOf(state, ring, owner, partition), partition),
     { type: 'replicate', key, hash, object, level: 'disk' },
     request,
-    // A copy must not arrive long after it was read (docs/internals/reaping.md). It was read at `askedAt` or later.
+    // A copy must not arrive long after it was read (docs/internals/reaping.md). It was read no earlier than
+    // `askedAt`.
     round.walk.askedAt + Math.max(deliveryMsMax, turn.travelMsMax),
   )
 }
 
 /**
- * The owner. If it has left the cluster, the first node of the preference list to which hints can be delivered. Without one the
- * hint goes to the owner in vain, and stays for the next round.
+ * Returns the node that receives the hint: its owner or, if the owner has left the cluster, the first node on
+ * the preference list that can accept hints. If there is none, the hint is sent to the owner in vain and
+ * remains for the next round.
  */
 function targetOf(state: HintedHandoffState, ring: Ring, owner: NodeId, partition: number): NodeId {
   if (ring.nodes.includes(owner)) return owner
@@ -171,7 +179,10 @@ export function replicated(state: HintedHandoffState, envelope: Envelope, turn: 
   closeDelivery(state, envelope.request, true, turn)
 }
 
-/** The hint stays for the next round, unless no replica can ever store it: then it is deleted, and replicas are compared. */
+/**
+ * Keeps a refused hint for the next round. If no replica can ever store it, deletes it and triggers
+ * anti-entropy instead.
+ */
 export function replicateFailed(
   state: HintedHandoffState,
   envelope: Envelope,
@@ -187,7 +198,10 @@ export function replicateFailed(
   closeDelivery(state, envelope.request, isCorrupt, turn)
 }
 
-/** `isDone`: the hint is not needed any more, and is deleted unless it has changed since it was sent. */
+/**
+ * Finishes a delivery. If `isDone`, the hint is no longer needed, and is deleted unless it has changed since
+ * it was sent.
+ */
 function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: boolean, turn: Turn): void {
   const delivery = state.deliveries.get(request)
   if (delivery === undefined) return
@@ -210,12 +224,12 @@ function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: bo
     pageDelivered(state, delivery.owner, hints, round, turn)
 }
 
-// Changes of the ring and of the nodes: hints for owners that are healthy again are delivered. A new life does not know for which
-// owners earlier lives have stored hints, so it looks once for hints for every possible node.
+// Ring and node changes, which trigger delivery to owners that are healthy again. A new incarnation does not
+// know for which owners its predecessors stored hints, so it checks every possible node once.
 
 export function ringChanged(state: HintedHandoffState, message: RingChanged, turn: Turn): void {
   if (state.ring === undefined) {
-    // Nodes that have left the cluster are among them: other nodes have their keys now.
+    // This includes nodes that have left the cluster, whose keys have moved to other nodes.
     for (let node = 1; node <= limits.nodesMax; node++) {
       if (node !== state.self.node) hintsOf(state, node, turn.now)
     }
@@ -232,12 +246,14 @@ export function nodesChanged(state: HintedHandoffState, message: NodesChanged, t
   const nodes = []
   for (const view of message.nodes) nodes[view.node] = view
   state.nodes = nodes
-  // At once: until an owner that is back has these writes, its answers to reads lack them.
+  // Deliver immediately: until a recovered owner has these writes, they are missing from its responses to
+  // reads.
   armDelivery(state, turn, 1)
 }
 
-// Counts the hints that earlier lives of the node have stored, so that the limit of their size holds over restarts. Hints stored or
-// delivered meanwhile make the count slightly wrong; a delivery round that finds no hint corrects it.
+// Counts the hints that the node's earlier incarnations stored, so that the size limit holds across restarts.
+// Hints stored or delivered during the count make it slightly inaccurate, until a delivery round finds no
+// hints and resets it.
 
 function countNext(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
   if (hasEnded(walk)) state.counting = undefined

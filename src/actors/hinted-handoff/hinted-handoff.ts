@@ -1,5 +1,5 @@
-// Hinted handoff (Dynamo 4.6): keeps writes for primaries that are not healthy, and delivers them when they are healthy again.
-// Each node has one such actor.
+// The hinted handoff actor (Dynamo 4.6), which stores writes for unhealthy primaries and delivers them once
+// those recover. Every node has one.
 
 import { unreachable } from '../../base/assert.js'
 import { copyBytes } from '../../base/bytes.js'
@@ -77,7 +77,7 @@ export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMe
         return replicated(state, envelope, turn)
       case 'replicate-failed':
         return replicateFailed(state, envelope, message, turn)
-      // Counting, drops and deliveries each know the request numbers of their own pages.
+      // Counting, dropping and delivery each recognize their own pages by the request ID.
       case 'rows-read':
         if (state.counting?.request === envelope.request)
           return countPage(state, state.counting, message, turn)
@@ -100,8 +100,8 @@ export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMe
   },
 }
 
-// Stores hints and reads them. A hint is stored by the same function as a replica's copy, and merges with an earlier hint for
-// the same owner and key.
+// Storing and reading hints. A hint is stored by the same function as a replica's copy, and is merged with
+// any earlier hint for the same owner and key.
 
 export function storeHint(
   state: HintedHandoffState,
@@ -126,8 +126,8 @@ export function storeHint(
   const hint = hintKey(owner, key)
   const earlier = turn.getEncoded(hint, hash)
   if (earlier === unreadable) {
-    // The earlier hint may be the only copy of a write, and readable the next time: it stays. A replica's damaged copy is replaced
-    // (vnode/replicate.ts), because other replicas have what it held.
+    // Keep the earlier hint: it may be the only copy of a write, and may be readable next time. In contrast,
+    // a replica's corrupt copy is replaced (vnode/replicate.ts), because other replicas have its contents.
     const failed = { type: 'replicate-failed', code: 'unreadable' } as const
     return turn.send(envelope.from as Address<'vnode'>, failed, envelope.request)
   }
@@ -167,7 +167,10 @@ export function fetchHint(
   turn.send(gateway, { type: 'hint-fetched', owner: message.owner, object }, envelope.request, turn.travelEnd)
 }
 
-/** Answers `noHints` only when the deletion of all earlier hints is fsynced: after a power cut they would be back. */
+/**
+ * Reports `noHints` only once the deletion of all earlier hints is fsynced, because a power failure would
+ * otherwise bring them back.
+ */
 function checkHints(state: HintedHandoffState, envelope: Envelope, turn: Turn): void {
   const reaper = envelope.from as Address<'reaper'>
   const hasNone = state.ring !== undefined && state.owners.size === 0 && state.drops.size === 0
@@ -176,8 +179,8 @@ function checkHints(state: HintedHandoffState, envelope: Envelope, turn: Turn): 
   turn.sendDurable('disk', reaper, { type: 'hints-checked', noHints: true }, hintsLeft, envelope.request)
 }
 
-// The operator's commands for hints: stop delivery to an owner, resume it, or drop the hints of an owner. Dropped hints are
-// writes that the owner lacks until anti-entropy repairs it.
+// Operator commands: pause or resume delivery to an owner, or drop its hints. The owner is missing the
+// dropped writes until anti-entropy repairs it.
 
 function pauseHints(state: HintedHandoffState, message: PauseHints, turn: Turn): void {
   const { owner, paused } = message
@@ -215,7 +218,7 @@ function readPageToDrop(state: HintedHandoffState, walk: PageWalk, turn: Turn): 
   askPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'client')
 }
 
-/** False when the rows were not read to be dropped. */
+/** Deletes a page of hints. Returns false if the page was not requested by a drop. */
 function dropPage(
   state: HintedHandoffState,
   ring: Ring,
@@ -239,8 +242,9 @@ function dropPage(
 }
 
 /**
- * Begins another pass if this one has found hints: a page shows only some of those that are in memory alone. But new hints that
- * arrive all the time do not keep the drop from ending. Hints that are left stay listed, and are delivered or dropped later.
+ * Starts another pass if this one found hints, because a page shows only some of the hints that are not
+ * flushed yet. A steady stream of new hints does not keep the drop from finishing, though. Any remaining
+ * hints stay listed, and are delivered or dropped later.
  */
 function passEnded(
   state: HintedHandoffState,

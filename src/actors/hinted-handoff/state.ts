@@ -1,5 +1,5 @@
-// State of hinted handoff: how much the node keeps for each owner, and which hints are under way. The hints themselves are
-// objects in the node's buffer and store, under keys of their own (core/protocol/hint.ts).
+// The state of hinted handoff: how much the node stores for each owner, and which hints are in flight. The
+// hints themselves are objects in the node's buffer and store, under special keys (core/protocol/hint.ts).
 
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
@@ -11,15 +11,21 @@ import { isHealthy } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 
-/** The hints for one owner. `count` and `bytes` are estimates, until a delivery round finds no hint and removes the entry. */
+/**
+ * The hints for one owner. `count` and `bytes` are estimates, until a delivery round finds no hint and
+ * removes the entry.
+ */
 export interface OwnerHints {
   count: number
   bytes: number
-  /** Since when there have been hints for this owner without a break, but not before this life of the keeper. */
+  /**
+   * Since when this node has continuously had hints for the owner. It is never earlier than the start of this
+   * incarnation.
+   */
   since: Millis
   /**
-   * Hints stored since the delivery round, or the pass that drops hints, began. With any, a round that finds no hint does not prove
-   * that none is left.
+   * The number of hints stored since the delivery round or drop pass started. Unless it is 0, a round that
+   * finds no hints does not prove that none are left.
    */
   storedInRound: number
   round: DeliveryRound | undefined
@@ -27,10 +33,13 @@ export interface OwnerHints {
 
 /** One pass over all hints for an owner. */
 export interface DeliveryRound {
-  /** The owner's life when the round began; 0 if it has left the cluster. A later life needs a new round. */
+  /**
+   * The owner's start count when the round started, or 0 if it has left the cluster. If the owner restarts,
+   * so does the round.
+   */
   readonly generation: number
   readonly walk: PageWalk
-  /** Hints stored since the page was asked for: the page may show an earlier state of them. */
+  /** The hints stored since the page was requested. The page may show outdated versions of them. */
   readonly rewritten: Set<Key>
   /** When the current page arrived from the store. */
   pageAt: Millis
@@ -39,23 +48,26 @@ export interface DeliveryRound {
   failed: number
 }
 
-/** A hint that was sent and is not confirmed yet. */
+/** A hint that has been sent but not yet acknowledged. */
 export interface Delivery {
   readonly owner: NodeId
   readonly hint: Key
   readonly hash: number
   readonly partition: Partition
   readonly bytes: number
-  /** The hint has changed since it was sent: the confirmation does not cover the new state. */
+  /**
+   * Whether the hint has changed since it was sent, in which case the acknowledgement does not cover its new
+   * state.
+   */
   isStale: boolean
 }
 
-/** An operator's command to delete the hints for one owner: passes over them, until one finds none. */
+/** An operator's command to delete one owner's hints. It makes passes over them until a pass finds none. */
 export interface Drop {
   readonly walk: PageWalk
-  /** Hints that the pass has found. */
+  /** The number of hints found in the current pass. */
   found: number
-  /** How many hints there were when the drop began, less those deleted since. */
+  /** The number of hints when the drop started, minus those deleted since. */
   left: number
 }
 
@@ -64,41 +76,45 @@ export interface HintedHandoffState {
   ring: Ring | undefined
   nodes: readonly (NodeView | undefined)[]
   lastRequest: RequestId
-  /** Owners for which the node keeps hints, or may keep some of an earlier life. */
+  /** The owners for which the node stores hints, or may have inherited some from an earlier incarnation. */
   readonly owners: Map<NodeId, OwnerHints>
   readonly deliveries: Map<RequestId, Delivery>
-  /** The same deliveries by the key of the hint. */
+  /** The same deliveries, indexed by the hint's key. */
   readonly deliveriesByHint: Map<Key, Delivery>
-  /** Owners to which an operator has stopped delivery. */
+  /** The owners for which an operator has paused delivery. */
   readonly paused: Set<NodeId>
-  /** Owners whose hints are being deleted for an operator. */
+  /** The owners whose hints are being dropped at an operator's request. */
   readonly drops: Map<NodeId, Drop>
-  /** Counts the hints of earlier lives. */
+  /** The walk that counts the hints of earlier incarnations. */
   counting: PageWalk | undefined
-  /** When `reportMissedWrites` last told anti-entropy of this owner. */
+  /** When `reportMissedWrites` last notified anti-entropy about each owner. */
   readonly reportedAt: Map<NodeId, Millis>
-  /** When the next `hints-due` comes; 0 for none. */
+  /** When the next `hints-due` fires, or 0 if no timer is set. */
   deliveryDue: Millis
-  // Hints that will never be delivered. The owner lacks these writes until anti-entropy repairs it.
+  // Counts of hints that will never be delivered. The owner is missing these writes until anti-entropy
+  // repairs it.
   /** Hints that no replica can store. */
   damaged: number
-  /** Hints refused because of the limits of size and age. */
+  /** Hints refused because of the size or age limit. */
   refused: number
   /** Hints that an operator dropped. */
   dropped: number
 }
 
-/** True when hints for `owner` can be delivered: it is healthy, or has left the cluster, and other nodes have its keys. */
+/**
+ * Whether hints for `owner` can be delivered: either it is healthy, or it has left the cluster and other
+ * nodes have its keys.
+ */
 export function isDeliverable(state: HintedHandoffState, owner: NodeId): boolean {
   if (state.drops.has(owner) || state.paused.has(owner)) return false
   const hasLeft = state.ring !== undefined && !state.ring.nodes.includes(owner)
   return hasLeft || isHealthy(state, owner)
 }
 
-/** The least time between two reports for one owner. */
+/** The minimum interval between two reports for one owner. */
 const reportEveryMs: Millis = 10_000
 
-/** Tells anti-entropy on every node that `owner` lacks writes which no hint will bring. */
+/** Notifies anti-entropy on every node that `owner` is missing writes that no hint will deliver. */
 export function reportMissedWrites(state: HintedHandoffState, owner: NodeId, turn: Turn): void {
   const reportedAt = state.reportedAt.get(owner) ?? -reportEveryMs
   if (state.ring === undefined || turn.now < reportedAt + reportEveryMs) return
@@ -122,7 +138,7 @@ export function deleteHint(
   hints.bytes = Math.max(0, hints.bytes - key.length - object.length)
 }
 
-/** The entry of this owner, which is made if it is missing. */
+/** Returns the owner's entry, creating it if necessary. */
 export function hintsOf(state: HintedHandoffState, owner: NodeId, now: Millis): OwnerHints {
   let hints = state.owners.get(owner)
   if (hints === undefined) {

@@ -1,9 +1,11 @@
-// The reaper deletes tombstones and expired values for good. Each node has one, for the partitions of which it is the first
-// replica. Most stores delete a tombstone after some time, and old values come back from a replica that was away for longer; here
-// time alone is never a reason. core/protocol/reap.ts shows the steps.
+// The reaper permanently deletes tombstones and expired values. Every node has one, responsible for the
+// partitions of which the node is the first replica. Most stores purge a tombstone after a fixed time, so a
+// replica that was down for longer resurrects the old value. Here, age alone is never sufficient.
+// core/protocol/reap.ts shows the steps.
 //
-// Invariant: a dead object is deleted only when all its replicas hold just this object, fsynced, and no other node, no hint and no
-// message holds an older version. When a node or the ring changes meanwhile, the steps begin again.
+// Invariant: a dead object is deleted only when all its replicas hold exactly this object, fsynced, and no
+// other node, hint or message holds an older version. If a node or the ring changes in the meantime, the
+// procedure starts over.
 
 import { unreachable } from '../../base/assert.js'
 import { onlyMalformed } from '../../base/bytes.js'
@@ -26,17 +28,19 @@ import { takesWrites } from '../active-preference.js'
 import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
 import { awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
 
-// State of a reaper: the dead objects that it is about to have deleted, each at one of three stages, and how far it has searched.
-// All of it may be lost at any time: the next round finds the objects again.
+// The reaper's state consists of the candidates for deletion, each in one of three stages, and the progress
+// of its search. All of it can safely be lost, because the next round finds the objects again.
 
 /**
- * voting: all nodes are asked what they hold. agreed: all replicas hold just this object, all other nodes nothing. no-hints: after
- * that, no node kept a hint.
+ * The stages of a candidate.
+ * - `voting`: all nodes are being asked what they hold.
+ * - `agreed`: all replicas hold exactly this object, and all other nodes hold nothing.
+ * - `no-hints`: after that agreement, no node had any hints.
  */
 export type Stage = 'voting' | 'agreed' | 'no-hints'
 
 export interface Candidate {
-  /** The request of its votes. */
+  /** The request ID of the vote. */
   readonly request: RequestId
   readonly partition: Partition
   readonly key: Key
@@ -48,7 +52,7 @@ export interface Candidate {
   /** The n that the object was written with. */
   readonly copies: number
   stage: Stage
-  /** When this stage began. */
+  /** When the current stage started. */
   since: Millis
   /** Nodes that have not voted yet. */
   waiting: readonly NodeId[]
@@ -58,7 +62,7 @@ export interface Candidate {
 interface HintCheck {
   readonly request: RequestId
   readonly askedAt: Millis
-  /** Nodes that have not answered yet. */
+  /** Nodes that have not responded yet. */
   readonly waiting: Set<NodeId>
 }
 
@@ -66,12 +70,15 @@ export interface ReaperState {
   readonly self: Address<'reaper'>
   ring: Ring | undefined
   nodes: readonly (NodeView | undefined)[]
-  /** Number, generation and liveness of each node, as one text to compare. */
+  /** Each node's ID, start count and liveness, joined into one string for comparison. */
   lives: string
-  /** When `lives` or the ring changed last. Votes and hint checks from before do not count. */
+  /**
+   * When a node's start count or liveness, or the ring, last changed. Earlier votes and hint checks do not
+   * count.
+   */
   changedAt: Millis
   lastRequest: RequestId
-  /** By the request of their votes. */
+  /** Keyed by the request ID of the vote. */
   readonly candidates: Map<RequestId, Candidate>
   /** The candidates at each stage, in the order in which they reached it. */
   readonly stages: Readonly<Record<Stage, Set<Candidate>>>
@@ -81,15 +88,15 @@ export interface ReaperState {
   hintCheck: HintCheck | undefined
   /** The earliest time of the next hint check. */
   hintCheckDue: Millis
-  /** The rest of this round of the search. */
+  /** The remainder of the current search round. */
   walk: PageWalk
   roundDue: Millis
-  /** Wall clock minus monotonic clock. It changes when the wall clock is set. */
+  /** The wall clock minus the monotonic clock. It changes when the wall clock is adjusted. */
   clockOffset: Millis | undefined
-  /** Nothing is deleted before this time, because the wall clock was set. */
+  /** Nothing is deleted before this time, because the wall clock was adjusted. */
   pausedUntil: Millis
   isArmed: boolean
-  /** Number of objects that this reaper has had deleted. */
+  /** The number of objects purged by this reaper. */
   reaped: number
 }
 
@@ -102,8 +109,8 @@ function dropAllCandidates(state: ReaperState): void {
 }
 
 /**
- * All members and all other nodes that the supervisor knows. Undefined while one of them does not take writes, because it may hold
- * an older version, and while the ring changes.
+ * Returns all members plus all other nodes that the supervisor knows. Returns undefined during a ring change,
+ * and while any of those nodes does not accept writes, because it may hold an older version.
  */
 function nodesToAsk(state: ReaperState): readonly NodeId[] | undefined {
   const { ring, nodes } = state
@@ -116,9 +123,12 @@ function nodesToAsk(state: ReaperState): readonly NodeId[] | undefined {
   return [...all]
 }
 
-/** The least time between two steps, and so between two pages. */
+/** The minimum interval between steps, and therefore between pages. */
 const stepEveryMs: Millis = 50
-/** When the wall clock moves by more than this against the monotonic clock, it was set: what has expired is in doubt. */
+/**
+ * If the wall clock shifts by more than this relative to the monotonic clock, it has been adjusted, and
+ * expiry times cannot be trusted.
+ */
 const clockJumpMs: Millis = 10_000
 
 export const reaperActor: Actor<ReaperState, ReaperMessage> = {
@@ -195,7 +205,10 @@ function arm(state: ReaperState, turn: Turn): void {
   turn.after(pauseMs(state, turn), state.self, { type: 'reap-due' })
 }
 
-/** Time until the next step: a page to read, a candidate that has waited long enough, or a new round. */
+/**
+ * Returns the time until the next step, which is reading a page, advancing a candidate that has waited long
+ * enough, or starting a round.
+ */
 function pauseMs(state: ReaperState, turn: Turn): Millis {
   const { stages, hintCheckDue } = state
   const resumesAt = resumeTime(state, turn)
@@ -210,7 +223,10 @@ function pauseMs(state: ReaperState, turn: Turn): Millis {
   return Math.max(stepEveryMs, due - turn.now)
 }
 
-/** After a change of nodes or ring, copies that nodes sent before it may still be under way for travelMsMax. */
+/**
+ * Returns when reaping may resume. After a node or the ring changes, copies sent before the change may be in
+ * flight for another `travelMsMax`.
+ */
 function resumeTime({ changedAt, pausedUntil }: ReaperState, turn: Turn): Millis {
   return Math.max(changedAt + turn.travelMsMax, pausedUntil)
 }
@@ -239,12 +255,12 @@ function wasClockSet(state: ReaperState, turn: Turn): boolean {
   return Math.abs(offset - before) > clockJumpMs
 }
 
-// Finds dead objects in the partitions of which this node is the first replica. The host knows when the first
-// object of each partition dies, so a round reads only partitions in which something is due, and there only
-// the dead objects. Pages are spaced out so that requests do not slow down.
+// The search for dead objects in the partitions of which this node is the first replica. The dispatcher knows
+// the earliest time of death in each partition, so a round reads only the partitions in which something is
+// due, and only their dead objects. Pages are spaced out so that requests do not slow down.
 
 const roundEveryMsMax: Millis = 60_000
-/** Bounds the heap that candidates with very long keys take. */
+/** Limits the heap used by candidates with very long keys. */
 const keyBytesMax = 64 * 1024 * 1024
 
 /** Requests the next page, unless one is being read, there are too many candidates, or no round is due. */
@@ -260,7 +276,7 @@ function readPage(state: ReaperState, turn: Turn): void {
   turn.walkDead({ asker, request, partition: parts[0] as Partition, after, diedBy, known, begunAt })
 }
 
-/** Returns false if there is nothing to read. */
+/** Starts a round. Returns false if there is nothing to read. */
 function beginRound(state: ReaperState, ring: Ring, turn: Turn): boolean {
   if (turn.now < state.roundDue) return false
   state.roundDue = turn.now + Math.min(turn.reapAfterMs, roundEveryMsMax)
@@ -306,7 +322,10 @@ function rowsRead(state: ReaperState, envelope: Envelope, message: RowsRead, tur
   }
 }
 
-/** Undefined unless every version has been dead for reapAfterMs. Volatile objects disappear from memory by themselves. */
+/**
+ * Decodes the object if every version has been dead for `reapAfterMs`, and otherwise returns undefined.
+ * Volatile objects are skipped, because they disappear from memory by themselves.
+ */
 function decodeDead(bytes: Uint8Array, hash: number, turn: Turn): StoredObject | undefined {
   let object: StoredObject
   try {
@@ -324,15 +343,16 @@ function decodeDead(bytes: Uint8Array, hash: number, turn: Turn): StoredObject |
   return object
 }
 
-// The last steps of a reap. After the vote the reaper waits until no older copy can be under way any more; then it checks that no
-// node keeps a hint, and waits once more for copies that came out of hints. Then all nodes delete the object.
+// The final steps of reaping. After the vote, the reaper waits until no older copy can be in flight. It then
+// checks that no node stores any hints, and waits again for copies that were delivered from hints. Finally,
+// all nodes delete the object.
 
-/** The least time between two hint checks. */
+/** The minimum interval between hint checks. */
 const hintCheckEveryMs: Millis = 1_000
-/** The most objects that one step deletes, so that a burst does not fill the mailboxes. */
+/** The maximum number of objects deleted in one step, so that a burst does not fill the mailboxes. */
 const reapsPerStepMax = 1024
 
-/** Asks all nodes whether they keep hints, if a candidate has waited long enough for that. */
+/** Asks all nodes whether they store hints, if a candidate has waited long enough for this check. */
 function checkForHints(state: ReaperState, nodes: readonly NodeId[], turn: Turn): void {
   const { hintCheck } = state
   if (turn.now < state.hintCheckDue) return
@@ -345,7 +365,10 @@ function checkForHints(state: ReaperState, nodes: readonly NodeId[], turn: Turn)
   for (const node of nodes) turn.send(singleAddress('hinted-handoff', node), { type: 'check-hints' }, request)
 }
 
-/** By `at`, copies that were in transit when the candidate reached its stage have arrived, or never will. */
+/**
+ * Whether, by the time `at`, all copies that were in flight when the candidate entered its stage have arrived
+ * or expired.
+ */
 function hasWaited(candidate: Candidate, at: Millis, turn: Turn): boolean {
   return at >= candidate.since + turn.travelMsMax
 }
@@ -373,7 +396,7 @@ function hintsChecked(state: ReaperState, envelope: Envelope, message: HintsChec
   }
 }
 
-/** Has all nodes delete the objects that have passed every stage. */
+/** Tells all nodes to delete the objects that have passed every stage. */
 function reapAgreed(state: ReaperState, nodes: readonly NodeId[], turn: Turn): void {
   for (const candidate of state.stages.voting) {
     if (!hasWaited(candidate, turn.now, turn)) break
@@ -385,7 +408,7 @@ function reapAgreed(state: ReaperState, nodes: readonly NodeId[], turn: Turn): v
     if (left-- === 0 || !hasWaited(candidate, turn.now, turn)) break
     const { partition, key, hash, high, low, stamp } = candidate
     dropCandidate(state, candidate)
-    // Its bucket may have got a home since it was found.
+    // The bucket may have been given a home since the candidate was found.
     if (turn.isKept(key, stamp)) continue
     for (const node of nodes) {
       turn.send(vnodeAddress(node, partition), { type: 'reap', key, hash, high, low })
@@ -394,8 +417,8 @@ function reapAgreed(state: ReaperState, nodes: readonly NodeId[], turn: Turn): v
   }
 }
 
-// The vote on a dead object: each node says what it holds under the key. The object may go only if all its replicas hold just this
-// object, and all other nodes nothing.
+// Voting on a dead object. Each node reports what it holds under the key. The object may be purged only if
+// all its replicas hold exactly this object, and all other nodes hold nothing.
 
 function requestVotes(state: ReaperState, ring: Ring, candidate: Candidate, turn: Turn): void {
   const { request, partition, key, hash, high, low, stamp, waiting: nodes } = candidate
@@ -414,7 +437,7 @@ function reapVoted(state: ReaperState, envelope: Envelope, message: ReapVoted, t
   const place = preferenceList(state.ring, candidate.partition).indexOf(node)
   const isReplica = place >= 0 && place < candidate.copies
   const { verdict } = message
-  // The replicas differ, or one is in doubt: anti-entropy must repair them first.
+  // The replicas differ, or one of them is in doubt, so anti-entropy must repair them first.
   if (verdict === 'other' || (verdict === 'absent' && isReplica) || turn.rarely('reap-later')) {
     return dropCandidate(state, candidate)
   }
@@ -422,7 +445,7 @@ function reapVoted(state: ReaperState, envelope: Envelope, message: ReapVoted, t
   if (candidate.waiting.length === 0) advance(state, candidate, 'agreed', turn)
 }
 
-/** If the object is still there, the next round finds it again. */
+/** Abandons a candidate. If the object still exists, the next round finds it again. */
 function dropCandidate(state: ReaperState, candidate: Candidate): void {
   state.candidates.delete(candidate.request)
   state.stages[candidate.stage].delete(candidate)

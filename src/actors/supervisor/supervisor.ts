@@ -1,8 +1,9 @@
-// The supervisor decides when a node that has ended is started again, and tells every host which nodes are up. The machine carries
-// out its decisions: it runs threads, or nodes of the simulated world. The cluster has one supervisor, on the thread that opened it.
+// The supervisor decides when to restart a node that has exited, and notifies every dispatcher of the node
+// states. The machine carries out its decisions by running threads or simulated nodes. A cluster has one
+// supervisor, on the owning thread.
 //
-// Invariant: only the exit of its thread makes a node `down`. A silent node is `slow`: it keeps its place in the ring, its memory and
-// its mailboxes, and is not restarted.
+// Invariant: a node becomes `down` only when its thread exits. An unresponsive node is merely `slow`: it
+// keeps its place in the ring, its memory and its mailboxes, and is not restarted.
 
 import { unreachable } from '../../base/assert.js'
 import { limits } from '../../base/limits.js'
@@ -25,7 +26,7 @@ export interface SupervisorState {
   version: number
 }
 
-/** Time before the first restart. It doubles with each failure in the window, up to `backoffMsMax`. */
+/** The delay before the first restart. It doubles with each failure in the window, up to `backoffMsMax`. */
 const backoffMsMin: Millis = 20
 const backoffMsMax: Millis = 5_000
 
@@ -97,7 +98,7 @@ function nodeExited(state: SupervisorState, message: NodeExited, turn: Turn): vo
     wait = limits.retryMs
     turn.send(singleAddress('machine', supervisorThread), { type: 'mark-failed', node: message.node })
   } else life.state = 'down'
-  // Random, so that nodes which ended for the same reason do not restart together.
+  // Jitter keeps nodes that exited for the same reason from restarting together.
   const delay = Math.round(wait * (0.5 + turn.random() / 2))
   turn.note(`node ${message.node} is ${life.state}, and restarts in ${delay} ms: ${message.reason}`)
   turn.after(delay, singleAddress('supervisor', supervisorThread), {
@@ -110,7 +111,8 @@ function nodeExited(state: SupervisorState, message: NodeExited, turn: Turn): vo
 function restartDue(state: SupervisorState, node: NodeId, turn: Turn): void {
   const life = state.nodes.get(node)
   if (life?.state !== 'down' && life?.state !== 'failed') return
-  // A failed node stays `failed` until it is up: it may have no disk space, which can be free again at any time.
+  // A failed node stays `failed` until it is up. It is still retried, because it may just be out of disk
+  // space, which can be freed at any time.
   if (life.state === 'down') life.state = 'starting'
   turn.send(singleAddress('machine', supervisorThread), { type: 'spawn', node })
 }
@@ -123,7 +125,7 @@ function nodeResponsive(state: SupervisorState, node: NodeId, turn: Turn): void 
   changeState(state, node, 'slow', 'up', turn)
 }
 
-/** The node stays `full` until its next life, also when it is slow. */
+/** Marks the node as `full`. It keeps that state until it restarts, even while it is slow. */
 function nodeFull(state: SupervisorState, node: NodeId, turn: Turn): void {
   changeState(state, node, 'slow', 'full', turn)
   changeState(state, node, 'up', 'full', turn)
@@ -142,7 +144,7 @@ function changeState(state: SupervisorState, node: NodeId, from: NodeState, to: 
   publishNodes(state, turn)
 }
 
-/** Sends the states of all nodes to the hosts of live nodes and to the supervisor's own. */
+/** Sends all node states to the dispatchers of the live nodes and to the supervisor's own dispatcher. */
 function publishNodes(state: SupervisorState, turn: Turn): void {
   const nodes: NodeView[] = []
   for (const [node, life] of state.nodes) nodes.push({ node, state: life.state, generation: life.generation })

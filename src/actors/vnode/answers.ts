@@ -1,5 +1,5 @@
-// Answers to the requests of this vnode. An answer finds its pending request by its number, and the record of that kind of request says
-// what the answer does. An answer without a request is late: its request has ended, and it is ignored.
+// Dispatches the responses to this vnode's requests. The request ID identifies the pending request, whose
+// kind selects the handler. A response without a pending request is late, and is ignored.
 
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PageFailed, PageFetched, RowsRead } from '../../core/protocol/pages.js'
@@ -39,10 +39,10 @@ type Answer =
 
 type Handler<P, A> = (state: VnodeState, envelope: Envelope, pending: P, answer: A, turn: Turn) => void
 
-/** The answers that one kind of request takes. */
+/** The handlers for the responses that one kind of request accepts. */
 type Kind<P> = { readonly [A in Answer as A['type']]?: Handler<P, A> }
 
-/** The answer goes back to the requester as it is. */
+/** Passes the response back to the original requester unchanged. */
 const relay: Handler<RelayedRequest, Answer> = (state, envelope, pending, _answer, turn) =>
   answerRelayed(state, pending, envelope, turn)
 
@@ -63,7 +63,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
       rowRefused(state, walk, code, turn)
       endWalk(state, walk, turn)
     },
-    // The end of a sync that this vnode asked itself for.
+    // A sync that this vnode requested from itself has finished.
     synced(state, _envelope, { walk }, answer, turn) {
       peerSynced(state, walk, answer, turn)
       endWalk(state, walk, turn)
@@ -108,7 +108,7 @@ export function answered(state: VnodeState, envelope: Envelope, answer: Answer, 
   const pending = state.pending.get(envelope.request)
   if (pending === undefined) return noteLateAnswer(state.patience, envelope.request, turn.now)
   const { type } = answer
-  // The host answers each read once. Other requests end when their handlers say so.
+  // The dispatcher responds to each read exactly once. Other requests are closed by their handlers.
   if (type === 'rows-read' || type === 'listing-read') state.pending.delete(envelope.request)
   const handler = kinds[pending.type][type] as Handler<Pending, Answer> | undefined
   handler?.(state, envelope, pending, answer, turn)

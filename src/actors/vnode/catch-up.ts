@@ -1,7 +1,9 @@
-// A replica that may lack acknowledged writes takes them from the other replicas of its partition: after a crash, after a life
-// that ended while partitions moved, or when it has overwritten a damaged object.
+// Catches up a replica that may be missing acknowledged writes, by fetching them from the other replicas of
+// its partition. This is needed after a crash, after a restart while partitions were moving, and after a
+// corrupt object has been overwritten.
 //
-// Invariant: `complete` is false until every peer has been asked, or was given up. Meanwhile the replica's answers do not count toward r.
+// Invariant: `complete` stays false until every peer has been consulted or given up on. Until then, the
+// replica's responses do not count toward r.
 
 import { preferenceAfter } from '../../core/ring/preference.js'
 import type { Turn } from '../actor.js'
@@ -10,7 +12,7 @@ import { continueWalk, startWalk } from './peer-walk.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import { noteComplete, type VnodeState, walkOf } from './state.js'
 
-/** Called with each ring. A vnode that is complete, or is no replica, has nothing to do. */
+/** Called with each new ring. It does nothing if the vnode is complete or is not a replica. */
 export function beginCatchUp(state: VnodeState, turn: Turn): void {
   if (state.complete || state.catchingUp !== undefined || state.receiving !== undefined) return
   const { ring, self, preference } = state
@@ -22,7 +24,8 @@ export function beginCatchUp(state: VnodeState, turn: Turn): void {
     for (const node of primaries) {
       if (node !== self.node) peers.push({ node, copiesMin: 0, isOptional: false })
     }
-    // The next ring's replicas may have taken over already, and acknowledged writes, if that ring was lost in the crash.
+    // If the next ring was lost in the crash, its replicas may already have taken over and acknowledged
+    // writes.
     preferenceAfter(ring, self.partition)
       .slice(0, copies)
       .forEach((node, index) => {
@@ -32,8 +35,8 @@ export function beginCatchUp(state: VnodeState, turn: Turn): void {
   }
   state.unheard = []
   if (peers.length === 0) return noteComplete(state)
-  // A node that has lost everything waits for all of its peers. One that lacks its last seconds does not wait for nodes that may
-  // be away for days: the replicas that are left must answer reads.
+  // A node that has lost everything waits for all its peers. A node that is missing only the last few seconds
+  // does not wait for peers that may be down for days, because the remaining replicas must serve reads.
   const hasLostAll = turn.catchUp?.since === 0
   turn.note(
     hasLostAll
@@ -49,8 +52,9 @@ export function beginCatchUp(state: VnodeState, turn: Turn): void {
 }
 
 /**
- * This node cannot know whether it or another node has taken over the partition: its life began during a ring change, or the node
- * that had taken over from it has died. Either may lack acknowledged writes. So this node syncs with all nodes that may have them.
+ * Syncs with every node that may have acknowledged writes during a ring change. This node cannot know whether
+ * it or another node is in charge of the partition, because it restarted during the change, or because the
+ * node that took over from it has died. Either node may be missing acknowledged writes.
  */
 export function catchUpDuringChange(state: VnodeState, turn: Turn): void {
   const { ring, self, preference } = state
@@ -64,8 +68,9 @@ export function catchUpDuringChange(state: VnodeState, turn: Turn): void {
 }
 
 /**
- * A damaged object was overwritten by a good copy. The damaged one may have held more siblings: the other replicas have them.
- * All peers are optional, so that one bad row cannot keep the partition from being read.
+ * Catches up after a good copy has overwritten a corrupt object, which may have held additional siblings that
+ * the other replicas still have. All peers are optional, so that one bad row cannot make the partition
+ * unreadable.
  */
 export function catchUpAfterCorruption(state: VnodeState, turn: Turn): void {
   const { self, preference, receiving, ring } = state
@@ -81,7 +86,7 @@ export function catchUpAfterCorruption(state: VnodeState, turn: Turn): void {
     for (const peer of catchingUp.peers) peer.isOptional = true
     return
   }
-  // Peers and keys that the walk has passed may have had those siblings.
+  // Peers and keys that the walk has already passed may have had those siblings.
   walk.interrupted = undefined
   const copiesMin = receiving === undefined ? 0 : walk.place + 1
   for (const node of preference.slice(0, ring?.copies ?? 0)) {
@@ -97,7 +102,10 @@ export function catchUpDue(state: VnodeState, turn: Turn): void {
   endWalk(state, walk, turn)
 }
 
-/** Called after each step of a walk. With the last peer the vnode has caught up, or can take over from the giver. */
+/**
+ * Called after each step of a walk. Once the last peer is done, the vnode has caught up, or can take over
+ * from the transfer's source.
+ */
 export function endWalk(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   if (walk.peers.length > 0) return
   const { receiving } = state

@@ -1,8 +1,9 @@
-// Decides whether a put writes, when that depends on the stored object, and answers puts that write nothing. Only the decider of the
-// partition does so (term.ts), or a fallback while no primary is up.
+// Decides whether a put that depends on the stored object writes anything, and responds to puts that do not.
+// Only the partition's decider does this (term.ts), or a fallback while no primary is up.
 //
-// Invariant of exact buckets: an answer rests on a version that w primaries hold, also a refusal and a read. So the next decider finds
-// what clients were told. Where nothing is stored, w primaries get a tombstone first: it replaces what an earlier decider may have begun.
+// Invariant for exact buckets: every response, including a refusal or a read, is based on a version that w
+// primaries hold. The next decider therefore finds whatever clients were told. If nothing is stored, w
+// primaries first get a tombstone, which supersedes any write that an earlier decider may have started.
 
 import { copyBytes } from '../../base/bytes.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
@@ -25,7 +26,10 @@ import { forwardToReceivers } from './handoff/giver.js'
 import type { VnodeState } from './state.js'
 import { publishIfSettled, raiseWord, refuseAsOther } from './term.js'
 
-/** The answer to a put that writes nothing; undefined when it writes. `local`: the own copy, merged with what the gateway has read. */
+/**
+ * Returns the response to a put that writes nothing, or undefined if the put does write. `local` is this
+ * replica's copy merged with the gateway's read.
+ */
 export function answerWithoutWrite(
   state: VnodeState,
   message: Put,
@@ -40,7 +44,7 @@ export function answerWithoutWrite(
   }
 }
 
-/** Of a request that leaves the stored version. */
+/** Builds the response to a request that leaves the stored version unchanged. */
 export function readAnswer(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
   return {
     type: 'put-answered',
@@ -68,7 +72,8 @@ function conditionFailure(
   turn: Turn,
 ): PutFailed | undefined {
   const { condition, change, exact } = message
-  // The condition is about the stored value, which this replica may lack. For an exact bucket the gateway has read enough others.
+  // The condition concerns the stored value, which this replica may be missing. For an exact bucket, the
+  // gateway has read enough other replicas.
   if (!state.complete && !exact) return failed('recovering', { node: state.self.node })
   if (isVoid(message, turn)) return failed('condition-failed', { cleared: true })
   if (condition === 'unchanged' && !isUnchanged(message, local))
@@ -83,8 +88,8 @@ function conditionFailure(
 }
 
 /**
- * The bucket was cleared since the client made the put. Nodes do not store the key any more, so each such put would find it absent, and
- * several could win.
+ * Whether the put must fail because its bucket was cleared after the client issued it. Nodes no longer store
+ * the key, so every such put would find it absent, and several could succeed.
  */
 function isVoid(message: Put, turn: Turn): boolean {
   const { key, condition, change, exact } = message
@@ -92,11 +97,14 @@ function isVoid(message: Put, turn: Turn): boolean {
   return isConcerned && !isRead(message) && turn.isCleared(key)
 }
 
-/** True when the stored version is that of the context. A version that was forgotten or lost meanwhile is a change as well. */
+/**
+ * Whether the stored version is the one that the context refers to. A version that has since been purged or
+ * lost also counts as a change.
+ */
 function isUnchanged({ context, conflicts }: Put, local: StoredObject | undefined): boolean {
   if (local === undefined || context === undefined) return local === context
   if (conflicts === 'last-write-wins') {
-    // By its event: its stamp changes when it is written again.
+    // Compare the dot, because a version's timestamp changes when it is rewritten.
     const { actor, counter } = latestOf(local).dot
     return context.clock.some((entry) => entry.actor === actor && entry.counter === counter)
   }
@@ -104,7 +112,10 @@ function isUnchanged({ context, conflicts }: Put, local: StoredObject | undefine
   return local.siblings.every(({ dot }) => seen(context.clock, dot))
 }
 
-/** Gives an answer without a new version. For an exact bucket, w primaries have what it rests on on disk first. */
+/**
+ * Responds without creating a new version. For an exact bucket, it first ensures that w primaries have the
+ * version behind the response on disk.
+ */
 export function answerFromStored(
   state: VnodeState,
   envelope: Envelope,
@@ -130,7 +141,10 @@ export function answerFromStored(
   coordinate(state, envelope, message, { local, object, context: contextOf(object), list, answer }, turn)
 }
 
-/** True when an answer needs no write before it: w primaries have what it rests on, or it promises nothing. */
+/**
+ * Whether the response can be sent without writing first, because w primaries have the version behind it or
+ * because the bucket is not exact.
+ */
 export function restsOnDisk(
   state: VnodeState,
   message: Put,
@@ -144,13 +158,19 @@ export function restsOnDisk(
   return !isDoubted && isAgreed(message, local)
 }
 
-/** No version of an earlier term can appear: all n primaries had nothing when the last copy had arrived. Cleared keys are not stored. */
+/**
+ * Whether no version from an earlier term can still appear: all n primaries were empty after the last stray
+ * copy could have arrived. A cleared key is never stored.
+ */
 export function staysAbsent({ term }: VnodeState, { key, priorRead }: Put, turn: Turn): boolean {
   if (turn.isCleared(key)) return true
   return priorRead?.isAgreed === true && priorRead.travelEnd - turn.travelMsMax >= term.strayUntil
 }
 
-/** Before the answer, w primaries get a tombstone. A reader gets it, too: its context names the version that is stored now. */
+/**
+ * Writes a tombstone to w primaries before responding. A reader receives the tombstone too, so that its
+ * context refers to the stored version.
+ */
 function answerAbsent(
   state: VnodeState,
   envelope: Envelope,
@@ -178,13 +198,13 @@ function isOfEarlierTerm({ term }: VnodeState, local: StoredObject): boolean {
   return latestOf(local).stamp < term.since
 }
 
-/** The gateway has found this version at w primaries. */
+/** Whether the gateway found this version on w primaries. */
 function isAgreed({ priorRead }: Put, local: StoredObject): boolean {
   if (priorRead?.object === undefined || !priorRead.isAgreed) return false
   return latestStamp(priorRead.object) === latestOf(local).stamp
 }
 
-/** The decider must not forget what it has told. */
+/** Stores the version locally, because the decider must not forget what it has reported. */
 function keepCopy(state: VnodeState, { key, hash }: Put, local: StoredObject, turn: Turn): void {
   const own = turn.get(key, hash)
   const hasIt = own !== undefined && own !== unreadable && latestOf(own).stamp === latestOf(local).stamp
@@ -194,8 +214,10 @@ function keepCopy(state: VnodeState, { key, hash }: Put, local: StoredObject, tu
 }
 
 /**
- * The same version with a stamp of this term. An earlier decider may have made a later one that no answer rests on, and that its copies still
- * bring: it must lose. It gets the mode of this bucket as well, which may have had siblings before it was exact.
+ * Returns the same version with a timestamp from this term. An earlier decider may have created a later
+ * version that was never acknowledged and whose copies are still in flight, and that version must lose. The
+ * result also gets the bucket's current mode, because the bucket may have had siblings before it became
+ * exact.
  */
 function renewed(
   state: VnodeState,
