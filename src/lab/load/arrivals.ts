@@ -1,34 +1,35 @@
-// When requests arrive in an open loop, where users do not wait for each other's answers: at random (a Poisson process) or evenly,
-// with a rate that may change during the run. The same seed gives the same arrivals.
+// Schedules the requests of an open loop, in which a request does not wait for earlier responses. Requests
+// arrive at random (a Poisson process) or at even intervals, and the rate may change during the run. The same
+// seed produces the same arrival times.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import { parseDuration } from './events.js'
 
-/** Requests a second, of all client threads together. */
+/** Requests per second, summed over all client threads. */
 export type Rate =
   | number
-  /** Changes evenly during the run. */
+  /** The rate changes linearly from the start of the run to its end. */
   | { readonly type: 'ramp'; readonly from: number; readonly to: number }
-  /** Each rate holds for an equal part of the run. */
+  /** Each rate applies for an equal part of the run. */
   | { readonly type: 'steps'; readonly rates: readonly number[] }
-  /** Begins at `low`. Without `periodMs` the run is one period. */
+  /** The rate follows a sine wave that starts at `low`. Without `periodMs`, the whole run is one period. */
   | { readonly type: 'sine'; readonly low: number; readonly high: number; readonly periodMs?: Millis }
 
 export interface Arrivals {
   readonly rate: Rate
-  /** Default 'random': independent users, so that the gaps are exponentially distributed. */
+  /** The default, 'random', models independent users, so the intervals are exponentially distributed. */
   readonly spacing?: 'random' | 'even'
 }
 
-/** A rate as pieces of equal length, each of which changes evenly from one rate to another. */
+/** A rate as a piecewise linear function of time. All pieces have the same length. */
 interface Curve {
   readonly pieceMs: Millis
   piece(index: number): readonly [begin: number, end: number]
 }
 
-/** A sine of 64 straight pieces is wrong by 0.12 % of its amplitude at most. */
+/** Approximating a sine with 64 linear pieces gives an error of at most 0.12% of its amplitude. */
 const piecesOfSine = 64
 
 function curveOf(rate: Rate, durationMs: Millis): Curve {
@@ -48,22 +49,22 @@ function curveOf(rate: Rate, durationMs: Millis): Curve {
 interface ScheduleSettings {
   readonly arrivals: Arrivals
   readonly durationMs: Millis
-  /** Before the run begins, requests arrive at its first rate for so long. */
+  /** The length of the warm-up, during which requests arrive at the run's initial rate. */
   readonly warmUpMs: Millis
   readonly client: number
   readonly clients: number
   readonly random: Random
 }
 
-/** The arrivals of one client thread, one after the other. */
+/** Generates the arrival times of one client thread, in order. */
 export class Schedule {
-  /** The next arrival, in milliseconds since the run began; Infinity after the last. */
+  /** The next arrival time, in milliseconds since the run started. It is Infinity after the last arrival. */
   next: Millis
   private readonly curve: Curve
   private readonly settings: ScheduleSettings
   private index = -1
   private pieceEnd: Millis = 0
-  /** Arrivals a millisecond of this client: now, and how much it changes each millisecond. */
+  /** This client's current rate in arrivals per millisecond. `slope` is its change per millisecond. */
   private rate: number
   private slope = 0
 
@@ -73,7 +74,7 @@ export class Schedule {
     this.curve = curveOf(arrivals.rate, durationMs)
     this.next = -warmUpMs
     this.rate = this.curve.piece(0)[0] / 1000 / clients
-    // Even arrivals of several clients alternate.
+    // Evenly spaced arrivals are staggered, so that the clients take turns.
     this.pass(this.isEven ? (client + 1) / clients : this.gap())
   }
 
@@ -89,7 +90,7 @@ export class Schedule {
     return -Math.log(1 - this.settings.random())
   }
 
-  /** Goes on to the moment until which `count` more arrivals are expected. */
+  /** Advances `next` to the time by which `count` more arrivals are expected. */
   private pass(count: number): void {
     let left = count
     for (;;) {
@@ -124,8 +125,8 @@ export class Schedule {
   }
 }
 
-// Reads and checks rates of arrivals: "5000", "1000..8000" (ramp), "1000,2000,4000" (steps), "sine:1000..8000" and
-// "sine:1000..8000/60s", each with "fixed:" in front for even intervals.
+// The following functions parse and validate arrival rates: "5000", "1000..8000" (ramp), "1000,2000,4000"
+// (steps), "sine:1000..8000" and "sine:1000..8000/60s". The prefix "fixed:" selects even intervals.
 
 const perSecondMax = 10_000_000
 const form =

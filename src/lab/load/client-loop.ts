@@ -1,8 +1,12 @@
-// The loop of one client thread: draws operations, sends them, and measures their latencies. In a closed loop so many are open at
-// any time. In an open loop they are sent when they are due, and a latency counts from then, so that it includes the wait behind a
-// slow target (no coordinated omission).
+// The main loop of one client thread. It draws operations from the workload, sends them, and measures their
+// latencies.
 //
-// Invariant: the order of the operations depends on the seed alone, unless the workload goes by answers or by the time.
+// A closed loop keeps a fixed number of operations in flight. An open loop sends each operation when it is
+// due and measures its latency from that time, so the latency includes any wait behind a slow target (no
+// coordinated omission).
+//
+// Invariant: the order of the operations depends only on the seed, unless the workload reacts to responses or
+// to the time.
 
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Random } from '../../base/random.js'
@@ -24,38 +28,44 @@ import type { Part } from './options.js'
 import { type Answer, foundBy, type Performer, type Slot } from './perform.js'
 import type { Moment, Operation, Workload } from './workload.js'
 
-/** So many operations are sent before the event loop has a turn: the target may answer all of them at once. */
+/**
+ * The loop yields to the event loop after this many operations, because the target may complete all of them
+ * synchronously.
+ */
 const turnOperationsMax = 512
 
-/** How long after the end of the run an open loop sends what was due before. */
+/** How long after the end of the run an open loop keeps sending overdue operations. */
 const lateMsMax: Millis = 1_000
 
-/** Takes what was measured in the second that begins so many seconds after the run. Resolves when it may be used again. */
+/**
+ * Receives the measurements of the second that starts `second` seconds into the run. Resolves when `measured`
+ * may be reused.
+ */
 export type ReportSecond = (second: number, ms: Millis, measured: Measured) => Promise<void>
 
 interface LoopSettings {
   readonly workload: Workload
-  /** False: the target stores nothing, and what it answers is not checked. */
+  /** False if the target stores nothing, in which case its responses are not checked. */
   readonly isChecked: boolean
   readonly performer: Performer
-  /** Operations that may be open at the same time. */
+  /** The maximum number of operations in flight. */
   readonly inFlight: number
-  /** Of an open loop. */
+  /** The arrival times of an open loop. Undefined for a closed loop. */
   readonly schedule: Schedule | undefined
-  /** Where latencies count from the moment when the metronome released a request. */
+  /** Set if latencies are measured from the time at which the metronome released a request. */
   readonly wakeUps: WakeUps | undefined
-  /** Decides which arrivals are sent, where the workload wants a share of them. */
+  /** Decides which arrivals are sent, if the workload asks for only a fraction of the rate. */
   readonly random: Random
-  /** Of the whole run. */
+  /** The duration of the whole run. */
   readonly durationMs: Millis
   readonly part: Part
   readonly reportSecond: ReportSecond
 }
 
 export interface PartResult {
-  /** Processor time of this thread; NaN where the system does not tell. */
+  /** The CPU time of this thread in microseconds, or NaN if the system does not report it. */
   readonly micros: number
-  /** Operations that were due and were never sent, because too many others had no answer. */
+  /** The number of operations that were due but never sent, because too many others were still in flight. */
   readonly unsent: number
 }
 
@@ -81,11 +91,11 @@ export class ClientLoop {
   private readonly startAt: Millis
   private endAt: Millis
   private lateEndAt: Millis
-  /** Operations since the event loop had its last turn. */
+  /** The number of operations sent since the loop last yielded to the event loop. */
   private sent = 0
   private isPaused = false
   private onDone: () => void = () => {}
-  /** What the workload has thrown. */
+  /** The first error that the workload threw. */
   private failure: { readonly error: unknown } | undefined
 
   constructor(settings: LoopSettings) {
@@ -101,7 +111,10 @@ export class ClientLoop {
     for (let i = 0; i < settings.inFlight; i++) this.free.push(this.newSlot())
   }
 
-  /** Ends when the last operation has ended, also after an error of the workload: no write comes later. */
+  /**
+   * Settles only after the last operation has completed, even if the workload throws, so no write happens
+   * later.
+   */
   async run(): Promise<PartResult> {
     await new Promise((resolve) => setTimeout(resolve, Math.max(0, this.secondBegan - now())))
     this.microsBefore = threadMicros()
@@ -120,7 +133,10 @@ export class ClientLoop {
     return { micros, unsent: this.unsent }
   }
 
-  /** A timer that was set after long work is early. Without a pump at the end, a run with no open operations would never end. */
+  /**
+   * Arms the timer for the end of the run. Without this final pump, a run with nothing in flight would never
+   * end. The timer is rearmed if it fires early, which happens when it was set after a long stretch of work.
+   */
   private armEnd(): void {
     this.endTimer = setTimeout(
       () => {
@@ -131,14 +147,14 @@ export class ClientLoop {
     )
   }
 
-  /** Ends the run before its time. */
+  /** Stops the run early. */
   end(): void {
     this.endAt = Math.min(this.endAt, now())
     this.lateEndAt = this.endAt
     this.pump(now())
   }
 
-  /** In an open loop: sends what is due. */
+  /** Sends the operations of an open loop that are due. */
   tick(): void {
     this.pump(now())
   }
@@ -192,14 +208,14 @@ export class ClientLoop {
     }
   }
 
-  /** Nothing more is drawn. */
+  /** Records the error and stops drawing operations. */
   private fail(error: unknown): void {
     this.failure ??= { error }
     this.endAt = Number.NEGATIVE_INFINITY
     this.lateEndAt = this.endAt
   }
 
-  /** Sends operations as long as one may be sent now. */
+  /** Sends operations until no slot is free or no operation is due. */
   private sendAll(from: Millis): void {
     const { free } = this
     const { schedule, inFlight, wakeUps } = this.settings
@@ -225,7 +241,10 @@ export class ClientLoop {
     }
   }
 
-  /** After the end: an open loop still sends what was due before, for a while. */
+  /**
+   * Whether to stop sending, once the end time has passed. An open loop first gets a grace period to send its
+   * overdue operations.
+   */
   private isOver(time: Millis): boolean {
     const { schedule } = this.settings
     return schedule === undefined || this.startAt + schedule.next >= this.endAt || time >= this.lateEndAt
@@ -245,7 +264,10 @@ export class ClientLoop {
     })
   }
 
-  /** The slot is free again when the answer is there at once. Returns the time. */
+  /**
+   * Sends one operation and returns the current time. The slot stays free if the operation completes
+   * synchronously.
+   */
   private send(slot: OpenSlot, time: Millis): Millis {
     slot.operation = this.settings.workload.draw(this.moment as Moment)
     slot.began = time

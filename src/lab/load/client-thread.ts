@@ -1,4 +1,4 @@
-// The program of a client thread, which Piscina keeps.
+// The entry point of a client thread, which runs in a Piscina pool.
 
 import type { MessagePort } from 'node:worker_threads'
 import { type Endpoint, expose } from 'comlink'
@@ -15,13 +15,13 @@ export interface ClientTask {
   readonly settings: ClientSettings
   readonly workload: string
   readonly address: Address
-  /** For the calls of the calling thread. */
+  /** The port on which the calling thread controls this client. */
   readonly port: MessagePort
-  /** Wakes the client of an open loop. */
+  /** The port on which the metronome wakes the client of an open loop. */
   readonly metronome: MessagePort | undefined
 }
 
-/** Ends when the client is closed. */
+/** Runs a client, and resolves when it is closed. */
 export function runClient({
   client,
   settings,
@@ -49,7 +49,7 @@ export function runClient({
           await own.close(cleaning)
         } finally {
           metronome?.close()
-          // The answer leaves first.
+          // The response to `close` must be sent before the task ends.
           setImmediate(resolve)
         }
       },

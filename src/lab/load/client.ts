@@ -1,5 +1,6 @@
-// One client of the load generator, in a thread of its own or in the calling thread: it prepares its share of the keys, runs, and
-// checks its share of the ledger. Functions cannot be sent to a thread, so the task is plain data.
+// One client of the load generator, which runs in its own thread or in the calling thread. It writes its
+// share of the initial keys, runs the workload, and verifies its share of the ledger. Functions cannot be
+// sent to another thread, so a client's task is plain data.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
@@ -16,28 +17,36 @@ import { Performer, type Slot } from './perform.js'
 import type { Connection } from './targets/connection.js'
 import { namedError, type Workload, type WorkloadSettings, workloadError } from './workload.js'
 
-/** What the client has learned of the target. */
+/** The properties of the target that the client found during preparation. */
 export interface Prepared {
   readonly stores: boolean
   readonly evicts: boolean
-  /** The properties of the bucket that has the keys of the run. */
+  /** The properties of the bucket that holds the run's keys. */
   readonly bucket: Partial<BucketProperties>
-  /** What the workload tells the user. */
+  /** The workload's note to the user. */
   readonly note: string | undefined
 }
 
-/** Which keys a client deletes at its end: all of the run, those that it alone knows, or none. */
+/**
+ * Which keys a client deletes when it closes: all keys of the run, only the keys that no other client knows,
+ * or none.
+ */
 type Cleaning = 'all' | 'own' | 'none'
 
-/** The phases of a run, in this order. Calls may come from another thread. */
+/**
+ * Controls a client through the phases of a run, in the order listed. The calls may come from another thread.
+ */
 export interface ClientControl {
-  /** Connects, and writes the initial entries. */
+  /** Connects to the target and writes the initial entries. */
   prepare(): Promise<Prepared>
   run(part: Part, reportSecond: ReportSecond): Promise<PartResult>
-  /** Ends the preparation or the run early. */
+  /** Stops the preparation or the run early. */
   end(): void
   ledger(): Promise<LedgerReport>
-  /** `settles`: a write may be hidden for a while, and is looked for again. */
+  /**
+   * Reads back a share of the keys. With `settles`, a write may be hidden temporarily, so failed checks are
+   * retried.
+   */
   check(share: LedgerReport, settles: boolean): Promise<readonly Fault[]>
   close(cleaning: Cleaning): Promise<void>
 }
@@ -97,7 +106,7 @@ export class Client implements ClientControl {
     return { stores, evicts, bucket, note: this.workload.note }
   }
 
-  /** Writes every 64th entry of this client's share. */
+  /** Writes every 64th entry of this client's share, starting with entry `first`. */
   private async writeInitial(first: number): Promise<void> {
     const { client, settings } = this.parts
     const step = settings.clients * preparedInFlight
@@ -117,7 +126,10 @@ export class Client implements ClientControl {
     }
   }
 
-  /** A target that is busy may refuse some of many initial entries. */
+  /**
+   * Writes one initial entry. It retries, because a busy target may refuse some writes of a large initial
+   * load.
+   */
   private async put(slot: Slot): Promise<void> {
     for (let tries = 1; ; tries++) {
       slot.began = now()
@@ -157,7 +169,10 @@ export class Client implements ClientControl {
     return this.isEnding ? { micros: 0, unsent: 0 } : naming(() => loop.run())
   }
 
-  /** In an open loop: sends what is due by now. The metronome has sent the wake-up at `sentAt`. */
+  /**
+   * Sends the operations of an open loop that are due. `sentAt` is the time at which the metronome sent the
+   * wake-up.
+   */
   tick(sentAt: Millis): void {
     this.wakeUps?.note(sentAt)
     this.loop?.tick()
@@ -188,7 +203,8 @@ export class Client implements ClientControl {
       settles && connection.keepsSiblings,
     )
     if (connection.keepsSiblings) return lacking
-    // A target that keeps the last write only is right to drop the others. `faults` has the keys that cannot be read.
+    // A last-write-wins target is allowed to drop concurrent writes. The unreadable keys are already in
+    // `faults`.
     const read = lacking.filter(({ kind }) => kind !== 'unreadable')
     return [...faults, ...read.map((fault) => ({ ...fault, kind: 'overwritten' as const }))]
   }
@@ -209,7 +225,7 @@ export class Client implements ClientControl {
 
 const triesMax = 20
 
-/** An error that is not of ringspun comes from the code of the workload. */
+/** Runs `work`, and attributes any error that is not a RingspunError to the workload's code. */
 async function naming<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -218,7 +234,8 @@ async function naming<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-// Waits for work that goes on side by side. Where one part fails, the others are ended and waited for: none of them writes later.
+// Waits for all concurrent tasks. If one fails, this calls `end` to stop the others and still waits for them,
+// so none of them writes afterwards.
 
 export async function allEnded<T>(parts: readonly Promise<T>[], end: () => void): Promise<T[]> {
   for (const part of parts) part.catch(end)

@@ -1,8 +1,9 @@
-// How popular the keys are: the distributions that a workload can be set to.
+// Random distributions for key popularity and for sizes. The first table lists the ones that a workload
+// parameter can select.
 
 import type { Random } from '../../base/random.js'
 
-/** Each draws an index in `0 <= index < items`. `exponent` is that of Zipf's law. */
+/** Each function draws an index in `0 <= index < items`. `exponent` is the Zipf exponent. */
 const draws = {
   'scrambled-zipf': scrambledZipf,
   zipf,
@@ -25,18 +26,18 @@ export function popularityDraw(
   return draws[popularity](random, items, exponent)
 }
 
-// A draw gives one random number after the other: the index of a key, or a size.
+// A Draw returns the next random number on each call: the index of a key, or a size.
 
 export type Draw = () => number
 
-// Each index comes with the same probability.
+// The uniform distribution, in which every index is equally likely.
 
-/** 0 <= index < items. */
+/** Draws an index in `0 <= index < items`. */
 export function uniform(random: Random, items: number): Draw {
   return () => Math.floor(random() * items)
 }
 
-// All indexes in turn, again and again.
+// Cycles through all indexes in order.
 
 export function sequential(items: number): Draw {
   let next = 0
@@ -47,13 +48,15 @@ export function sequential(items: number): Draw {
   }
 }
 
-// Zipf's law: of `items` keys, the one of rank k (from 0) is drawn with probability (k + 1)^-exponent / sum of all.
+// The Zipf distribution: among `items` keys, the key of rank k (from 0) has a probability proportional to (k
+// + 1)^-exponent.
 //
-// Exact for every exponent and for billions of keys. Ranks are in groups that grow by a thirty-second. A draw takes a group by the
-// probability of its first rank, then one of its ranks, and rejects it as often as that one is less probable. YCSB approximates the
-// law instead (Gray et al., SIGMOD 1994), for exponents below 1.
+// The sampling is exact for every exponent and for billions of keys. Ranks are divided into groups, each
+// about 1/32 wider than the last. A draw picks a group as if all its ranks were as likely as its first, picks
+// a rank in that group, and then corrects the error by rejection sampling. YCSB instead uses an approximation
+// for exponents below 1 (Gray et al., SIGMOD 1994).
 
-/** The key of index 0 is the most popular. */
+/** Index 0 is the most popular key. */
 export function zipf(random: Random, items: number, exponent: number): Draw {
   const firsts = groupsOf(items)
   const groups = firsts.length - 1
@@ -83,18 +86,19 @@ export function zipf(random: Random, items: number, exponent: number): Draw {
   }
 }
 
-/** The first rank of each group, and `items` at the end. */
+/** Returns the first rank of each group, followed by `items`. */
 function groupsOf(items: number): Float64Array {
   const firsts: number[] = []
   for (let first = 0; first < items; first += Math.max(1, Math.floor(first / 32))) firsts.push(first)
   return Float64Array.from([...firsts, items])
 }
 
-// Zipf's law as YCSB spreads it: ranks come from ten billion items and are hashed onto the keys. The most popular key gets 3.8 %
-// of the draws, however many keys there are, and popular keys lie anywhere. Which key a rank becomes is the same as in YCSB.
+// YCSB's scrambled Zipf distribution: ranks are drawn from ten billion items and hashed onto the keys. The
+// most popular key gets 3.8% of the draws regardless of the number of keys, and the popular keys are
+// scattered. Ranks map to the same keys as in YCSB.
 
 const ranks = 10_000_000_000
-/** Below it, no step of `remainder64` leaves the exact integers. */
+/** Up to this limit, every step of `remainder64` stays within the safe integers. */
 const itemsMax = 2 ** 37
 
 export function scrambledZipf(random: Random, items: number, exponent: number): Draw {
@@ -103,7 +107,7 @@ export function scrambledZipf(random: Random, items: number, exponent: number): 
   return () => scramble(rank(), items)
 }
 
-/** The FNV-1a hash of the 8 bytes of `rank`, without its sign, modulo `items`. */
+/** Returns the absolute value of the FNV-1a hash of the 8 bytes of `rank`, modulo `items`. */
 export function scramble(rank: number, items: number): number {
   let high = 0xcbf29ce4 | 0
   let low = 0x84222325 | 0
@@ -112,7 +116,7 @@ export function scramble(rank: number, items: number): number {
     if (octet === 4) word = Math.floor(rank / 0x1_0000_0000)
     low ^= word & 0xff
     word >>>= 8
-    // Times 2^40 + 435, the prime of FNV.
+    // Multiply by the FNV prime, 2^40 + 435.
     const carry = Math.floor(((low >>> 0) * 435) / 0x1_0000_0000)
     high = (Math.imul(high, 435) + carry + (low << 8)) | 0
     low = Math.imul(low, 435)
@@ -130,15 +134,16 @@ function remainder64(high: number, low: number, divisor: number): number {
   return remainder(middle * 0x1_0000 + (low & 0xffff), divisor)
 }
 
-/** `dividend % divisor`, for 0 <= dividend < 2^53: `%` is slow beyond 32 bits. */
+/** Computes `dividend % divisor` for 0 <= dividend < 2^53. The `%` operator is slow beyond 32 bits. */
 function remainder(dividend: number, divisor: number): number {
   const rest = dividend - Math.floor(dividend / divisor) * divisor
   return rest < 0 ? rest + divisor : rest
 }
 
-// A few hot keys get most of the draws; within each group all keys are alike.
+// The hot-spot distribution: a few hot keys get most of the draws. It is uniform within the hot keys and
+// within the cold keys.
 
-/** The first `hotKeys` (a share of the items) get the share `hotDraws` of the draws. */
+/** The first `hotKeys` fraction of the items gets the fraction `hotDraws` of the draws. */
 export function hotSpot(random: Random, items: number, hotKeys = 0.2, hotDraws = 0.8): Draw {
   const hot = Math.max(1, Math.floor(items * hotKeys))
   const cold = items - hot
@@ -146,9 +151,9 @@ export function hotSpot(random: Random, items: number, hotKeys = 0.2, hotDraws =
     cold === 0 || random() < hotDraws ? Math.floor(random() * hot) : hot + Math.floor(random() * cold)
 }
 
-// Indexes whose popularity falls by the same factor from each to the next.
+// The exponential distribution: popularity falls by a constant factor from each index to the next.
 
-/** The first `keys` (a share of the items) get the share `draws` of all draws, as in YCSB. */
+/** The first `keys` fraction of the items gets the fraction `draws` of all draws, as in YCSB. */
 export function exponential(random: Random, items: number, keys = 0.8571428571, draws = 0.95): Draw {
   const mean = (-items * keys) / Math.log(1 - draws)
   return () => {
@@ -159,16 +164,17 @@ export function exponential(random: Random, items: number, keys = 0.8571428571, 
   }
 }
 
-// The newest keys are the most popular, by Zipf's law, while keys are added.
+// A Zipf distribution over a growing set of keys, in which the newest keys are the most popular.
 
-/** `items()` says how many keys exist now; the one of the highest index is the newest. */
+/** `items()` returns the current number of keys. The key with the highest index is the newest. */
 export function latest(random: Random, items: () => number, exponent: number): Draw {
   let ranks = 0
   let rank: Draw = () => 0
   return () => {
     const count = items()
     if (count > ranks) {
-      // Room for more keys: the tables need not be made for each. Ranks of keys that do not exist yet are drawn again.
+      // Leave room for more keys, so that the tables are not rebuilt for every new key. A rank whose key does
+      // not exist yet is drawn again.
       ranks = Math.ceil(count * 1.25)
       rank = zipf(random, ranks, exponent)
     }
@@ -179,10 +185,13 @@ export function latest(random: Random, items: () => number, exponent: number): D
   }
 }
 
-// Draws an index with a probability of its own: the alias method of Walker, with the tables of Vose (1991). A draw takes the
-// same time for any number of weights.
+// A distribution with an arbitrary weight per index, using Walker's alias method with the tables of Vose
+// (1991). A draw takes constant time, regardless of the number of weights.
 
-/** Index i comes with probability `weights[i]` / sum of all. Weights are 0 or more, and one of them is more. */
+/**
+ * Draws index i with a probability proportional to `weights[i]`. No weight may be negative, and at least one
+ * must be positive.
+ */
 export function discrete(random: Random, weights: ArrayLike<number>): Draw {
   const { length } = weights
   const { keep, other } = aliasTables(weights)
@@ -192,7 +201,10 @@ export function discrete(random: Random, weights: ArrayLike<number>): Draw {
   }
 }
 
-/** Each index is drawn alike, kept with probability `keep`, and exchanged for `other` else. */
+/**
+ * Builds the alias tables. A uniformly drawn index is kept with probability `keep`, and otherwise replaced by
+ * `other`.
+ */
 function aliasTables(weights: ArrayLike<number>): {
   readonly keep: Float64Array
   readonly other: Uint32Array
@@ -214,38 +226,41 @@ function aliasTables(weights: ArrayLike<number>): {
     keep[giver] = (keep[giver] as number) - (1 - (keep[taker] as number))
     if ((keep[giver] as number) < 1) poor.push(rich.pop() as number)
   }
-  // What is left has a share of 1, but for rounding.
+  // The remaining entries have a share of 1, apart from rounding errors.
   for (const index of [...poor, ...rich]) keep[index] = 1
   return { keep, other }
 }
 
-// The generalised Pareto distribution: most values are small, and a few are very large.
+// The generalized Pareto distribution: most values are small, and a few are very large.
 
 export interface Pareto {
-  /** The least value. */
+  /** The minimum value. */
   readonly location: number
   readonly scale: number
-  /** Above 0. */
+  /** Must be positive. */
   readonly shape: number
 }
 
 export function pareto(random: Random, { location, scale, shape }: Pareto): Draw {
-  // x^-shape = e^(-shape log x): twice as fast as a power.
+  // x^-shape is computed as e^(-shape log x), which is twice as fast as the power operator.
   return () => location + (scale * (Math.exp(-shape * Math.log(1 - random())) - 1)) / shape
 }
 
-// The generalised extreme value distribution: sizes around a usual one, with a few large ones.
+// The generalized extreme value distribution: most sizes are near a typical value, and a few are large.
 
 interface ExtremeValue {
   readonly location: number
   readonly scale: number
-  /** Not 0. */
+  /** Must not be 0. */
   readonly shape: number
 }
 
-/** The value that a share of all values stays below: 0 <= share < 1. */
+/**
+ * The quantile function: returns the value below which the fraction `share` of all values lie, for 0 <= share
+ * < 1.
+ */
 export function extremeValueAt({ location, scale, shape }: ExtremeValue, share: number): number {
-  // x^-shape = e^(-shape log x): twice as fast as a power.
+  // x^-shape is computed as e^(-shape log x), which is twice as fast as the power operator.
   const rest = -Math.log(Math.max(share, Number.MIN_VALUE))
   return location + (scale * (Math.exp(-shape * Math.log(rest)) - 1)) / shape
 }

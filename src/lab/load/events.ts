@@ -1,4 +1,5 @@
-// Events during a run, such as "10s kill node 2": what happens to the nodes of a cluster while it is under load.
+// Parses and validates events such as "10s kill node 2": faults and membership changes that happen while a
+// cluster is under load.
 
 import { closest } from '../../base/closest.js'
 import { RingspunError } from '../../base/errors.js'
@@ -7,16 +8,16 @@ import type { Millis, NodeId } from '../../base/units.js'
 export type Action =
   | { readonly type: 'kill' | 'wipe' | 'leave'; readonly node: NodeId }
   | { readonly type: 'stall'; readonly node: NodeId; readonly ms: Millis }
-  /** The node is cut off for so long, or until the end of the run. */
+  /** Isolates the node for `ms`, or until the end of the run if that is undefined. */
   | { readonly type: 'isolate'; readonly node: NodeId; readonly ms: Millis | undefined }
   | { readonly type: 'join'; readonly nodes: number }
   | { readonly type: 'heal' }
 
 export interface LoadEvent {
-  /** Since the run began. */
+  /** The time of the event, measured from the start of the run. */
   readonly atMs: Millis
   readonly action: Action
-  /** As the user wrote it. */
+  /** The event as the user wrote it. */
   readonly text: string
 }
 
@@ -34,7 +35,7 @@ const stallMsDefault: Millis = 1_000
 
 const units: Readonly<Record<string, Millis>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000 }
 
-/** "500ms", "10s", "2m" or "1.5s"; undefined for another text. */
+/** Parses a duration such as "500ms", "10s", "2m" or "1.5s". Returns undefined for any other string. */
 export function parseDuration(text: string): Millis | undefined {
   const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|min)$/.exec(text) ?? []
   return number === undefined ? undefined : Number(number) * (units[unit] as Millis)
@@ -75,7 +76,10 @@ function actionOf(type: Action['type'], rest: string): Action | undefined {
   return ms === undefined ? { type, node } : undefined
 }
 
-/** Refuses events for nodes that the cluster does not have. Nodes that join during the run get the next numbers. */
+/**
+ * Rejects events that name a node that the cluster does not have. Nodes that join during the run get the next
+ * numbers.
+ */
 export function checkEvents(events: readonly LoadEvent[], nodes: readonly NodeId[]): void {
   const known = new Set(nodes)
   for (const { action, text } of [...events].sort((a, b) => a.atMs - b.atMs)) {

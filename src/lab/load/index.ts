@@ -1,4 +1,4 @@
-// Everything that `ringspun/load` exports.
+// The public exports of `ringspun/load`.
 
 export type { Arrivals, Rate } from './arrivals.js'
 export { runByTurns, runLoad } from './load.js'

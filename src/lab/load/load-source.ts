@@ -1,5 +1,5 @@
-// What the page shows of a running load: the rates and latencies that the clients measure, and below them the cluster, if it is one of
-// this process.
+// The dashboard's data source during a load run. It shows the throughput and latencies that the clients
+// measure, followed by the cluster's own metrics if the cluster runs in this process.
 
 import type { Cluster } from '../../client/api.js'
 import { ClusterSource } from '../../monitor/cluster-source.js'
@@ -7,7 +7,7 @@ import { count, duration, type Family } from '../../monitor/exposition.js'
 import type { MonitorSource, Panel, Sample } from '../../monitor/source.js'
 import type { Row } from './scale.js'
 
-/** Targets take turns: a row that is older belongs to an earlier turn. */
+/** Targets are measured in turns, so a row older than this belongs to an earlier turn. */
 const rowMsMax = 2_500
 
 class TargetRows {
@@ -33,7 +33,7 @@ class TargetRows {
   }
 }
 
-/** Numbers equal names: Prometheus refuses two samples with the same labels. */
+/** Appends a number to duplicate names, because Prometheus rejects two samples with the same labels. */
 function distinct(names: readonly string[]): string[] {
   const taken = new Set<string>()
   return names.map((name) => {
@@ -71,7 +71,7 @@ export class LoadSource implements MonitorSource {
   private readonly targets: readonly TargetRows[]
   private readonly cluster: ClusterSource | undefined
 
-  /** `cluster`: one of the targets, if this process has opened it. */
+  /** `cluster` is the cluster of one of the targets, if this process opened it. */
   constructor(title: string, targets: readonly string[], cluster: Cluster | undefined) {
     this.title = title
     const names = distinct(targets)
@@ -80,7 +80,7 @@ export class LoadSource implements MonitorSource {
     this.panels = [...panelsOf(names), ...(this.cluster?.panels ?? [])]
   }
 
-  /** A second of the run has been measured. */
+  /** Records one measured second of the run. */
   add(target: number, row: Row): void {
     this.targets[target]?.add(row)
   }
@@ -101,7 +101,7 @@ export class LoadSource implements MonitorSource {
       ...below,
       values: [
         ...rows.map((row) => row?.perSecond ?? null),
-        // A second without a success has no latency, and a logarithmic axis no 0.
+        // A second without a successful operation has no latency, and a logarithmic axis cannot show 0.
         ...latencies.map((ms) => ms || null),
         ...(below?.values ?? []),
       ],

@@ -1,5 +1,5 @@
-// `runLoad` and `runByTurns`: run workloads against clusters and servers, and report rates, latencies and divergence, and whether an
-// acknowledged write is missing afterwards.
+// `runLoad` and `runByTurns` run workloads against clusters and servers. They report throughput, latencies
+// and divergent versions, and whether any acknowledged write is missing afterwards.
 
 import { checkLoadOptions, type LoadOptions } from './options.js'
 import { LoadRun } from './run.js'
@@ -7,7 +7,7 @@ import type { LoadReport } from './scale.js'
 import type { Target } from './targets/connection.js'
 
 /**
- * Runs a workload and reports what it has measured.
+ * Runs a workload and returns a report of the measurements.
  *
  * @example
  * const report = await runLoad({ target: cluster, workload: 'ycsb-b', seconds: 10, threads: 2 })
@@ -18,18 +18,18 @@ export async function runLoad(options: LoadOptions): Promise<LoadReport> {
   return report as LoadReport
 }
 
-/** Each run is measured in so many parts. */
+/** When runs take turns, each is measured in at most this many parts. */
 const turnsMax = 5
 
 /**
- * Measures several runs in turn, a few seconds each time, so that other load on the machine affects all of them. `opened` gets their
- * targets before anything is sent.
+ * Measures several runs in turns of a few seconds, so that other load on the machine affects all of them
+ * alike. `opened` is called with their targets before any request is sent.
  */
 export async function runByTurns(
   all: readonly LoadOptions[],
   opened: (targets: readonly Target[]) => Promise<void> = async () => {},
 ): Promise<LoadReport[]> {
-  // A wrong option fails before anything is opened.
+  // An invalid option fails before any target is opened.
   for (const options of all) checkLoadOptions(options)
   const runs: LoadRun[] = []
   const end = () => {

@@ -1,5 +1,6 @@
-// What a client thread measures in one second, and how the calling thread adds it up. Latencies are in histograms of
-// node:perf_hooks (HDR, three digits), which merge without a loss; a record takes 35 nanoseconds.
+// The measurements that a client thread takes in one second, and the functions that add them up in the
+// calling thread. Latencies are kept in the HDR histograms of node:perf_hooks, with three significant digits.
+// These merge without loss, and recording a value takes 35 nanoseconds.
 
 import { readFileSync } from 'node:fs'
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
@@ -10,7 +11,10 @@ import type { Operation } from './workload.js'
 export type Kind = Operation['type']
 export const kinds: readonly Kind[] = ['get', 'put', 'update', 'delete', 'fill', 'scan']
 
-/** Nanoseconds. Shorter latencies differ by 16 at least; longer ones count as an hour. */
+/**
+ * The histogram range in nanoseconds. The resolution is at best 16 ns, and longer latencies are recorded as
+ * one hour.
+ */
 const nanosMin = 16
 const nanosMax = 3_600_000_000_000
 
@@ -23,7 +27,7 @@ export function recordMillis(histogram: RecordableHistogram, ms: Millis): void {
   histogram.record(nanos < 1 ? 1 : nanos > nanosMax ? nanosMax : nanos)
 }
 
-/** The latency at a percentile, where `failed` more requests took for ever. */
+/** Returns the latency at a percentile, counting `failed` additional requests as infinitely slow. */
 export function millisAt(histogram: RecordableHistogram, failed: number, percentile: number): Millis {
   const { count } = histogram
   const rank = Math.ceil(((count + failed) * percentile) / 100)
@@ -31,7 +35,7 @@ export function millisAt(histogram: RecordableHistogram, failed: number, percent
   return histogram.percentile((rank * 100) / count) / 1e6
 }
 
-/** Latencies of requests that succeeded, in milliseconds. */
+/** The latencies of successful requests, in milliseconds. */
 export interface Latencies {
   readonly count: number
   readonly mean: Millis
@@ -56,7 +60,7 @@ export function latenciesOf(histogram: RecordableHistogram): Latencies {
   }
 }
 
-/** Reads by the number of versions that they have found. */
+/** The number of reads that found no version, one, two, or more. */
 export interface Versions {
   none: number
   one: number
@@ -64,20 +68,23 @@ export interface Versions {
   more: number
 }
 
-/** One second of one client thread, or all of them. Plain data, but for the histograms, which threads can send each other. */
+/**
+ * The measurements of one second, for one client thread or summed over all. This is plain data apart from the
+ * histograms, which can also be sent between threads.
+ */
 export interface Measured {
-  /** By kind of operation, made when it first occurs. */
+  /** One histogram per operation type, created on first use. */
   readonly latencies: { [kind in Kind]?: RecordableHistogram }
-  /** Latencies of requests that failed. */
+  /** The latencies of failed requests. */
   failures: RecordableHistogram | undefined
-  /** How late requests were sent, of those that arrive by a schedule. */
+  /** How long after their scheduled time the requests of an open loop were sent. */
   lateness: RecordableHistogram | undefined
-  /** Failed requests by kind of operation. */
+  /** The number of failed requests per operation type. */
   failed: { [kind in Kind]?: number }
-  /** Failed requests by error code. */
+  /** The number of failed requests per error code. */
   errors: Record<string, number>
   readonly versions: Versions
-  /** Results that the workload has found wrong, and the first few reasons. */
+  /** The number of results that failed the workload's check. `wrongExamples` has the first few reasons. */
   wrong: number
   wrongExamples: string[]
 }
@@ -95,7 +102,10 @@ export function newMeasured(): Measured {
   }
 }
 
-/** For the next second. Histograms stay: a new one takes a millisecond. */
+/**
+ * Resets the measurements for the next second. The histograms are reused, because creating one takes a
+ * millisecond.
+ */
 export function resetMeasured(measured: Measured): void {
   for (const histogram of Object.values(measured.latencies)) histogram.reset()
   measured.failures?.reset()
@@ -134,16 +144,16 @@ export function addMeasured(sum: Measured, more: Measured): void {
   sum.wrongExamples = [...sum.wrongExamples, ...more.wrongExamples].slice(0, examplesMax)
 }
 
-/** All kinds of operations together. */
+/** Merges the histograms of all operation types. */
 export function histogramOfAll(measured: Measured): RecordableHistogram {
   const all = newHistogram()
   for (const histogram of Object.values(measured.latencies)) if (histogram.count > 0) all.add(histogram)
   return all
 }
 
-// Processor time of the calling thread. Linux tells it to the nanosecond.
+// Linux reports the CPU time of a thread with nanosecond resolution.
 
-/** In microseconds; NaN where the system does not tell. */
+/** Returns the CPU time of the calling thread in microseconds, or NaN if the system does not report it. */
 export function threadMicros(): number {
   try {
     return Number(readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[0]) / 1000
@@ -152,12 +162,15 @@ export function threadMicros(): number {
   }
 }
 
-// How far the wall clock is from the monotonic one. Last-write-wins goes by the wall clock: when it is set during a run, an earlier
-// write may win.
+// The offset of the wall clock from the monotonic clock. Last-write-wins uses the wall clock, so an earlier
+// write may win if that clock is adjusted during a run.
 
 const triesMax = 10
 
-/** Of several looks the quickest counts: the thread may lose its processor between the two clocks. */
+/**
+ * Takes several samples and uses the fastest, because the thread may be preempted between reading the two
+ * clocks.
+ */
 export function wallOffset(): Millis {
   let least = Number.POSITIVE_INFINITY
   let offset = 0

@@ -1,5 +1,6 @@
-// The thread that wakes the clients of an open loop when requests are due. Timers of an event loop are a millisecond late or more;
-// this thread sleeps until the moment, and its message arrives some 20 microseconds later.
+// The metronome: a thread that wakes the clients of an open loop when requests are due. Event loop timers
+// fire a millisecond or more late. This thread instead sleeps until the exact time, and its message arrives
+// about 20 microseconds later.
 
 import type { MessagePort } from 'node:worker_threads'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
@@ -9,14 +10,14 @@ import { now } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
 import { type ClientSettings, type Part, scheduleOf } from './options.js'
 
-/** Requests that are due sooner after the last wake-up share the next. */
+/** The minimum time between wake-ups. Requests that fall due within it share the next wake-up. */
 const pauseMs: Millis = 0.05
 
 const word = new Int32Array(createSharedMemory('word of one thread', 4))
 let ports: readonly MessagePort[] = []
 let schedules: readonly Schedule[] = []
 
-/** The first task: the clients that this thread wakes. */
+/** The thread's first task, which registers the clients that it will wake. */
 export function connect(task: {
   readonly settings: ClientSettings
   readonly ports: readonly MessagePort[]
@@ -25,7 +26,7 @@ export function connect(task: {
   schedules = ports.map((_, client) => scheduleOf(task.settings, client) as Schedule)
 }
 
-/** Blocks its thread until the last request of the part is due. */
+/** Blocks the thread and sends wake-ups until the last request of the part is due. */
 export function keepTime({ startAt, untilMs }: Part): void {
   for (;;) {
     const next = schedules.reduce((least, each) => Math.min(least, each.next), Number.POSITIVE_INFINITY)

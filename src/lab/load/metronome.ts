@@ -1,4 +1,5 @@
-// Starts the metronome of an open loop, and hands each client the port that wakes it.
+// Starts the metronome, the thread that paces an open loop, and gives each client the port on which it is
+// woken.
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { Piscina } from 'piscina'
@@ -6,7 +7,9 @@ import type { Millis } from '../../base/units.js'
 import type { ClientSettings, Part } from './options.js'
 
 export interface Metronome {
-  /** One for each client. A message says that requests are due, and when it was sent. */
+  /**
+   * One port per client. A message means that requests are due, and contains the time at which it was sent.
+   */
   readonly ports: readonly MessagePort[]
   start(part: Part): void
   end(): Promise<void>
@@ -25,18 +28,18 @@ export async function startMetronome(settings: ClientSettings): Promise<Metronom
   return {
     ports: channels.map(({ port1 }) => port1),
     start: (part) => {
-      // The thread may be ended before the part is over.
+      // The thread may be terminated before the part is over.
       pool.run(part, { name: 'keepTime' }).catch(() => {})
     },
     end: () => pool.destroy(),
   }
 }
 
-// When the metronome released each request of an open loop. On a busy machine it wakes late, and what is due in the meantime is
-// released together.
+// Records when the metronome released each request of an open loop. On a busy machine the metronome wakes
+// late, and all requests that fell due in the meantime are released together.
 
 export class WakeUps {
-  /** Times of wake-ups that requests may still belong to, in order. */
+  /** The wake-up times that may still have unsent requests, in ascending order. */
   private times: Millis[] = []
   private next = 0
 
@@ -48,10 +51,12 @@ export class WakeUps {
     this.times.push(time)
   }
 
-  /** Of the request that was due at this time. Later calls ask for later requests. */
+  /**
+   * Returns the release time of the request that was due at `due`. Calls must be in ascending order of `due`.
+   */
   releaseOf(due: Millis): Millis {
     while (this.next < this.times.length && (this.times[this.next] as Millis) < due) this.next++
-    // Without a wake-up the client has found by itself that the request is due.
+    // If there was no wake-up, the client noticed by itself that the request was due.
     return this.times[this.next] ?? due
   }
 }

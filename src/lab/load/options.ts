@@ -1,4 +1,4 @@
-// Checks the options of `runLoad`, and fills in defaults.
+// Validates the options of `runLoad`, and fills in the defaults.
 
 import type { RecordableHistogram } from 'node:perf_hooks'
 import { RingspunError } from '../../base/errors.js'
@@ -128,7 +128,7 @@ export const loadShape: Shape<LoadOptions> = {
   signal: onUse,
 }
 
-/** What `ringspun load` and other load generators call some options. */
+/** Maps the option names that `ringspun load` and other load generators use to the names in `LoadOptions`. */
 const otherNames: Readonly<Record<string, string>> = { rate: 'arrivals', duration: 'seconds' }
 
 function checkOptionNames(options: object | undefined): void {
@@ -194,7 +194,7 @@ export function checkLoadOptions(options: LoadOptions): RunSettings {
   return { client, workload, events, sla: sla.map(parseServiceLevel), onPhase, onRow }
 }
 
-// What all clients of a run have in common, as plain data, and what follows from its seed.
+// The settings that all clients of a run share, as plain data, and the random streams derived from the seed.
 
 export interface ClientSettings {
   readonly seed: number
@@ -206,22 +206,27 @@ export interface ClientSettings {
   readonly latenciesFrom: 'due' | 'release'
   readonly warmUpMs: Millis
   readonly durationMs: Millis
-  /** They override those of the workload. */
+  /** Bucket properties that override those of the workload. */
   readonly bucket: Partial<BucketProperties>
 }
 
-/** A run is measured in one part, or in several, when targets take turns. */
+/** A period of measurement. A run has one part, or several if targets take turns. */
 export interface Part {
-  /** When the run began, without the turns of other targets, on the clock that all threads share. */
+  /**
+   * The start of the run on the clock that all threads share, shifted to exclude the turns of other targets.
+   */
   readonly startAt: Millis
-  /** Since then. */
+  /** The start and end of this part, relative to `startAt`. */
   readonly fromMs: Millis
   readonly untilMs: Millis
-  /** Load before the part that is not measured. */
+  /** The length of the unmeasured warm-up before this part. */
   readonly warmUpMs: Millis
 }
 
-/** Each client has three streams of the seed: for its operations, for its arrivals, and for which of these are sent. */
+/**
+ * Each client derives three random streams from the seed: for its operations, for its arrival times, and for
+ * choosing which arrivals are sent.
+ */
 export function randomOf({ seed }: ClientSettings, client: number): Random {
   return seededRandom(seed, client * 3)
 }

@@ -1,6 +1,6 @@
-// Carries out operations on a target. One that can be answered at once is, without a promise.
+// Executes operations on a target. An operation that can complete synchronously does so, without a promise.
 //
-// Every write is noted in the ledger: when it was acknowledged, or that it may yet happen.
+// Every write is recorded in the ledger, either with the time of its acknowledgement or as indeterminate.
 
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/keys.js'
@@ -8,19 +8,22 @@ import { type Ledger, type Marker, nothing } from './ledger/ledger.js'
 import { type Connection, type Failure, type Found, failureOf } from './targets/connection.js'
 import { isOfWorkload, namedError, type Operation, workloadError } from './workload.js'
 
-/** What an operation has read, for the kinds that read a key. Of others it means nothing: another promise would cost time. */
+/**
+ * The versions that an operation read, if its type reads a key. For other types the value is meaningless,
+ * because converting it would cost another promise.
+ */
 export type Answer = unknown
 
 export function foundBy({ type }: Operation, answer: Answer): Found | undefined {
   return type === 'get' || type === 'update' || type === 'fill' ? (answer as Found) : undefined
 }
 
-/** The place of an open operation. It is used again for the next. */
+/** The state of one operation in flight. The slot is reused for the next operation. */
 export interface Slot {
   operation: Operation
-  /** When it was sent. */
+  /** When the operation was sent. */
   began: Millis
-  /** Of the write that it has sent, if any. */
+  /** Whether the operation has sent a write. If so, `mark` and `ttl` describe that write. */
   hasWritten: boolean
   mark: number
   ttl: Millis | undefined
@@ -73,12 +76,14 @@ export class Performer {
     }
   }
 
-  /** After the answer to the operation. */
+  /** Records an operation that succeeded. */
   succeeded(slot: Slot, ended: Millis): void {
     if (slot.hasWritten) this.note(slot, ended)
   }
 
-  /** Throws an error that is not of the target. */
+  /**
+   * Records an operation that failed. Rethrows an error that came from the workload rather than the target.
+   */
   failed(slot: Slot, error: unknown): Failure {
     const failure = failureOf(error)
     if (isOfWorkload(failure.code)) throw error
@@ -112,7 +117,10 @@ export class Performer {
 
 type Update = Extract<Operation, { readonly type: 'update' }>
 
-/** Errors of Node.js that `change` throws have codes, as failures of a target have. */
+/**
+ * Calls the workload's `change`. Its errors are wrapped, because Node.js errors have a code and would
+ * otherwise be mistaken for failures of the target.
+ */
 function changed({ key, change }: Update, values: readonly Uint8Array[]): Uint8Array {
   let value: Uint8Array
   try {
@@ -129,9 +137,9 @@ function after(ms: Millis): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
-// Finds what an operation lacks. It runs before each operation, so it allocates nothing for one that is whole.
+// Validation runs before every operation, so it allocates nothing for a valid one.
 
-/** What is wrong with an operation that a workload has drawn; undefined: nothing. */
+/** Describes what is wrong with an operation that a workload drew, or returns undefined if it is valid. */
 function operationFault(operation: Operation): string | undefined {
   if (typeof operation !== 'object' || operation === null) return notAnOperation(operation)
   switch (operation.type) {

@@ -1,10 +1,11 @@
-// One run of the load generator, phase by phase. Runs that are compared take turns, so that other load on the machine affects all.
+// One run of the load generator, divided into phases. Runs that are compared take turns, so that other load
+// on the machine affects all of them alike.
 //
-//   open:    the target is opened, the clients are started
-//   prepare: each client connects and writes its share of the keys
-//   measure: the clients report each second; one part, or several
-//   finish:  the ledgers of all clients are merged, and each client reads back a part
-//   close:   the keys of the run are deleted
+//     open:    opens the target and starts the clients
+//     prepare: each client connects and writes its share of the keys
+//     measure: the clients report every second, in one or more parts
+//     finish:  merges the ledgers, and each client reads back a share of the keys
+//     close:   deletes the run's keys
 
 import '../../runtime/threads/control.js'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
@@ -32,7 +33,7 @@ import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { findWorkload, workloadNameOf } from './workload-source.js'
 
-/** Time for the clients to begin at the same moment. */
+/** A part starts after this delay, so that all clients can start at the same moment. */
 const leadMs: Millis = 20
 
 export class LoadRun {
@@ -70,7 +71,7 @@ export class LoadRun {
 
   static async open(options: LoadOptions): Promise<LoadRun> {
     const settings = checkLoadOptions(options)
-    // A wrong name fails before anything is opened.
+    // An unknown workload fails before anything is opened.
     if (typeof settings.workload === 'string')
       await findWorkload(settings.workload, settings.client.parameters)
     const target = await openTarget(options.target)
@@ -96,7 +97,10 @@ export class LoadRun {
     this.offsetBefore = wallOffset()
   }
 
-  /** From and until are in the time of this run, without the turns of others. Nothing happens after `end`. */
+  /**
+   * Measures one part. `fromMs` and `untilMs` are in this run's own time, which excludes the turns of other
+   * runs. Does nothing after `end`.
+   */
   async measure(fromMs: Millis, untilMs: Millis, warmUpMs: Millis): Promise<void> {
     if (this.isEnded) return
     if (fromMs === 0) this.settings.onPhase('measure')
@@ -119,7 +123,7 @@ export class LoadRun {
     }
   }
 
-  /** Ends the preparation or the run early. The report is of what was measured until then. */
+  /** Stops the preparation or the run early. The report covers the measurements up to that point. */
   end(): void {
     this.isEnded = true
     for (const client of this.clients) client.end()
@@ -154,7 +158,7 @@ export class LoadRun {
     return { ...report, problems: problemsOf(report) }
   }
 
-  /** What is wrong afterwards; undefined: nothing. */
+  /** Closes the clients and the target. Returns a description of any cleanup problem, or undefined. */
   async close(): Promise<string | undefined> {
     try {
       return this.target.isTemporary ? await this.closeClients() : await this.cleanUp()
@@ -170,8 +174,8 @@ export class LoadRun {
   }
 
   /**
-   * One client deletes all keys of the run, and each of the others what it alone knows. The next one takes over for one that died, and
-   * the calling thread for the last.
+   * One client deletes all keys of the run, and each other client deletes the keys that only it knows. If
+   * that client has died, the next one takes over. If all have died, the calling thread does.
    */
   private async cleanUp(): Promise<string | undefined> {
     let isClean = false
@@ -228,10 +232,10 @@ function startClients(
   return { clients: [client], end: async () => ports[0]?.close() }
 }
 
-// Carries out the events of a run when they are due, and notes what came of them.
+// Executes the events of a run when they are due, and records their outcomes.
 //
-// Invariant: nodes are isolated only while their target is measured. When targets take turns, an isolation that is not over goes on in
-// the next turn.
+// Invariant: nodes are isolated only while their target is being measured. If targets take turns, an
+// unfinished isolation resumes in the next turn.
 
 export class EventTimers {
   private readonly report: EventReport[] = []
@@ -261,20 +265,22 @@ export class EventTimers {
     }
   }
 
-  /** Events that are not due yet do not happen. All nodes are connected again, so that every write can be read back. */
+  /**
+   * Cancels the events that are not yet due, and reconnects all nodes so that every write can be read back.
+   */
   async stop(): Promise<void> {
     for (const timer of this.timers) clearTimeout(timer)
     this.timers = []
     if (!this.isIsolated) return
     this.isIsolated = false
-    // A server that is gone must not cost the report.
+    // An unreachable server must not prevent the report.
     await this.act({ type: 'heal' }).catch((error: Error) => {
       const second = Math.round(now() - this.startAt) / 1000
       this.report.push({ second, text: 'heal', ms: 0, error: error.message })
     })
   }
 
-  /** What came of all events, when the last has ended. */
+  /** Waits for all events to complete, and returns their outcomes. */
   async finish(): Promise<readonly EventReport[]> {
     await Promise.all(this.open)
     return this.report.sort((a, b) => a.second - b.second)
@@ -284,7 +290,7 @@ export class EventTimers {
     this.timers.push(setTimeout(what, Math.max(0, ms)))
   }
 
-  /** Changes of members follow one another. */
+  /** Executes an action. Membership changes run one at a time. */
   private inOrder(action: Action): Promise<void> {
     if (action.type !== 'join' && action.type !== 'leave') return this.act(action)
     const change = this.lastChange.then(() => this.act(action))
@@ -307,7 +313,7 @@ export class EventTimers {
   }
 }
 
-/** All events in the order of time, with the ends of isolations. */
+/** Returns all events in time order, with a heal event added at the end of each timed isolation. */
 function timelineOf(events: readonly LoadEvent[]): readonly LoadEvent[] {
   const heals = events.flatMap(({ atMs, action }): LoadEvent[] =>
     action.type === 'isolate' && action.ms !== undefined
@@ -317,7 +323,7 @@ function timelineOf(events: readonly LoadEvent[]): readonly LoadEvent[] {
   return [...events, ...heals].sort((a, b) => a.atMs - b.atMs)
 }
 
-/** Nodes whose isolation has begun before and is not over. */
+/** Returns the nodes whose isolation started before `time` and has not ended. */
 function isolatedAt(timeline: readonly LoadEvent[], time: Millis): ReadonlySet<NodeId> {
   const nodes = new Set<NodeId>()
   for (const { atMs, action } of timeline) {
@@ -327,8 +333,8 @@ function isolatedAt(timeline: readonly LoadEvent[], time: Millis): ReadonlySet<N
   return nodes
 }
 
-// Starts the client threads of a run in a pool of Piscina, and calls them over Comlink. A call to a thread that has died fails with
-// the reason of its death.
+// Starts the client threads of a run in a Piscina pool, and calls them through Comlink. A call to a thread
+// that has died fails with the error that killed it.
 
 interface ClientThreads {
   readonly clients: readonly ClientControl[]
@@ -356,14 +362,14 @@ function startClientThreads(
     const metronome = metronomes[client]
     const task: ClientTask = { client, settings, workload, address, port: port2, metronome }
     const transferList = metronome === undefined ? [port2] : [port2, metronome]
-    // It ends in order only after `close`.
+    // The task completes normally only after `close`.
     const died = new Promise<never>((_, reject) => {
       pool.run(task, { transferList }).catch((cause: Error) => {
         const reason = `a client thread of the load generator has failed: ${cause.message}`
         reject(new RingspunError('load-failed', reason, {}, cause))
       })
     })
-    // Each open call reports it.
+    // Every pending call reports the error.
     died.catch(() => {})
     const remote = wrap<ClientControl>(port1 as unknown as Endpoint)
     remotes.push(remote)

@@ -1,5 +1,6 @@
-// What more cores would give, calculated from the processor time of an operation. It is an upper bound: memory, disk and the cost of
-// sharing count as free.
+// Estimates the throughput on more cores from the CPU time per operation. The estimate is an upper bound,
+// because it ignores memory, the disk and contention. This file also defines the report of a run and its
+// service levels.
 
 import type { RecordableHistogram } from 'node:perf_hooks'
 import { closest } from '../../base/closest.js'
@@ -11,10 +12,10 @@ import { parseDuration } from './events.js'
 import { type Kind, kinds, type Latencies, millisAt, type Versions } from './measured.js'
 
 export interface Costs {
-  /** Microseconds of processor time an operation, in client threads and in nodes. */
+  /** The CPU time per operation in microseconds, in the client threads and in the nodes. */
   readonly client: number
   readonly nodes: number
-  /** Work of the busiest node, relative to the mean: 1 is even. */
+  /** The work of the busiest node relative to the mean. 1 means perfectly balanced. */
   readonly imbalance: number
 }
 
@@ -25,11 +26,11 @@ export interface Division {
 
 export interface Prediction extends Division {
   readonly perSecond: number
-  /** What more cores would not help. */
+  /** The bottleneck that limits the throughput. */
   readonly limit: 'cores' | 'client threads' | 'the busiest node'
 }
 
-/** Threads of both kinds, in proportion to their work. */
+/** Divides the cores between client threads and nodes, in proportion to their CPU time. */
 export function divide(cores: number, { client, nodes }: Costs): Division {
   const share = Math.round((cores * client) / (client + nodes))
   const clients = Math.min(limits.clientsMax, Math.max(1, Math.min(cores - 1, share)))
@@ -48,106 +49,123 @@ export function predict(cores: number, costs: Costs): Prediction {
   return { ...division, ...least }
 }
 
-// What a run has measured, as plain data.
+// The results of a run, as plain data.
 
-/** One second of the run. */
+/** The measurements of one second of the run. */
 export interface Row {
-  /** From 0. A negative one belongs to the warm-up, which counts nowhere else. */
+  /**
+   * The number of the second, from 0. Negative seconds are the warm-up, which is excluded from all totals.
+   */
   readonly second: number
-  /** How long it was. */
+  /** The actual length of this second, in milliseconds. */
   readonly ms: Millis
   readonly operations: number
   readonly failed: number
   readonly perSecond: number
-  /** Of all kinds of operations together. */
+  /** The latencies of all operation types together. */
   readonly latencies: Latencies
   readonly versions: Versions
 }
 
-/** Whether acknowledged writes are missing after the run. */
+/** The result of the verification after the run, which looks for missing acknowledged writes. */
 export interface Check {
-  /** Acknowledged writes of the run and its preparation. */
+  /** The number of acknowledged writes, including the initial keys and the warm-up. */
   readonly writes: number
-  /** Keys that were read back, without the crowded ones. Of more than 100,000 a random part is. */
+  /**
+   * The number of keys that were read back, excluding `crowded`. Beyond 100,000 keys, a random sample is
+   * read.
+   */
   readonly keys: number
-  /** Keys of which so many writes overlapped at the end that any value may be right. They must only exist. */
+  /**
+   * The number of keys whose last writes overlapped so much that any value could be correct. Only their
+   * existence is checked.
+   */
   readonly crowded: number
-  /** Keys that certainly lack an acknowledged write. */
+  /** The number of keys that are certainly missing an acknowledged write. */
   readonly lost: number
   /**
-   * Keys that lack a write for which the target need not be blamed: they could not be read, or values were dropped to make room, or
-   * the clock of the machine was set.
+   * The number of keys that may be missing a write through no fault of the target: the key could not be read,
+   * values were evicted, or the machine's clock was adjusted.
    */
   readonly uncertain: number
   /**
-   * Keys that lack something that was merged into them, because a concurrent writer has replaced it without having read it. Only where
-   * a workload merges values and the target keeps the last write: siblings prevent it.
+   * The number of keys that lost a merged change because a concurrent writer replaced it without reading it.
+   * This happens only if the workload merges values and the target is last-write-wins. Siblings prevent it.
    */
   readonly overwritten: number
-  /** How many of the uncertain ones could not be read. */
+  /** How many of the `uncertain` keys could not be read. */
   readonly unreadable: number
-  /** The first few of those that are lost or uncertain. */
+  /** Descriptions of the first few lost or uncertain keys. */
   readonly examples: readonly string[]
-  /** Values that the target has dropped to make room during the run. */
+  /** The number of values that the target evicted during the run. */
   readonly evictions: number
 }
 
 export interface EventReport {
-  /** When it was due, since the run began. */
+  /** When the event was due, in seconds since the start of the run. */
   readonly second: number
   readonly text: string
-  /** How long it took. */
+  /** How long the event took, in milliseconds. */
   readonly ms: Millis
   readonly error: string | undefined
 }
 
-/** Processor time of an operation, in microseconds. Undefined where the system does not tell. */
+/** The CPU time per operation, in microseconds. */
 export interface ProcessorTime {
-  /** In client threads. */
+  /** The CPU time in the client threads, or undefined if the system does not report it. */
   readonly clients: number | undefined
-  /** In all threads of this process, those of an in-process cluster included. */
+  /** The CPU time in all threads of this process, including the nodes of an in-process cluster. */
   readonly process: number
 }
 
 export interface LoadReport {
   readonly target: string
   readonly workload: string
-  /** What the workload tells about the run. */
+  /** The workload's note about the run. */
   readonly note: string | undefined
   readonly seed: number
   readonly threads: number
   readonly inFlight: number
-  /** Undefined for a closed loop. */
+  /** The request schedule of an open loop. Undefined for a closed loop. */
   readonly arrivals: Arrivals | undefined
   readonly keys: number
-  /** How long was measured. */
+  /** The measured duration, in seconds. */
   readonly seconds: number
   readonly operations: number
   readonly failed: number
-  /** Successful operations. */
+  /** The number of successful operations per second. */
   readonly perSecond: number
-  /** Failed operations by error code. */
+  /** The number of failed operations per error code. */
   readonly errors: Readonly<Record<string, number>>
-  /** In milliseconds: from when the operation was sent, and in an open loop from when it was due. */
+  /**
+   * The latencies in milliseconds, measured from when an operation was sent, or in an open loop from when it
+   * was due.
+   */
   readonly latencies: Readonly<Partial<Record<Kind, Latencies>>> & { readonly all: Latencies }
-  /** How long failed operations took. */
+  /** The latencies of the failed operations. */
   readonly failures: Latencies | undefined
-  /** How late the generator was, in an open loop. Latencies include it. */
+  /** How late the generator sent the operations of an open loop. The latencies include this delay. */
   readonly lateness: Latencies | undefined
-  /** Operations of an open loop that were due and never sent, because too many others had no answer. */
+  /**
+   * The number of open-loop operations that were due but never sent, because too many others were still in
+   * flight.
+   */
   readonly unsent: number
-  /** Reads by the number of versions that they have found. */
+  /** The number of reads that found no version, one, two, or more. */
   readonly versions: Versions
-  /** Results that the workload has found wrong, and the first few reasons. */
+  /** The number of results that failed the workload's check. `wrongExamples` has the first few reasons. */
   readonly wrong: number
   readonly wrongExamples: readonly string[]
   readonly processor: ProcessorTime
   readonly rows: readonly Row[]
   readonly events: readonly EventReport[]
   readonly sla: readonly ServiceLevelResult[]
-  /** Undefined for a target that stores nothing. */
+  /** The result of the verification. Undefined for a target that stores nothing. */
   readonly check: Check | undefined
-  /** Why the run has failed, a sentence each: lost writes, wrong results, service levels, events. Empty: all is well. */
+  /**
+   * One sentence per reason why the run failed: lost writes, wrong results, missed service levels or failed
+   * events. Empty if the run passed.
+   */
   readonly problems: readonly string[]
 }
 
@@ -172,17 +190,17 @@ export function problemsOf(report: Omit<LoadReport, 'problems'>): string[] {
   return problems
 }
 
-// Service levels, such as "p99.9=20ms@5000rps": a latency at a percentile, and the rate at which it must hold. A request that failed
-// or was never sent counts as one that takes for ever.
+// A service level, such as "p99.9=20ms@5000rps", is a maximum latency at a percentile, and the throughput at
+// which it must be met. A request that failed or was never sent counts as infinitely slow.
 
 export interface ServiceLevel {
-  /** Undefined: all kinds of operations together. */
+  /** The operation type. Undefined means all types together. */
   readonly kind: Kind | undefined
-  /** 0 < percentile <= 100. */
+  /** The percentile, with 0 < percentile <= 100. */
   readonly percentile: number
   readonly msMax: Millis
   readonly perSecondMin: number | undefined
-  /** As the user wrote it. */
+  /** The service level as the user wrote it. */
   readonly text: string
 }
 
@@ -210,15 +228,18 @@ export function parseServiceLevel(text: string): ServiceLevel {
 export interface ServiceLevelResult {
   readonly text: string
   readonly holds: boolean
-  /** At the percentile; Infinity where too many requests failed. */
+  /** The measured latency at the percentile, or Infinity if too many requests failed. */
   readonly ms: Millis
   readonly perSecond: number
 }
 
-/** Random arrivals are seldom exactly as many as asked for. */
+/** Random arrivals rarely match the requested rate exactly. */
 const rateTolerance = 0.02
 
-/** `histogram` is of the requests of the level's kind that succeeded, `failed` counts its others, and `perSecond` is its rate. */
+/**
+ * Checks one service level. For the level's operation type, `histogram` has the successful requests, `failed`
+ * counts the other requests, and `perSecond` is the throughput.
+ */
 export function judgeServiceLevel(
   level: ServiceLevel,
   histogram: RecordableHistogram | undefined,

@@ -1,4 +1,4 @@
-// Adds up what the clients report: a row for each second, and the whole run.
+// Adds up the measurements of all clients into one row per second, and into totals for the whole run.
 
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
@@ -39,12 +39,15 @@ export class Totals {
   readonly rows: Row[] = []
   readonly sum = newMeasured()
   private readonly clients: number
-  /** What ends in later seconds was begun before the end of the part. It counts, and has no row. */
+  /**
+   * The second at which the current part ends. An operation that completes later started before the end, so
+   * it counts in the totals but gets no row.
+   */
   private seconds = 0
   private readonly onRow: OnRow
   private clientMicros = 0
   private unsent = 0
-  /** Between the first and the last measured second of each part. */
+  /** The CPU time of the process, from the first to the last measured second of each part. */
   private processMicros = 0
   private lastUsage = process.cpuUsage()
   private readonly open = new Map<number, OpenSecond>()
@@ -71,7 +74,7 @@ export class Totals {
     if (open.reports === this.clients) this.close(second, open)
   }
 
-  /** Seconds that not all clients have reported, because some have ended before. */
+  /** Closes the seconds that are still open because some clients stopped earlier than others. */
   closeAll(): void {
     for (const [second, open] of [...this.open].sort(([a], [b]) => a - b)) this.close(second, open)
   }
@@ -114,7 +117,10 @@ export class Totals {
     }
   }
 
-  /** A level of one kind is judged by the operations of that kind. It gets its share of the unsent ones, whose kinds were never drawn. */
+  /**
+   * A service level for one operation type is checked against the operations of that type. Unsent operations
+   * never got a type, so each type is charged a proportional share of them.
+   */
   private judge(
     level: ServiceLevel,
     all: RecordableHistogram,

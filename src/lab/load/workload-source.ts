@@ -1,4 +1,4 @@
-// Finds a workload by its name, or in a module of the user.
+// Finds a built-in workload by name, or loads a workload from the user's module.
 
 import { pathToFileURL } from 'node:url'
 import { closest } from '../../base/closest.js'
@@ -12,7 +12,7 @@ export const workloadDefault = 'ycsb-a'
 
 type Parameters = Readonly<Record<string, string | number>>
 
-/** `cart:robots=0.1,users=50`: a workload and its parameters. */
+/** Splits a string such as `cart:robots=0.1,users=50` into the workload and its parameters. */
 export function parseWorkload(text: string): { workload: string; parameters: Parameters } {
   const [, workload = text, list = ''] = /^(.*?):([a-z][\w-]*(?:[=,].*)?)$/i.exec(text) ?? []
   const parameters: Record<string, string> = {}
@@ -27,14 +27,14 @@ export function parseWorkload(text: string): { workload: string; parameters: Par
   return { workload, parameters }
 }
 
-/** A name, or the path of a module that exports `workload`. */
+/** `source` is the name of a built-in workload, or the path of a module that exports `workload`. */
 export async function findWorkload(source: string, parameters: Parameters): Promise<WorkloadKind> {
   const kind = /[./\\]/.test(source) ? await load(source) : named(source)
   checkParameters(source, kind, parameters)
   return kind
 }
 
-/** For reports. */
+/** Returns the workload's name for reports. */
 export function workloadNameOf(workload: string | object): string {
   return typeof workload === 'string' ? workload : 'an object'
 }
@@ -71,7 +71,7 @@ function named(name: string): WorkloadKind {
   throw new RingspunError('option-invalid', reason, { option: 'workload' })
 }
 
-// All workloads by name.
+// The built-in workloads, by name.
 
 export const workloads: Readonly<Record<string, WorkloadKind>> = {
   ...ycsb,

@@ -1,4 +1,5 @@
-// What a load generator's client does: a workload draws one operation after the other, and checks their results.
+// The interface of a workload, which generates the operations of a load client one at a time and checks their
+// results.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
@@ -6,22 +7,25 @@ import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api.js'
 
 /**
- * One request, or a short sequence of requests that a user waits for as one. Values of several operations may share memory: the
- * generator sends or copies a value at once, and marks only copies.
+ * One request, or a short sequence of requests that a user waits for as a unit. Several operations may share
+ * the memory of a value, because the generator sends or copies a value immediately and modifies only copies.
  */
 export type Operation =
   | { readonly type: 'get'; readonly key: string }
   | { readonly type: 'put'; readonly key: string; readonly value: Uint8Array; readonly ttl?: Millis }
   | { readonly type: 'delete'; readonly key: string }
-  /** Reads a page of about so many entries. */
+  /** Reads a page of approximately `entries` entries. */
   | { readonly type: 'scan'; readonly entries: number }
-  /** Reads the key, and writes what `change` makes of its values, with the context of the read. */
+  /** Reads the key, passes its values to `change`, and writes the result with the context of the read. */
   | {
       readonly type: 'update'
       readonly key: string
       readonly change: (values: readonly Uint8Array[]) => Uint8Array
     }
-  /** Reads a cached key. When it is missing, the value takes `originMs` to come from the origin, and is put. */
+  /**
+   * Reads a cached key. On a miss, waits `originMs` to simulate a fetch from the origin, and then puts the
+   * value.
+   */
   | {
       readonly type: 'fill'
       readonly key: string
@@ -30,67 +34,82 @@ export type Operation =
       readonly ttl?: Millis
     }
 
-/** Where a run is when an operation is drawn. */
+/** The position in the run at which an operation is drawn. */
 export interface Moment {
-  /** Since the run began. */
+  /** The time since the start of the run, in milliseconds. */
   readonly elapsedMs: Millis
-  /** Of the whole run. */
+  /** The duration of the whole run, in milliseconds. */
   readonly durationMs: Millis
 }
 
-/** What a workload is made with, once in each client thread. */
+/** The settings with which a workload is created, once in each client thread. */
 export interface WorkloadSettings {
-  /** Seeded, with a stream of its own for each client thread. */
+  /** A seeded random number generator. Each client thread has its own stream. */
   readonly random: Random
-  /** Keys that exist before the run begins. */
+  /** The number of keys that exist before the run starts. */
   readonly keys: number
-  /** This client thread, from 0, and how many there are. */
+  /** The number of this client thread, from 0. `clients` is the number of client threads. */
   readonly client: number
   readonly clients: number
-  /** What the user has set of this workload: `--workload cart:robots=0.1`, or `parameters` of `runLoad`. */
+  /**
+   * The workload parameters that the user set, with `--workload cart:robots=0.1` or the `parameters` option
+   * of `runLoad`.
+   */
   readonly parameters: Readonly<Record<string, string | number>>
 }
 
 /**
- * A workload that can be made in each client thread. The module `workloads/table` exports the built-in ones by name, as
- * `workloads`; a user's module exports one, as `workload`.
+ * A factory that creates a workload in each client thread. The built-in workloads have this form, and a
+ * user's module exports one as `workload`.
  */
 export interface WorkloadKind {
-  /** One line for `ringspun load --list`. */
+  /** A one-line description for `ringspun load --list`. */
   readonly about: string
-  /** Names of the parameters, each with its meaning and default. Others are refused. */
+  /** Maps each parameter name to a description of its meaning and default. Other parameters are rejected. */
   readonly parameters?: Readonly<Record<string, string>>
-  /** A workload that reads a file first returns a promise. */
+  /** Creates the workload. It may return a promise, for example if it has to read a file first. */
   make(settings: WorkloadSettings): Workload | Promise<Workload>
 }
 
 export interface Workload {
-  /** What the user should know about the run, such as the part of a trace file that it uses. */
+  /** A note for the user about the run, such as which part of a trace file it uses. */
   readonly note?: string
   /**
-   * True: the workload does not read its values, and the generator may replace the last 8 bytes of each of 16 bytes or more by a mark that names the
-   * write. So the check after the run tells writes of equal values apart, and needs no checksums. Ignored with `contains`.
+   * Set this if the workload does not read its values. The generator may then replace the last 8 bytes of any
+   * value of at least 16 bytes with a mark that identifies the write. This lets the verification distinguish
+   * writes of equal values, without checksums. Ignored if `contains` is defined.
    */
   readonly marks?: boolean
-  /** Properties of the bucket in a cluster. Other targets ignore them. */
+  /** The bucket properties for a cluster target. Other targets ignore them. */
   readonly bucket?: Partial<BucketProperties>
-  /** The entry that exists under index `0 <= index < keys` before the run begins. Without it, the run begins with no keys. */
+  /**
+   * Returns the initial entry for `0 <= index < keys`, which is written before the run. Without this method,
+   * the run starts with no keys.
+   */
   initial?(index: number): { readonly key: string; readonly value: Uint8Array }
   draw(moment: Moment): Operation
-  /** The share of an open loop's rate that comes at this moment: 0 < share <= 1. Without it, the loop keeps its own pace. */
+  /**
+   * Returns the fraction of an open loop's rate to send at this moment, with 0 < fraction <= 1. Without this
+   * method, the full rate is sent.
+   */
   load?(moment: Moment): number
-  /** The generator calls it when an operation has its last answer, or has failed: the user who waited for it may go on. */
+  /**
+   * Called when an operation has completed or failed, so that the simulated user who waited for it can
+   * continue.
+   */
   ended?(operation: Operation): void
-  /** What is wrong with the values that an operation has read; undefined: nothing. */
+  /**
+   * Describes what is wrong with the values that an operation read, or returns undefined if they are correct.
+   */
   check?(operation: Operation, values: readonly Uint8Array[]): string | undefined
   /**
-   * Whether the values that a key has after the run contain this acknowledged write. A workload whose values are merged has to
-   * say. Without it, the generator finds out by itself.
+   * Returns whether a key's values after the run contain this acknowledged write. A workload that merges
+   * values must define this method. For other workloads, the generator checks the writes by itself.
    */
   contains?(values: readonly Uint8Array[], write: Operation): boolean
 }
 
-// Errors of a workload's code. They end the run, and are no answers of the target.
+// An error in a workload's code ends the run. It is not counted as a failure of the target.
 
 const code = 'load-failed'
 
@@ -98,7 +117,10 @@ export function workloadError(reason: string, cause?: unknown): RingspunError {
   return new RingspunError(code, `the workload has failed: ${reason}`, {}, cause)
 }
 
-/** Names the line of the workload that has thrown. An error of ringspun stays as it is. */
+/**
+ * Wraps an error that the workload threw, naming the line that threw it. A RingspunError is returned
+ * unchanged.
+ */
 export function namedError(error: unknown): RingspunError {
   if (error instanceof RingspunError) return error
   const { message, stack = '' } = error instanceof Error ? error : new Error(String(error))
@@ -106,7 +128,10 @@ export function namedError(error: unknown): RingspunError {
   return workloadError(`${message}${place === undefined ? '' : `, at ${place}`}`, error)
 }
 
-/** Errors without a code are thrown by code, and not answered by a target. */
+/**
+ * Whether a failure came from the workload. An error without a code was thrown by code, not returned by a
+ * target.
+ */
 export function isOfWorkload(failureCode: string): boolean {
   return failureCode === code || failureCode === 'unknown'
 }

@@ -1,4 +1,5 @@
-// The check after a run: merges the ledgers of all clients, has each client read back a part of the keys, and judges what they find.
+// Verifies the writes after a run. It merges the ledgers of all clients, has each client read back a share of
+// the keys, and classifies the faults that they find.
 
 import type { Millis } from '../../../base/units.js'
 import type { ClientControl } from '../client.js'
@@ -6,9 +7,9 @@ import type { Check } from '../scale.js'
 import { isCheckable, type LedgerReport, mergedReport } from './ledger.js'
 
 interface Circumstances {
-  /** Values that the target has dropped to make room during the run. */
+  /** The number of values that the target evicted during the run. */
   readonly evictions: number
-  /** How far the wall clock was set during the run. */
+  /** How far the wall clock was adjusted during the run. */
   readonly wallShiftMs: Millis
 }
 

@@ -1,7 +1,7 @@
-// Reads back what was written, after the run, and finds acknowledged writes that are missing.
+// Reads the written keys back after a run, and finds acknowledged writes that are missing.
 //
-// A node that restarts, or a hint on its way, may hide a write for a while. So a key is blamed only when the write is still missing
-// after the time that the target may take to settle.
+// A restarting node or an undelivered hint may hide a write temporarily. A key is therefore reported only if
+// the write is still missing after the target's settling time.
 
 import type { Millis } from '../../../base/units.js'
 import { now, setTimeout } from '../../../runtime/threads/clock.js'
@@ -12,8 +12,9 @@ import { faultOf, type KeptWrite, type LedgerReport, markOf } from './ledger.js'
 export interface Fault {
   readonly key: string
   /**
-   * 'older': the key has a value that an acknowledged write had replaced. 'unreadable' proves nothing. 'overwritten': a concurrent
-   * writer has replaced a write without reading it.
+   * 'older' means that the key has a value that an acknowledged write had replaced. 'unreadable' means that
+   * the read failed, which proves nothing. 'overwritten' means that a concurrent writer replaced a write
+   * without reading it.
    */
   readonly kind: FaultKind
   readonly reason: string
@@ -24,7 +25,7 @@ type FaultKind = 'missing' | 'older' | 'unreadable' | 'overwritten'
 const readsInFlight = 64
 const pauseMs: Millis = 250
 
-/** What is wrong with the versions of a key at a time; undefined: nothing. */
+/** Describes what is wrong with a key's versions at time `at`, or returns undefined if they are correct. */
 type Judge = (key: string, values: readonly Uint8Array[], at: Millis) => string | undefined
 
 export function findFaults(
@@ -41,7 +42,10 @@ export function findFaults(
   })
 }
 
-/** For a workload that merges values: each write that was kept must be contained, unless a later delete may have removed it. */
+/**
+ * Checks a workload that merges values: each sampled write must be contained in its key's value, unless a
+ * later delete may have removed it.
+ */
 export function findUncontained(
   connection: Connection,
   workload: Workload,

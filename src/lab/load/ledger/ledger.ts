@@ -1,5 +1,6 @@
-// Remembers what one client has written, so that the check after the run can tell whether an acknowledged write is missing. Memory
-// is bounded: when there are too many keys it keeps those of a random half, the same half in every client.
+// Records the writes of one client, so that the verification after the run can detect a missing acknowledged
+// write. Memory is bounded: when there are too many keys, the ledger drops a pseudorandom half of them, which
+// is the same half in every client.
 
 import { crc32 } from '../../../base/crc.js'
 import type { Millis } from '../../../base/units.js'
@@ -15,27 +16,27 @@ export interface KeptWrite {
   readonly began: Millis
 }
 
-/** The ledger of one client, or of all together. It can be sent between threads. */
+/** The ledger of one client, or the merged ledger of all clients. It can be sent between threads. */
 export interface LedgerReport {
-  /** Acknowledged writes. */
+  /** The number of acknowledged writes. */
   readonly writes: number
-  /** Only keys whose hash has none of these bits were kept. */
+  /** Only keys whose hash has none of these bits set were kept. */
   readonly mask: number
   readonly keys: Map<string, KeyRecord>
-  /** When the last delete of a key ended. */
+  /** For each key, the time at which its last delete completed. */
   readonly deletes: Map<string, Millis>
 }
 
 function hashOf(key: string): number {
   let hash = 0x811c9dc5
   for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
-  // The low bits of the last step depend on the last characters only.
+  // Mix the bits, because the low bits after the last step depend only on the last characters.
   hash ^= hash >>> 15
   return Math.imul(hash, 0x2c1b3c6d) >>> 8
 }
 
 export class Ledger {
-  /** For the check that values contain what was merged into them. */
+  /** A sample of the acknowledged writes, for checking that merged values contain them. */
   readonly kept: KeptWrite[] = []
   private readonly keys = new Map<string, KeyRecord>()
   private readonly deletes = new Map<string, Millis>()
@@ -43,16 +44,19 @@ export class Ledger {
   private readonly deletesMayMiss: boolean
   private writes = 0
   private mask = 0
-  /** Every so many writes one is kept. */
+  /** One in every `stride` writes is added to `kept`. */
   private stride = 1
 
-  /** `deletesMayMiss`: a delete removes only what a read sees, so that it proves nothing about later reads. */
+  /**
+   * `deletesMayMiss` means that a delete removes only the versions that a read sees, so it proves nothing
+   * about later reads.
+   */
   constructor(keepsWrites: boolean, deletesMayMiss = false) {
     this.keepsWrites = keepsWrites
     this.deletesMayMiss = deletesMayMiss
   }
 
-  /** `ended` is Infinity for a write that may yet happen. */
+  /** Records a write. `ended` is Infinity for an indeterminate write, which may still take effect. */
   note(
     key: string,
     mark: number,
@@ -71,7 +75,7 @@ export class Ledger {
       if (this.keys.size > keysMax) this.halve()
     }
     const goneFrom = mark === nothing ? 0 : ttl === undefined ? Number.POSITIVE_INFINITY : began + ttl
-    // Siblings that are merged are judged by what they contain.
+    // Merged siblings are checked by their contents instead, so they need no candidates.
     if (!this.keepsWrites || !this.deletesMayMiss) {
       const isCertain = isAcknowledged && (mark !== nothing || !this.deletesMayMiss)
       if (isCertain) noteWrite(record, mark, ended, goneFrom, began)
@@ -119,36 +123,43 @@ export function mergedReport(reports: readonly LedgerReport[]): LedgerReport {
   return { writes, mask, keys, deletes }
 }
 
-// What the ledger knows of one key, and whether the versions that the key has after the run agree with it.
+// The ledger's record of one key, and the check of the key's final versions against that record.
 //
-// Invariant: it never blames a target that is right. Writes of different clients may overlap, and then either may be the last. A
-// write without an answer may happen at any later time. So a write is lost only if the key shows neither it nor any write that may
-// have replaced it: one that ended after it began.
+// Invariant: a correct target is never reported as faulty. Writes from different clients may overlap, in
+// which case either may be the last. A write without a response may take effect at any later time. A write
+// therefore counts as lost only if the key shows neither that write nor any write that may have replaced it,
+// that is, one that completed after it started.
 
-/** A write that may be the last one of its key. */
+/** A write that may be the last write to its key. */
 interface Candidate {
-  /** Names the value (see below); `nothing` for a delete. */
+  /** Identifies the value (see `markOf`). It is `deleteMark` for a delete. */
   mark: number
-  /** When it was acknowledged. Infinity: it may yet happen. */
+  /** When the write was acknowledged, or Infinity if it may still take effect. */
   ended: Millis
-  /** From when on the key may be missing because of it: after a delete, or when the value expires. */
+  /**
+   * The time from which this write allows the key to be missing: always for a delete, or once the value
+   * expires.
+   */
   goneFrom: Millis
 }
 
 interface KeyRecord {
-  /** When the latest acknowledged write began; -Infinity without one. */
+  /** The start time of the latest acknowledged write, or -Infinity if there is none. */
   latestBegan: Millis
-  /** Acknowledged and uncertain writes that no later one has certainly replaced: the 64 that ended last. */
+  /**
+   * The acknowledged and indeterminate writes that no later write has certainly replaced. Only the 64 that
+   * completed last are kept.
+   */
   candidates: Candidate[]
-  /** Stands for all candidates that there was no room for: the latest end, and the earliest time from which the key may be gone. */
+  /** Summarizes the candidates that did not fit: their latest `ended` and their earliest `goneFrom`. */
   crowd: Omit<Candidate, 'mark'> | undefined
 }
 
 export const nothing = 0
 
 /**
- * Last-write-wins goes by the clocks of the writing threads. They count milliseconds, so that of two writes within one the
- * earlier may win.
+ * Last-write-wins uses the clocks of the writing threads. Those count whole milliseconds, so the earlier of
+ * two nearly simultaneous writes may win.
  */
 const clockMs: Millis = 5
 const candidatesMax = 64
@@ -158,8 +169,9 @@ function newRecord(): KeyRecord {
 }
 
 /**
- * `began` is that of an acknowledged write; -Infinity for an uncertain one. A candidate that is out of the question takes the new
- * write: objects that live as long as their key are costly to collect.
+ * Adds a candidate. `began` is the start time of an acknowledged write, or -Infinity for an indeterminate
+ * write. The object of a superseded candidate is reused, because long-lived objects are expensive to
+ * garbage-collect.
  */
 function noteWrite(record: KeyRecord, mark: number, ended: Millis, goneFrom: Millis, began: Millis): void {
   if (began > record.latestBegan) record.latestBegan = began
@@ -186,7 +198,7 @@ function noteWrite(record: KeyRecord, mark: number, ended: Millis, goneFrom: Mil
   if (candidates.length > kept + 1) candidates.length = kept + 1
 }
 
-/** The candidate that ended first makes room: it is the first that a later write puts out of the question. */
+/** Evicts the candidate that completed first, because it is the first that a later write would rule out. */
 function replaceEarliest(record: KeyRecord, mark: number, ended: Millis, goneFrom: Millis): void {
   const { candidates } = record
   candidates.length = candidatesMax
@@ -219,17 +231,20 @@ function joined(one: Crowd, other: Crowd): Crowd {
   return { ended: Math.max(one.ended, other.ended), goneFrom: Math.min(one.goneFrom, other.goneFrom) }
 }
 
-/** Whether a candidate may be the last write of the key. */
+/** Whether a candidate may be the last write to the key. */
 function isPossible<C extends Crowd>({ latestBegan }: KeyRecord, candidate: C | undefined): candidate is C {
   return candidate !== undefined && candidate.ended >= latestBegan - clockMs
 }
 
-/** False: so many writes may be the last that any value may be right. Only whether the key is missing can be checked. */
+/**
+ * False if so many writes may be the last that any value could be correct. In that case, only the key's
+ * existence can be checked.
+ */
 export function isCheckable(record: KeyRecord): boolean {
   return !isPossible(record, record.crowd)
 }
 
-/** The record of two clients that have written the same key. */
+/** Merges the records of two clients that wrote the same key. */
 function mergedRecord(one: KeyRecord, other: KeyRecord): KeyRecord {
   return {
     latestBegan: Math.max(one.latestBegan, other.latestBegan),
@@ -238,7 +253,10 @@ function mergedRecord(one: KeyRecord, other: KeyRecord): KeyRecord {
   }
 }
 
-/** What is wrong with a key that has these versions at the time `at`; undefined: nothing. */
+/**
+ * Describes what is wrong with a key that has these versions at time `at`, or returns undefined if they are
+ * correct.
+ */
 export function faultOf(record: KeyRecord, marks: readonly number[], at: Millis): string | undefined {
   const { latestBegan, candidates, crowd } = record
   const possible = candidates.filter((each) => isPossible(record, each))
@@ -251,16 +269,17 @@ export function faultOf(record: KeyRecord, marks: readonly number[], at: Millis)
   return all.some(({ goneFrom }) => goneFrom <= at + clockMs) ? undefined : 'is missing'
 }
 
-// Marks make each written value unique, so that the check after the run knows which write a value comes from: the number of the
-// write and the client, in the last eight bytes. Shorter values, and those of workloads that read them, are named by a checksum.
+// A mark makes each written value unique, so that the verification can tell which write a value came from.
+// The mark is the client and its write number, stored in the value's last eight bytes. Short values, and the
+// values of workloads that read them, are identified by a checksum instead.
 
-/** Shorter values would be little more than their mark. */
+/** A shorter value would consist mostly of its mark. */
 const markedBytesMin = 16
 const markBytes = 8
-/** Clients have 16 bits, numbers 32 and more: together they stay below 2^53. */
+/** The client takes 16 bits and the write number takes 36, so a mark stays below 2^53. */
 const perClient = 2 ** 36
 
-/** The mark that a value carries. */
+/** Returns the mark that identifies a value. */
 export function markOf(value: Uint8Array, isMarked: boolean): number {
   const { length } = value
   if (!isMarked || length < markedBytesMin) return -1 - crc32(value)
@@ -269,14 +288,17 @@ export function markOf(value: Uint8Array, isMarked: boolean): number {
   return view.getUint16(6, true) * perClient + view.getUint16(4, true) * 2 ** 32 + view.getUint32(0, true)
 }
 
-/** Marks copies of values, so that a workload may use one value again and again. */
+/** Marks copies of values, so that a workload can reuse one value for many writes. */
 export class Marker {
-  /** The mark of the last value. */
+  /** The mark of the most recently marked value. */
   last = 0
   private readonly client: number
   private readonly isMarking: boolean
   private number = 0
-  /** One copy for each length of short values: the target copies it before the next is marked. */
+  /**
+   * One reusable buffer per length, for short values. The target copies a value before the next one is
+   * marked.
+   */
   private readonly copies: (Uint8Array | undefined)[] = []
 
   constructor(client: number, isMarking: boolean) {

@@ -1,5 +1,6 @@
-// What a client thread needs of a target. A request that can be answered at once returns its answer; any other returns a
-// promise. So an operation in memory costs no promise.
+// The interface between a client thread and a target. A request that can complete synchronously returns its
+// result directly, and any other returns a promise. An operation that is served from memory therefore
+// allocates no promise.
 
 import { randomBytes } from 'node:crypto'
 import type { Outcome } from '../../../base/errors.js'
@@ -14,27 +15,30 @@ import type {
 import type { RedisAddress } from '../../../server/redis-client/address.js'
 import type { Action, LoadEvent } from '../events.js'
 
-/** What a read has found: the versions of the key, and the context for the write that replaces them. */
+/** The result of a read: the key's versions, and the context for a write that replaces them. */
 export interface Found {
   readonly values: readonly Uint8Array[]
   readonly context?: string | undefined
 }
 
 export interface Connection {
-  /** Whether concurrent writes of a key are all kept. */
+  /** Whether the target keeps all concurrent writes to a key. */
   readonly keepsSiblings: boolean
-  /** False: there is nothing to check after the run. */
+  /** Whether the target stores values. If not, there is nothing to verify after the run. */
   readonly stores: boolean
-  /** Whether it drops values to make room: then a missing key proves nothing. */
+  /** Whether the target may evict values, in which case a missing key proves nothing. */
   readonly evicts: boolean
-  /** How long after the run an acknowledged write may take to be seen: nodes restart, and hints travel. */
+  /**
+   * How long after the run an acknowledged write may take to become visible, while nodes restart and hints
+   * are delivered.
+   */
   readonly settleMs: Millis
-  /** Of values that are put without one. */
+  /** The default time to live, for values that are put without one. */
   readonly ttl?: Millis | undefined
   get(key: string): Found | Promise<Found>
-  /** Asks all replicas, where `get` may be answered by fewer than have the last write. */
+  /** Reads from all replicas. The replicas that respond to a plain `get` may not have the last write. */
   getFromAll?(key: string): Promise<Found>
-  /** Copies the value before it returns. */
+  /** Writes a value. The value is copied before the call returns. */
   put(
     key: string,
     value: Uint8Array,
@@ -42,14 +46,17 @@ export interface Connection {
     context: string | undefined,
   ): undefined | Promise<unknown>
   delete(key: string): undefined | Promise<unknown>
-  /** Reads a page of about so many entries. */
+  /** Reads a page of approximately `entries` entries. */
   scan(entries: number): undefined | Promise<unknown>
-  /** Deletes the keys of this run: those that only this connection knows, and with `scans` all that a scan finds. */
+  /**
+   * Deletes the run's keys that only this connection knows. With `scans`, it also deletes all the run's keys
+   * that a scan finds.
+   */
   cleanUp(scans: boolean): Promise<void>
   close(): Promise<void>
 }
 
-/** A failed request, as errors of ringspun and of Redis tell it. */
+/** The code and outcome of a failed request, taken from a ringspun or Redis error. */
 export interface Failure {
   readonly code: string
   readonly outcome: Outcome
@@ -63,30 +70,37 @@ export function failureOf(error: unknown): Failure {
   }
 }
 
-// A target as the calling thread sees it: opened once, named by plain data for the client threads, and closed at the end.
+// The calling thread opens a target once, passes its address to the client threads as plain data, and closes
+// it at the end of the run.
 
-/** What a client thread connects to. Keys of a run begin with the prefix, so that it deletes no others. */
+/**
+ * The address to which a client thread connects. All keys of a run start with `prefix`, so cleanup deletes no
+ * others.
+ */
 export type Address =
   | { readonly type: 'cluster'; readonly handle: ClusterHandle; readonly prefix: string }
   | { readonly type: 'redis'; readonly server: RedisAddress; readonly prefix: string }
   | { readonly type: 'empty' }
 
 export interface Target {
-  /** For reports. */
+  /** The name shown in reports. */
   readonly name: string
-  /** Undefined: only the calling thread can use it. */
+  /** Undefined if only the calling thread can use the target. */
   readonly address: Address | undefined
-  /** The cluster, where it is one of this process. */
+  /** The cluster, if it is in this process. */
   readonly cluster: AttachedCluster | undefined
-  /** Its values end with the run, so that no key need be deleted. */
+  /** Whether the target's data is discarded after the run, so that no keys need to be deleted. */
   readonly isTemporary: boolean
-  /** Keys of the run begin with it. */
+  /** The prefix of all keys of the run. */
   readonly prefix: string
-  /** From the calling thread. */
+  /** Connects from the calling thread. */
   connect(bucket: Partial<BucketProperties>): Promise<Connection>
-  /** Values that the target has dropped to make room since it was opened. Call it each second: a restarted node counts anew. */
+  /**
+   * Returns the number of evictions since the target was opened. Call it every second, because a node's
+   * counter is reset when it restarts.
+   */
   evictions(): Promise<number>
-  /** Refuses events that cannot happen there. */
+  /** Rejects events that this target cannot execute. */
   checkEvents(events: readonly LoadEvent[]): Promise<void>
   act(action: Action): Promise<void>
   close(): Promise<void>
@@ -94,7 +108,7 @@ export interface Target {
 
 export type TargetInput = string | Cluster | AttachedCluster | ClusterOptions
 
-// The prefix of a run's keys.
+// Creates a random prefix for the keys of a run.
 
 export function newPrefix(): string {
   return `load:${randomBytes(5).toString('hex')}:`

@@ -1,4 +1,5 @@
-// A target that answers every request at once and stores nothing, to measure the load generator alone.
+// A target that responds to every request immediately and stores nothing. It measures the load generator's
+// own overhead.
 
 import { RingspunError } from '../../../base/errors.js'
 import type { Connection, Found, Target } from './connection.js'

@@ -1,7 +1,7 @@
-// Requests to a cluster of this process. Reads are answered from shared memory where that has the key, and then cost no promise.
+// A connection to a cluster in this process. A read that shared memory can serve completes without a promise.
 //
-// The keys of a run begin with a prefix of its own, in a bucket that is named after its properties. So runs with other settings
-// find no trace of it.
+// Each run has its own key prefix, and uses a bucket that is named after its properties. A run therefore
+// leaves no trace for runs with other settings.
 
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis, NodeId } from '../../../base/units.js'
@@ -17,7 +17,7 @@ import { now, setTimeout } from '../../../runtime/threads/clock.js'
 import { type Action, checkEvents } from '../events.js'
 import { type Connection, type Found, newPrefix, type Target } from './connection.js'
 
-/** The defaults of the cluster, with what the workload and the caller have set. */
+/** Returns the cluster's default properties, overridden by those that the workload and the caller set. */
 function propertiesFor(
   cluster: Pick<AttachedCluster, 'options'>,
   wanted: Partial<BucketProperties>,
@@ -26,7 +26,7 @@ function propertiesFor(
   const defaults = { conflicts: 'last-write-wins', n, r, w, dw, durability, clockEntries, ttl: 0 } as const
   const given = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined))
   const found: BucketProperties = { ...defaults, ...given }
-  // A quorum that was not asked for fits the n that was.
+  // A default quorum is capped at the requested n.
   const copies = found.n
   return {
     ...found,
@@ -86,7 +86,7 @@ class ClusterConnection implements Connection {
 
   getFromAll(key: string): Promise<Found> {
     const name = this.prefix + key
-    // A node may be down.
+    // The read from all replicas fails if a node is down, so fall back to the usual quorum.
     return this.bucket.get(name, { r: this.bucket.properties.n }).catch(() => this.bucket.get(name))
   }
 
@@ -121,9 +121,12 @@ class ClusterConnection implements Connection {
   }
 }
 
-// A cluster of this process as a target: one that the caller has opened, or one that is opened for the run.
+// An in-process cluster as a target. Either the caller has opened it, or it is opened for the run.
 
-/** `cluster:?nodes=4&dir=./data`: its parameters are options of `Cluster.open`, which checks them. */
+/**
+ * Parses a URL such as `cluster:?nodes=4&dir=./data`. Its parameters are options of `Cluster.open`, which
+ * validates them.
+ */
 export function parseClusterUrl(text: string): ClusterOptions {
   const [, query = ''] = /^cluster:(?:\?(.*))?$/.exec(text) ?? []
   if (query === '' && !/^cluster:\??$/.test(text)) {
@@ -170,7 +173,7 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
   }
 }
 
-/** Nodes count from 0 again when they restart. */
+/** Sums the evictions of all nodes, allowing for counters that are reset when a node restarts. */
 class Evictions {
   private readonly cluster: AttachedCluster
   private readonly last = new Map<NodeId, number>()
@@ -212,12 +215,15 @@ async function act({ admin, faults }: Cluster, action: Action): Promise<void> {
   }
 }
 
-// Changes of members follow one another: a cluster refuses the next until the partitions of the last have moved.
+// A cluster refuses a membership change until the partitions of the previous change have moved.
 
 const waitMsMax: Millis = 60_000
 const pauseMs: Millis = 100
 
-/** Resolves when no partition moves, or after a minute: then the cluster says itself why it refuses. */
+/**
+ * Resolves when no partition is moving, or after a minute. In that case, the cluster will refuse the next
+ * change with its own reason.
+ */
 export async function lastChangeDone(isChanging: () => boolean | Promise<boolean>): Promise<void> {
   const until = now() + waitMsMax
   while ((await isChanging()) && now() < until) await new Promise((resolve) => setTimeout(resolve, pauseMs))

@@ -1,4 +1,5 @@
-// Opens a target by what the caller gives: a URL, a cluster, or the options of one. Its code is loaded when it is needed.
+// Opens a target from a URL, an open cluster, or cluster options. The code for each kind of target is loaded
+// on demand.
 
 import { RingspunError } from '../../../base/errors.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../../../client/api.js'
@@ -25,7 +26,7 @@ export async function openTarget(input: TargetInput): Promise<Target> {
   throw new RingspunError('option-invalid', reason, { option: 'target' })
 }
 
-/** In a client thread. */
+/** Connects to a target from a client thread. */
 export async function connectTo(address: Address, bucket: Partial<BucketProperties>): Promise<Connection> {
   if (address.type === 'empty') return (await import('./empty.js')).connectNowhere()
   if (address.type === 'redis') {

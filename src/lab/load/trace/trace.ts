@@ -1,6 +1,8 @@
-// The requests of a trace file in memory, in few bytes: for each its size, its operation and the number of its key.
+// Loads the requests of a trace file into a compact in-memory form: a size, an operation and a key number per
+// request.
 //
-// Files may be larger than memory. So a limited number of requests is read, and the user is told when there are more.
+// A file may be larger than memory, so only a limited number of requests is read. The user is notified if
+// there are more.
 
 import { closest } from '../../../base/closest.js'
 import { RingspunError } from '../../../base/errors.js'
@@ -19,13 +21,16 @@ import {
 import { type Fault, readText } from '../../../server/import-export/text.js'
 
 export interface TraceOptions {
-  /** Names of the columns, such as `time.key.size`. Undefined: by the header, or by their look. */
+  /**
+   * The column names, such as `time.key.size`. If undefined, they come from the header or are inferred from
+   * the contents.
+   */
   readonly columns?: string | undefined
-  /** Undefined: UTF-8 or UTF-16. */
+  /** The text encoding. If undefined, it is UTF-8 or UTF-16. */
   readonly encoding?: string | undefined
-  /** The most requests that are read, of all clients. */
+  /** The maximum number of requests to read, over all clients. */
   readonly requestsMax: number
-  /** This client takes every so many-th request, beginning with its own number. */
+  /** This client takes the requests whose position modulo `clients` equals `client`. */
   readonly client: number
   readonly clients: number
 }
@@ -33,14 +38,14 @@ export interface TraceOptions {
 const operations: readonly TraceOperation[] = ['get', 'put', 'delete']
 
 export class Trace {
-  /** What the user should know: how columns were found, and that the file goes on. */
+  /** Notes for the user: how the columns were inferred, and whether the file was truncated. */
   readonly notes: string[] = []
-  /** Requests of this client. */
+  /** The number of requests for this client. */
   length = 0
   private readonly keys: string[] = []
   private readonly numbers = new Map<string, number>()
   private keyOfRequest = new Uint32Array(1024)
-  /** One more than the size; 0: the file has none. */
+  /** Each value's size plus one, or 0 if the file gives no size. */
   private sizes = new Float64Array(1024)
   private operations = new Uint8Array(1024)
 
@@ -49,7 +54,7 @@ export class Trace {
     let number = this.numbers.get(key)
     if (number === undefined) {
       number = this.keys.length
-      // A copy: the cell is a part of a long text, which would stay in memory with it.
+      // The key is copied, because as a substring it would keep a much longer string in memory.
       const copy = Buffer.from(key).toString()
       this.keys.push(copy)
       this.numbers.set(copy, number)
@@ -60,7 +65,7 @@ export class Trace {
     this.length++
   }
 
-  /** 0 <= index < length. */
+  /** Returns the request at `0 <= index < length`. */
   at(index: number): TraceRequest {
     const size = this.sizes[index] as number
     return {
@@ -109,8 +114,9 @@ export async function loadTrace(file: string, options: TraceOptions): Promise<Tr
   return trace
 }
 
-// Which column of a trace has the keys, the sizes of the values and the operations: by the names in its header, by the look of its
-// cells, or as the user says. Other columns, such as times, are not read: requests come in the order of the lines.
+// The positions of the key, value size and operation columns. They come from the header, from the contents of
+// the cells, or from the user. Other columns, such as timestamps, are ignored: requests are replayed in line
+// order.
 
 interface Columns {
   readonly count: number
@@ -119,7 +125,7 @@ interface Columns {
   readonly operation: number | undefined
 }
 
-/** Names as they are found, without blanks and signs, the best first. */
+/** The recognized header names, without spaces and punctuation, in order of preference. */
 const namesOf = {
   key: [
     'key',
@@ -143,7 +149,7 @@ function plain(name: string): string {
   return name.toLowerCase().replace(/[^a-z0-9]/g, '')
 }
 
-/** Undefined: no cell is a name of the keys, so this row is no header. */
+/** Returns undefined if no cell names the key column, which means that the row is not a header. */
 function columnsOfHeader(cells: readonly string[]): Columns | undefined {
   const names = cells.map(plain)
   const find = (wanted: readonly string[]) => {
@@ -155,7 +161,7 @@ function columnsOfHeader(cells: readonly string[]): Columns | undefined {
   return { count: cells.length, key, size: find(namesOf.size), operation: find(namesOf.operation) }
 }
 
-/** What the user says: names in the order of the columns, such as `time.key.size`. */
+/** Parses the user's list of column names, such as `time.key.size`. */
 function columnsOfNames(text: string): Columns {
   const names = text.split(/[^a-z]+/i).map((name) => name.toLowerCase())
   const known = ['key', 'size', 'operation', 'time', 'other']
@@ -174,7 +180,7 @@ function columnsOfNames(text: string): Columns {
 
 type Look = 'empty' | 'operation' | 'date' | 'rising' | 'number' | 'text'
 
-/** Columns without a header. Undefined: their cells do not tell. */
+/** Infers the columns of a file without a header. Returns undefined if the cells are ambiguous. */
 function columnsOfLook(rows: readonly Row[]): Columns | undefined {
   const count = rows[0]?.cells.length ?? 0
   if (count === 1) return { count, key: 0, size: undefined, operation: undefined }
@@ -187,12 +193,12 @@ function columnsOfLook(rows: readonly Row[]): Columns | undefined {
   if (text !== undefined) return numbers.length > 1 ? undefined : { count, key: text, size: first, operation }
   if (looks.includes('text') || first === undefined) return undefined
   if (numbers.length === 1 && looks[0] !== 'rising') return { count, key: first, size: undefined, operation }
-  // Times, keys and sizes stand in this order, wherever all of them are numbers.
+  // If all columns are numeric, they are assumed to be in the order time, key, size.
   const beginsWithTime = looks[0] === 'rising' || looks[0] === 'date'
   return numbers.length === 2 && beginsWithTime ? { count, key: first, size: second, operation } : undefined
 }
 
-/** The traces of Twitter's caches: time, key, size of the key, size of the value, client, operation, time to live. */
+/** Recognizes Twitter's cache traces: time, key, key size, value size, client, operation, time to live. */
 function isTwitter(looks: readonly Look[]): boolean {
   return (
     looks.filter((look) => look !== 'empty').length === 7 &&
@@ -212,42 +218,44 @@ function lookOf(rows: readonly Row[], column: number): Look {
   if (cells.every((cell) => operationOf(cell) !== undefined)) return 'operation'
   if (cells.every((cell) => /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d.*)?$/.test(cell))) return 'date'
   if (!cells.every((cell) => isNumber(cell))) return 'text'
-  // A time never falls. Sizes may rise by chance in a short file, so a later column has to show more of it.
+  // Timestamps never decrease. Sizes may also ascend by chance in a short file, so later columns need more
+  // distinct values.
   const rises = cells.every((cell, i) => i === 0 || Number(cell) >= Number(cells[i - 1]))
   return rises && new Set(cells).size >= (column === 0 ? 3 : 20) ? 'rising' : 'number'
 }
 
-// How a trace file is laid out, found out from its first lines: separator, header and columns. What they do not tell is refused, with
-// the way to say it.
+// The layout of a trace file (separator, header and columns), detected from its first lines. If those are
+// ambiguous, the file is rejected with instructions for specifying the layout.
 
 interface TraceLayout extends Layout {
   readonly columns: Columns
-  /** Requests begin at this line. A title, a header and Excel's `sep=;` stand above. */
+  /** The line of the first request. A title, a header and Excel's `sep=;` line may precede it. */
   readonly firstLine: number
-  /** For the user; undefined when the file has one key a line, or a header. */
+  /** A note for the user. Undefined if the file has a header or just one key per line. */
   readonly note: string | undefined
 }
 
-/** Numbers as programs and spreadsheets print them: 120, 120.0 and 1.20E+02. */
+/** Accepts numbers as programs and spreadsheets print them: 120, 120.0 and 1.20E+02. */
 function isNumber(cell: string): boolean {
   return /^\d{1,15}(\.\d+)?(e\+?\d\d?)?$/i.test(cell)
 }
 
 const separators = ['\t', ';', ',', '|', ' '] as const
 
-/** A header stands among so many lines at the top. */
+/** A header must be within this many lines from the top. */
 const headerLineMax = 10
 
 /**
- * In a table, so many lines of a hundred have the same number of cells; the others are refused when they are read. Of two cells it
- * takes more lines: a separator may be a part of the keys.
+ * A file counts as a table if at least this percentage of its lines have the same number of cells. The other
+ * lines are rejected when they are read. Two columns need a higher percentage, because the separator may
+ * simply be part of the keys.
  */
 const alikePercentMin = 50
 const alikePairsPercentMin = 80
 
 const rowBytesMax = 2 * limits.keyBytesMax
 
-/** The rows above the first malformed one, which is refused when it is read. */
+/** Returns the rows before the first malformed row, which is rejected later when it is read. */
 function wellFormedRows(sample: Sample, separator: Layout['separator']): readonly Row[] {
   const rows = sampleRows(sample, { separator, rowBytesMax })
   const end = rows.findIndex(({ error }) => error !== undefined)
@@ -295,13 +303,16 @@ function oneKeyPerLine(sample: Sample): TraceLayout {
 
 interface Table {
   readonly header: Columns | undefined
-  /** Requests begin here, below titles and the header. */
+  /** The line of the first request, below any titles and the header. */
   readonly firstLine: number
-  /** By which columns are found: without a header, only those with the usual number of cells. */
+  /**
+   * The rows from which the columns are inferred. Without a header, these are only the rows with the most
+   * common cell count.
+   */
   readonly rows: readonly Row[]
 }
 
-/** Undefined: these rows are no table of two columns or more. */
+/** Returns undefined if the rows do not form a table of at least two columns. */
 function tableOf(rows: readonly Row[]): Table | undefined {
   const withHeader = tableBelowHeader(rows)
   const lengths = new Map<number, number>()
@@ -309,7 +320,7 @@ function tableOf(rows: readonly Row[]): Table | undefined {
   const [count, alike] = [...lengths].reduce((best, each) => (each[1] > best[1] ? each : best), [0, 0])
   const percentMin = count === 2 ? alikePairsPercentMin : alikePercentMin
   const isTable = count > 1 && alike * 100 >= rows.length * percentMin
-  // Two names of a header are proof enough, in a short file with a title.
+  // In a short file with a title, two recognized header names are sufficient evidence of a table.
   const { size, operation } = withHeader?.header ?? {}
   if (!isTable && size === undefined && operation === undefined) return undefined
   if (withHeader !== undefined) return withHeader
@@ -321,7 +332,7 @@ function filledOf(cells: readonly string[]): number {
   return cells.filter((cell) => cell !== '').length
 }
 
-/** Above a header stand only titles, which fill fewer cells. */
+/** Finds the header. Only titles, which fill fewer than two cells, may precede it. */
 function tableBelowHeader(rows: readonly Row[]): Table | undefined {
   for (const [i, { line, cells }] of rows.slice(0, headerLineMax).entries()) {
     if (filledOf(cells) < 2) continue
@@ -331,7 +342,7 @@ function tableBelowHeader(rows: readonly Row[]): Table | undefined {
   return undefined
 }
 
-// What the operations of caches are called in traces.
+// Traces use many names for the three cache operations.
 
 type TraceOperation = 'get' | 'put' | 'delete'
 
@@ -343,15 +354,16 @@ const words: ReadonlyMap<string, TraceOperation> = new Map([
 ])
 
 function operationOf(word: string): TraceOperation | undefined {
-  // Most files spell it in one way, which needs no change.
+  // Most files use lowercase, so try that before converting the word.
   return words.get(word) ?? words.get(word.toLowerCase())
 }
 
-// Reads the rows of a trace file as requests. A row that cannot be read is refused with its line and the reason.
+// Converts the rows of a trace file to requests. An invalid row is rejected with its line number and the
+// reason.
 
 interface TraceRequest {
   readonly key: string
-  /** Bytes of the value; undefined where the file has none. */
+  /** The value size in bytes, or undefined if the file gives none. */
   readonly size: number | undefined
   readonly operation: TraceOperation
 }

@@ -1,5 +1,5 @@
-// A cache in front of a slow origin: a value that is missing is loaded from there and put into the cache. Which keys are asked for
-// comes from a formula, or from a trace file.
+// Cache workloads. The first is a cache in front of a slow origin: on a miss, the value is fetched from the
+// origin and put into the cache. The requested keys come from a distribution or from a trace file.
 
 import { limits } from '../../../base/limits.js'
 import { seededRandom } from '../../../base/random.js'
@@ -108,8 +108,9 @@ function noteOnSizes(trace: Trace): string[] {
     : [`${large} values are larger than ${limits.valueBytesMaxDefault} bytes, and are cut to that`]
 }
 
-// Two caches of Facebook, after "Workload Analysis of a Large-Scale Key-Value Store" (Atikoglu et al., SIGMETRICS 2012): ETC, for
-// general use, and USR, with tiny values of one size. The paper has no formula for the popularity of keys: it is Zipf's law here.
+// Two Facebook caches, modeled on "Workload Analysis of a Large-Scale Key-Value Store" (Atikoglu et al.,
+// SIGMETRICS 2012). ETC is general-purpose, and USR has tiny values of a single size. The paper gives no
+// formula for key popularity, so a Zipf distribution is used.
 
 interface Cache {
   readonly keySize: (index: number) => number
@@ -118,7 +119,7 @@ interface Cache {
 
 const etcKeySizes = { location: 30.7984, scale: 8.20449, shape: 0.078688 }
 const etcLargeValues = { location: 15, scale: 214.476, shape: 0.348238 }
-/** Shares of the values of 0 to 14 bytes. All others are larger. */
+/** The fraction of values with each size from 0 to 14 bytes. All other values are larger. */
 const etcSmallValues = [
   0.00536, 0.00047, 0.1782, 0.09239, 0.00018, 0.0274, 0.00065, 0.00606, 0.00023, 0.00837, 0.00837, 0.08989,
   0.00092, 0.00326, 0.0198,
@@ -157,7 +158,7 @@ function etcCache({ random }: WorkloadSettings): Cache {
   const small = discrete(random, [...etcSmallValues, 1 - etcSmallValues.reduce((sum, share) => sum + share)])
   const large = pareto(random, etcLargeValues)
   return {
-    // All clients give a key the same size.
+    // The size is seeded by the index, so that all clients give a key the same size.
     keySize: (index) => Math.round(extremeValueAt(etcKeySizes, seededRandom(index)())),
     valueSize: () => {
       const size = small()
@@ -187,10 +188,12 @@ function make(
   }
 }
 
-// One day of a service, as in figure 6 of the Dynamo paper: the rate of the run is that of the peak. At low load few keys are
-// popular, and they burden some nodes more than others. At high load there are more of them, and the nodes are in balance.
+// One day in the life of a service, as in figure 6 of the Dynamo paper. The run's rate is the peak rate. At
+// low load, few keys are popular, so some nodes get more work than others. At high load, more keys are
+// popular and the nodes are balanced.
 //
-// Zipf's law over the same keys does not show it: its most popular key has the same share at any load.
+// A Zipf distribution over a fixed set of keys would not show this effect, because its most popular key gets
+// the same share at any load.
 
 const diurnalParameters = {
   trough: decimal(0.125, 0.001, 1, 'the lowest load, as a part of the peak'),
@@ -199,10 +202,12 @@ const diurnalParameters = {
   size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a value'),
 }
 
-/** Half hours of a day. */
+/** The number of half hours in a day. */
 const windows = 48
 
-/** A sine: the trough is at the beginning and the end of the run, the peak in its middle. */
+/**
+ * The load follows a sine wave, with its trough at the start and end of the run and its peak in the middle.
+ */
 function loadAt({ elapsedMs, durationMs }: Moment, trough: number): number {
   const height = (1 - Math.cos((2 * Math.PI * elapsedMs) / durationMs)) / 2
   return trough + (1 - trough) * height
@@ -220,7 +225,10 @@ export const diurnal = workloadKind(
     let popular = 1
     let first = 0
 
-    /** As many keys are popular as the load of the last window tells, and others than then. */
+    /**
+     * Starts a window with a different set of popular keys, whose size is proportional to the load of the
+     * previous window.
+     */
     function beginWindow(next: number): void {
       window = next
       popular = Math.min(keys, Math.max(1, Math.round((drawn * clients) / requests)))
@@ -244,7 +252,7 @@ export const diurnal = workloadKind(
   },
 )
 
-// A storm on one key: for a while, a large share of all requests goes to it.
+// A storm on one hot key: for a while, a large share of all requests goes to that key.
 
 const hotKeyParameters = {
   share: decimal(0.8, 0, 1, 'share of the requests for the hot key during the storm'),

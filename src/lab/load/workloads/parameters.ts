@@ -1,6 +1,6 @@
-// Parameters of a workload: each has a default, a range and a line of about. Values come typed from a program, or as text from the
-// command line (`--workload cart:robots=0.01`). A wrong name or value is
-// refused.
+// Declares and validates workload parameters. Each has a default, a range and a one-line description. Values
+// arrive typed from a program, or as strings from the command line (`--workload cart:robots=0.01`). An
+// unknown name or an invalid value is rejected.
 
 import { closest } from '../../../base/closest.js'
 import { RingspunError } from '../../../base/errors.js'
@@ -10,17 +10,17 @@ import type { Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 
 interface Parameter<T> {
   readonly default: T
-  /** One line. */
+  /** A one-line description. */
   readonly about: string
-  /** What a value must be, for the message. */
+  /** Describes the valid values, for error messages. */
   readonly expects: string
-  /** Undefined: `given` is no such value. */
+  /** Returns the parsed value, or undefined if `given` is invalid. */
   read(given: unknown): T | undefined
 }
 
 type ParameterTable = Readonly<Record<string, Parameter<unknown>>>
 
-/** The values of a table of parameters. */
+/** The parsed values of a parameter table. */
 export type ValuesOf<S extends ParameterTable> = {
   readonly [Name in keyof S]: S[Name] extends Parameter<infer T> ? T : never
 }
@@ -54,13 +54,13 @@ export function choice<T extends string>(preset: T, choices: readonly T[], about
   return { default: preset, about: `${about}: ${all}`, expects: `one of ${all}`, read }
 }
 
-/** `expects` says what the text names. */
+/** A string parameter. `expects` describes its meaning, for error messages. */
 export function text(preset: string, expects: string, about: string): Parameter<string> {
   const read = (given: unknown) => (typeof given === 'string' && given !== '' ? given : undefined)
   return { default: preset, about, expects, read }
 }
 
-/** The values given, and the defaults of the others. */
+/** Returns the given values, with defaults for the remaining parameters. */
 function readParameters<S extends ParameterTable>(workload: string, table: S, given: Given): ValuesOf<S> {
   const values: Record<string, unknown> = {}
   for (const [name, parameter] of Object.entries(table)) values[name] = parameter.default
@@ -87,7 +87,7 @@ function unknownParameter(workload: string, name: string, known: readonly string
   return new RingspunError('option-unknown', reason, { option: shown })
 }
 
-/** Each with its meaning and default, for the help. */
+/** Describes each parameter and its default, for the help text. */
 function parameterLines(table: ParameterTable): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(table).map(([name, parameter]) => [
@@ -97,22 +97,28 @@ function parameterLines(table: ParameterTable): Readonly<Record<string, string>>
   )
 }
 
-// Values to write, without the cost of making them: each is a part of one block of random bytes, which do not compress. The
-// generator marks copies, so the block stays as it is.
+// Values are cheap to produce, because each is a view into one block of random, incompressible bytes. The
+// generator marks only copies, so the block never changes.
 
-/** The generator marks values of so many bytes or more, and finds them again after the run. */
+/** The smallest value that the generator can mark, and so recognize after the run. */
 export const valueBytesMin = 16
 
 const blockBytes = 1024 * 1024
-/** Places of the block at which values of one size begin, so that values in one page of a store differ. */
+/**
+ * The number of offsets in the block at which values of one size start, so that the values in one store page
+ * differ.
+ */
 const places = 16
-/** Views of larger values are made anew: next to the copying of the value, a view costs nothing. */
+/**
+ * Views of larger values are not cached, because creating a view is negligible compared with copying the
+ * value.
+ */
 const keptBytesMax = 4096
 
 export class Values {
   private readonly random: Random
   private block: Uint8Array = new Uint8Array(0)
-  /** By size: one view for each place. */
+  /** The cached views, indexed by size and then by offset. */
   private readonly views = new Array<Uint8Array[] | undefined>(keptBytesMax + 1)
   private turn = 0
 
@@ -120,7 +126,7 @@ export class Values {
     this.random = random
   }
 
-  /** A value of so many bytes. */
+  /** Returns a value of the given size. */
   next(bytes: number): Uint8Array {
     this.turn = (this.turn + 1) % places
     if (bytes > keptBytesMax) return this.viewAt(this.turn, bytes)
@@ -145,12 +151,12 @@ export class Values {
   }
 }
 
-// Names of keys by their index. A name that was made once is kept, because stores and maps hash a known string faster.
+// Key names are cached by index, because stores and maps hash a string faster when they have seen it before.
 
-/** Names that are kept, at most: those of the lowest indexes. */
+/** The maximum number of cached names. The names with the lowest indexes are cached. */
 const keptMax = 1024 * 1024
 
-/** `items`: how many keys there are, about. */
+/** Returns a caching version of `make`. `items` is the approximate number of keys. */
 export function keptNames(items: number, make: (index: number) => string): (index: number) => string {
   const names = new Array<string | undefined>(Math.min(items, keptMax))
   return (index) => {
@@ -167,9 +173,9 @@ export function keyNames(prefix: string, items: number): (index: number) => stri
   return keptNames(items, (index) => prefix + index)
 }
 
-// Makes a kind of workload of its parameters and a function that gets their values.
+// Builds a WorkloadKind from a parameter table and a function that receives the parsed values.
 
-/** `name` is for messages. Wrong parameters are refused when the workload is made. */
+/** `name` is used in error messages. Invalid parameters are rejected when the workload is created. */
 export function workloadKind<P extends ParameterTable>(
   name: string,
   about: string,

@@ -1,7 +1,8 @@
-// Services that use a Dynamo, as in its paper: carts, sessions and a catalogue.
+// The services that the Dynamo paper describes: shopping carts, sessions and a product catalog.
 //
-// Shopping carts, as in Dynamo 4.4 and 6.3: a user reads the cart, merges its versions, adds an item and writes the result. A user
-// does one thing at a time. Robots do not: several write one cart at once, and make siblings.
+// Shopping carts follow Dynamo 4.4 and 6.3: a user reads the cart, merges its versions, adds an item and
+// writes the result. A user does one thing at a time. Robots, in contrast, write to one cart concurrently and
+// so create siblings.
 
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
@@ -24,15 +25,15 @@ const parameters = {
   exponent: decimal(0.99, 0, 10, "exponent of Zipf's law, by which users are more or less active"),
 }
 
-/** Carts that the robots of one client thread write. */
+/** The number of carts that the robots of one client thread write to. */
 const robotCarts = 10
 
-/** Adds one item to a cart. */
+/** An operation that adds one item to a cart. */
 class AddItem {
   readonly type = 'update'
   readonly key: string
   readonly cart: number
-  /** The latest version of the item that was written; undefined until then. */
+  /** The item as it was last written. Undefined until the first write. */
   item: Item | undefined
   readonly change: (values: readonly Uint8Array[]) => Uint8Array
 
@@ -51,7 +52,7 @@ function mergedItems(cart: number, values: readonly Uint8Array[]): readonly Item
   return mergeCarts(values.map((value) => decodeCart(cart, value) ?? []))
 }
 
-/** Whether the item is in the cart, or as many later ones as a cart keeps. */
+/** Whether the cart contains the item, or is full of later items that have displaced it. */
 function containsItem(values: readonly Uint8Array[], { cart, item }: AddItem): boolean {
   if (item === undefined) return true
   const items = mergedItems(cart, values)
@@ -71,10 +72,13 @@ function makeCart(
   { robots, writers, exponent }: ValuesOf<typeof parameters>,
 ): Workload {
   const { random, client, clients } = run
-  /** Each cart belongs to one client thread, which sees whether its user is busy. */
+  /**
+   * The number of carts per client thread. Each cart belongs to one thread, which therefore knows whether its
+   * user is busy.
+   */
   const own = Math.max(1, Math.floor(run.keys / clients))
   const drawUser = zipf(random, own, exponent)
-  /** Carts whose users wait for an answer. */
+  /** The carts whose users are waiting for a response. */
   const busy = new Set<number>()
   const nameOf = keyNames('cart', run.keys)
   const drawGroup = robotGroups(random, robots, writers)
@@ -84,7 +88,9 @@ function makeCart(
 
   const add = (number: number) => new AddItem(nameOf(number), number, client, items++)
 
-  /** With more requests in flight than users, one of them does two things at once. */
+  /**
+   * Picks a cart whose user is idle. If there are more requests in flight than users, a busy user is picked.
+   */
   function idleCart(): number {
     for (let user = drawUser(); ; user = (user + 1) % own) {
       const number = user * clients + client
@@ -121,21 +127,21 @@ function makeCart(
   }
 }
 
-// What the value of a shopping cart holds: its latest items, newest first. Two carts merge into the latest items of both: merging
-// is commutative, associative and idempotent, and a cart does not grow for ever.
+// A shopping cart's value holds its latest items, newest first. Merging two carts keeps the latest items of
+// both. The merge is commutative, associative and idempotent, and a cart's size is bounded.
 
 export interface Item {
   /** One more than the highest order that the writer had seen in the cart. */
   readonly order: number
-  /** Client and number together name the item. */
+  /** `client` and `number` together identify the item. */
   readonly client: number
   readonly number: number
 }
 
-/** Items that a cart keeps. Older ones count as bought. */
+/** The maximum number of items in a cart. Older items count as bought. */
 export const itemsMax = 20
 
-/** Words of 32 bits: the number of the cart, then three for each item. */
+/** A value consists of 32-bit words: the cart number, followed by three words per item. */
 const itemBytes = 12
 const headBytes = 4
 
@@ -161,7 +167,7 @@ export function encodeCart(cart: number, items: readonly Item[]): Uint8Array {
   return bytes
 }
 
-/** Undefined: these bytes are not a value of this cart. */
+/** Returns undefined if the bytes are not a valid value of this cart. */
 export function decodeCart(cart: number, value: Uint8Array): readonly Item[] | undefined {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
   const count = (bytes.length - headBytes) / itemBytes
@@ -181,7 +187,8 @@ export function decodeCart(cart: number, value: Uint8Array): readonly Item[] | u
   return items
 }
 
-// The session store of a web application (Dynamo 6): the last write wins, and a session that is not renewed expires.
+// The session store of a web application (Dynamo 6). The last write wins, and a session expires unless it is
+// renewed.
 
 const sessionParameters = {
   writes: decimal(0.3, 0, 1, 'share of the clicks that change the session, and renew it'),
@@ -211,8 +218,8 @@ export const session = workloadKind(
   },
 )
 
-// A catalogue of products (Dynamo 6): read from one replica, written to all. Now and then all entries are written anew, beside the
-// reads.
+// A product catalog (Dynamo 6), which reads from one replica and writes to all. Occasionally, all entries are
+// rewritten while the reads continue.
 
 const catalogueParameters = {
   refreshes: integer(1, 0, 1000, 'how often all entries are written anew, evenly spread over the run'),
@@ -231,7 +238,7 @@ export const catalogue = workloadKind(
     const nameOf = keyNames('product', products)
     const product = popularityDraw(keys, random, products, exponent)
     let begun = 0
-    /** Each client writes its share of the entries, from this one on. */
+    /** The next entry that this client rewrites. Each client rewrites its own share of the entries. */
     let next = products
     return {
       marks: true,
@@ -251,10 +258,13 @@ export const catalogue = workloadKind(
   },
 )
 
-// Robots that come in groups of two or more, beside users who come alone. Smaller groups come more often, so that reads see two
-// versions more often than three, as in section 6.3 of the Dynamo paper.
+// Robots arrive in groups of two or more, whereas users arrive alone. Smaller groups are more frequent, so
+// reads see two versions more often than three, as in section 6.3 of the Dynamo paper.
 
-/** Draws the size of the group that comes now; 0: a user comes. `share`: of robots among all that come. */
+/**
+ * Draws the size of the next group of robots, or 0 for a user. `share` is the fraction of all arrivals that
+ * are robots.
+ */
 function robotGroups(random: Random, share: number, largest: number): Draw {
   const weights = Array.from({ length: largest + 1 }, (_, size) => (size < 2 ? 0 : size ** -2))
   const sum = weights.reduce((total, weight) => total + weight, 0)

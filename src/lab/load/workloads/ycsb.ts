@@ -1,5 +1,6 @@
-// The core workloads A to F of the Yahoo! Cloud Serving Benchmark (Cooper et al., SoCC 2010): records of 10 fields with 100 bytes,
-// read and written whole. Names of keys are not hashed: no target here keeps keys in order.
+// The core workloads A to F of the Yahoo! Cloud Serving Benchmark (Cooper et al., SoCC 2010). A record has 10
+// fields of 100 bytes, and is read and written as a whole. Key names are not hashed, because no target here
+// stores keys in order.
 
 import { limits } from '../../../base/limits.js'
 import { type Draw, discrete, latest, popularities, popularityDraw, uniform } from '../draws.js'
@@ -15,7 +16,7 @@ import {
   workloadKind,
 } from './parameters.js'
 
-/** Parts of 100 operations. */
+/** The percentage of each operation type. */
 interface Mix {
   readonly read?: number
   readonly update?: number
@@ -109,22 +110,23 @@ function make(
   }
 }
 
-// Keys that a client thread adds during the run. They count as existing in their order, when they and all earlier ones are written.
+// Tracks the keys that a client thread inserts during the run. A key counts as existing once it and all
+// earlier keys are written.
 //
-// Index of a key: 0 <= index < keys for those that existed before; later ones are numbered in turn among the clients.
+// The initial keys have the indexes 0 <= index < keys. Later indexes are assigned to the clients round-robin.
 
 class Inserts {
   private readonly run: WorkloadSettings
   private begun = 0
   private written = 0
-  /** Written before an earlier one was. */
+  /** The inserts that completed ahead of an earlier insert. */
   private readonly early = new Set<number>()
 
   constructor(run: WorkloadSettings) {
     this.run = run
   }
 
-  /** The index of a new key. */
+  /** Starts an insert, and returns the index of the new key. */
   begin(): number {
     return this.indexAt(this.run.keys + this.begun++)
   }
@@ -135,12 +137,12 @@ class Inserts {
     while (this.early.delete(this.written)) this.written++
   }
 
-  /** How many keys exist for this client: all first ones, and its own. */
+  /** The number of keys that exist for this client: all initial keys, and the keys that it inserted. */
   get count(): number {
     return this.run.keys + this.written
   }
 
-  /** The index of the key at this place in the client's order of insertion. */
+  /** Returns the index of the key at this position in the client's insertion order. */
   indexAt(place: number): number {
     const { keys, client, clients } = this.run
     return place < keys ? place : keys + (place - keys) * clients + client

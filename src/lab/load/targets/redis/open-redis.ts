@@ -1,4 +1,4 @@
-// A server that speaks the Redis protocol as a target. On a ringspun server events are carried out too, if it allows faults.
+// A Redis protocol server as a target. Events also work on a ringspun server, provided that it allows faults.
 
 import { RingspunError } from '../../../../base/errors.js'
 import { nameOf, parseRedisUrl } from '../../../../server/redis-client/address.js'
@@ -20,7 +20,7 @@ export async function openRedis(url: string): Promise<Target> {
     isTemporary: false,
     prefix,
     connect: (bucket) => connectToRedis(server, prefix, bucket),
-    // A server that has restarted counts from 0.
+    // The counter is reset when the server restarts.
     evictions: async () => Math.max(0, (await evictedKeys(pipe)) - evictedBefore),
     checkEvents: (events) => check(pipe, events),
     act: async (action) => {

@@ -1,7 +1,7 @@
-// Requests to a server that speaks the Redis protocol: GET, SET, DEL and SCAN. On a ringspun server a workload that needs siblings
-// uses RS.GET and RS.PUT, with contexts.
+// A connection to a Redis protocol server, using GET, SET, DEL and SCAN. On a ringspun server, a workload
+// that needs siblings uses RS.GET and RS.PUT with contexts.
 //
-// Invariant: it touches only keys that begin with the prefix of the run.
+// Invariant: only keys that start with the run's prefix are touched.
 
 import type { BucketProperties } from '../../../../client/api.js'
 import type { RedisAddress } from '../../../../server/redis-client/address.js'
@@ -13,7 +13,7 @@ const none: Found = { values: [] }
 const deletesAtOnce = 512
 
 export async function isRingspun(pipe: Pipe): Promise<boolean> {
-  // Redis knows HELLO since version 6.
+  // Redis supports HELLO only since version 6.
   const reply = await pipe.send(['HELLO']).catch(() => [])
   return Array.isArray(reply) && reply.some((each) => String(each) === 'ringspun')
 }
@@ -31,7 +31,7 @@ export async function connectToRedis(
   return new SiblingsConnection(pipes, prefix)
 }
 
-/** Its properties are those of the server's defaults. */
+/** The bucket for workloads that need siblings. Its other properties are the server's defaults. */
 const siblingsBucket = 'load:siblings'
 
 class RedisConnection implements Connection {
@@ -101,7 +101,7 @@ function foundOne(reply: Reply): Found {
 
 class SiblingsConnection extends RedisConnection {
   override readonly keepsSiblings = true
-  /** Keys of such a bucket cannot be listed by this protocol, so those that were written are remembered. */
+  /** The protocol cannot list the keys of this bucket, so the written keys are remembered for cleanup. */
   private readonly written = new Set<string>()
 
   constructor(pipes: readonly Pipe[], prefix: string) {
@@ -112,7 +112,7 @@ class SiblingsConnection extends RedisConnection {
     return this.pipe.send(['RS.GET', siblingsBucket, this.prefix + key]).then(foundSiblings)
   }
 
-  /** A ttl is ignored: RS.PUT has none. */
+  /** The time to live is ignored, because RS.PUT does not support one. */
   override put(key: string, value: Uint8Array, _ttl: number | undefined, context?: string): Promise<unknown> {
     this.written.add(key)
     const asked = ['RS.PUT', siblingsBucket, this.prefix + key, value]
