@@ -1,8 +1,8 @@
 // Stands in for a bucket that is still opening. CommonJS applications create their stores while modules load,
 // where they cannot await `Cluster.open`, so every adapter also takes a promise of a bucket.
 //
-// Invariant: calls reach the bucket in the order in which they were made. If the promise is rejected, every call
-// fails with its error.
+// Invariant: calls reach the bucket in the order in which they were made. If the promise is rejected, every
+// call fails with its error.
 
 import type { Bucket } from '../client/api.js'
 import type { Counter } from '../client/types/api.js'
@@ -28,7 +28,7 @@ export interface AdapterBucket<T>
   counter(key: string): Pick<Counter, 'add'>
   /** Undefined while the bucket is opening. */
   readonly name: string | undefined
-  /** Calls `use` with the default `ttl` of the bucket: at once if the bucket is open. */
+  /** Calls `use` with the bucket's default `ttl`, synchronously if the bucket is already open. */
   withTtl<R>(use: (ttl: number) => Promise<R>): Promise<R>
 }
 

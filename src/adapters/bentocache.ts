@@ -1,4 +1,4 @@
-// What the package exports as `ringspun/bentocache`: a bucket as the second layer of a BentoCache store.
+// The `ringspun/bentocache` entry point, which makes a bucket the second layer of a BentoCache store.
 
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './awaited-bucket.js'

@@ -1,13 +1,17 @@
-// Keeps the commands of one connection that touch the same key in their order. Commands on different keys run at the same time.
-// Each key in use has a lane: reads share it, a write has it alone. A ticket is a command in its lanes.
+// Keeps a connection's commands on the same key in order, while commands on different keys run concurrently.
+// Each key in use has a lane, which acts as a FIFO reader-writer lock. A ticket represents a command in its
+// lanes.
 //
-// Invariant: a ticket enters all its lanes before the next ticket enters any. So tickets wait only for earlier ones, and never
-// deadlock.
+// Invariant: a ticket enters all its lanes before the next ticket enters any. Tickets therefore wait only for
+// earlier tickets, and cannot deadlock.
 
 import { latin1Slice } from '../base/bytes.js'
 import type { Arguments, Command } from './commands/command.js'
 
-/** The lane of the key at this place. Two buckets may share a lane, which only makes commands wait. */
+/**
+ * Returns the lane name for the key at this argument index. Two buckets may share a lane, which is harmless
+ * and only makes commands wait.
+ */
 export function laneOf({ bucketAt }: Command, args: Arguments, at: number): string {
   const key = args[at] as Buffer
   const text = latin1Slice(key, 0, key.length)
@@ -21,15 +25,15 @@ export interface Lane<T> {
   readers: number
   writing: boolean
   readonly waiting: T[]
-  /** The ticket that entered last: a command that names a key twice enters once. */
+  /** The ticket that entered last. It keeps a command that names a key twice from entering twice. */
   last: T | undefined
 }
 
 export interface Ticket<Self> {
   write: boolean
-  /** Number of lanes in which it waits. It may run at 0. */
+  /** The number of lanes in which the ticket is waiting. It may run when this is 0. */
   blockedOn: number
-  /** Its first lane, and further ones of a command with several keys. */
+  /** The ticket's first lane, and the additional lanes of a command with several keys. */
   lane: Lane<Self> | undefined
   moreLanes: Lane<Self>[] | undefined
 }
@@ -40,12 +44,15 @@ export class KeyOrder<T extends Ticket<T>> {
   private readonly lanes = new Map<string, Lane<T>>()
   private readonly spare: Lane<T>[] = []
 
-  /** Keys in use. */
+  /** The number of keys in use. */
   get size(): number {
     return this.lanes.size
   }
 
-  /** Call it for every key of a command, without a pause. Then the command may run if `blockedOn` is 0. */
+  /**
+   * Enters a key's lane. Call this synchronously for every key of a command. The command may then run if
+   * `blockedOn` is 0.
+   */
   enter(ticket: T, key: string): void {
     let lane = this.lanes.get(key)
     if (lane === undefined) {

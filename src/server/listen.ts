@@ -1,4 +1,4 @@
-// Begins to listen on a port or a Unix socket. A failure is an error that names the address.
+// Starts listening on a port or a Unix socket. A failure becomes an error that names the address.
 
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { RingspunError } from '../base/errors.js'
@@ -24,7 +24,7 @@ export function listen(server: Server, host: string, port: number): Promise<{ ho
   })
 }
 
-/** Throws if a server could not listen there. Afterwards the address is free again. */
+/** Throws if a server could not listen on these addresses. They are released again afterwards. */
 export async function tryToListen(host: string, port: number, socket: string | undefined): Promise<void> {
   const stop = (server: Server) => new Promise<void>((resolve) => server.close(() => resolve()))
   // A client that connects now would keep the server open.
@@ -40,7 +40,7 @@ export async function tryToListen(host: string, port: number, socket: string | u
   }
 }
 
-/** Operating systems refuse or shorten longer paths. */
+/** Operating systems reject or truncate longer socket paths. */
 const socketBytesMax = 103
 
 export function listenOnSocket(path: string, serve: (server: Server) => void): Promise<void> {

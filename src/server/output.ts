@@ -1,10 +1,10 @@
-// The replies of one connection on their way to the client, and their account in the server's budget
-// (reply-budget.ts). A reply passes through three stages, and its bytes are charged in all of them:
+// Buffers one connection's replies on their way to the client, and charges them to the server's budget
+// (reply-budget.ts). A reply passes through three stages, and its bytes count in all of them:
 //
-//   draft (a command builds it) -> finished (it waits for earlier replies) -> unsent (encoded)
+//     draft (a command builds it) -> finished (it waits for earlier replies) -> unsent (encoded)
 //
-// The socket gets one chunk at a time. So a large reply frees its memory while the client reads it, and a
-// client that reads slowly can be told from one that does not read at all.
+// The socket gets one chunk at a time. That lets a large reply free its memory as the client reads it, and
+// distinguishes a slow client from one that does not read at all.
 
 import type { Socket } from 'node:net'
 import type { Millis } from '../base/units.js'
@@ -21,9 +21,12 @@ export class Output implements ReplyAccount {
   /** The bytes of replies that are finished but not encoded yet. The connection maintains it. */
   finishedBytes = 0
   private draftBytes = 0
-  /** Drafts that wait for memory. Each function returns true when its draft could continue. */
+  /**
+   * The drafts that are waiting for memory. Each function retries its reservation, and returns true on
+   * success.
+   */
   private waitingDrafts: (() => boolean)[] = []
-  /** Encoded bytes that the socket does not have yet, starting at `backlogStart`. */
+  /** Encoded bytes that have not been passed to the socket yet, starting at `backlogStart`. */
   private backlog: (Buffer | undefined)[] = []
   private backlogStart = 0
   private backlogBytes = 0
@@ -55,7 +58,7 @@ export class Output implements ReplyAccount {
     return this.backlogBytes === 0
   }
 
-  /** The unread bytes at which the connection stops taking requests. */
+  /** The number of unread bytes at which the connection stops accepting requests. */
   get pauseBytes(): number {
     const { outputPauseBytes } = this.limits
     return this.isTight ? Math.min(outputPauseBytes, smallBytes) : outputPauseBytes
@@ -74,7 +77,10 @@ export class Output implements ReplyAccount {
     return this.unsentBytes < this.pauseBytes && this.budget.overdraw(this)
   }
 
-  /** `isOldest` tells whether the command is the oldest open request of the connection. */
+  /**
+   * Starts a reservation for a reply. `isOldest` returns whether the command is the connection's oldest
+   * request in flight.
+   */
   draft(isOldest: () => boolean): ReplyDraft {
     let reserved = 0
     const hold = (bytes: number): void => {
@@ -152,7 +158,8 @@ export class Output implements ReplyAccount {
   /** Ends a turn of the connection. `isStalled` says that the connection has stopped for any reason. */
   settle(isStalled: boolean): void {
     this.charge()
-    // Not in `charge`: the account is briefly empty between the release of a draft and its finished reply.
+    // This cannot be done in `charge`, because the account is briefly empty between a draft's release and its
+    // finished reply.
     this.budget.repay(this)
     // A connection whose own client is behind is woken by the socket instead.
     const isBlocked = isStalled && this.unsentBytes === 0 && (this.isTight || this.isExhausted)
@@ -175,7 +182,7 @@ export class Output implements ReplyAccount {
       return false
     }
     const { outputBytesMax, outputStallMsMax, outputStallSecondsMaxTight } = this.limits
-    // Checks are counted instead of the time, because this process may have been blocked itself.
+    // Count calls rather than elapsed time, because this process itself may have been stalled.
     if (++this.stalledSeconds >= outputStallSecondsMaxTight && this.isTight) return true
     return (isClosing || this.unreadBytes > outputBytesMax) && now - this.progressAt >= outputStallMsMax
   }

@@ -1,33 +1,36 @@
-// Checks the password of a client, for the Redis port and the live page. After a wrong password, the tries from its address are
-// compared one at a time, with a pause between two.
+// Checks client passwords, for the Redis port and the dashboard. After a wrong password, further attempts
+// from the same address are rate-limited: they are checked one at a time, with a pause in between.
 //
-// Invariants: a comparison takes as long for a wrong password as for the right one. A try that must wait is compared after the wait, not
-// before: a client that hangs up early has learnt nothing.
+// Invariants: comparisons take constant time. A delayed attempt is compared only after the delay, so a client
+// that disconnects early learns nothing.
 
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { Millis } from '../base/units.js'
 
-/** 'too-many': the password was not compared. */
+/**
+ * The result of a check. 'too-many' means that the attempt was rate-limited, and the password was not
+ * compared.
+ */
 export type Verdict = 'right' | 'wrong' | 'too-many'
 
 const pauseMs: Millis = 250
-/** A try that would wait longer is refused. */
+/** An attempt that would have to wait longer than this is refused. */
 const waitMsMax: Millis = 5_000
-/** Addresses that are remembered after a wrong password. */
+/** The maximum number of addresses to remember after a wrong password. */
 const sourcesMax = 4_096
 
 export class Passwords {
   private readonly secret = randomBytes(32)
   private accepted: readonly Buffer[]
-  /** When the next try from an address may be compared. */
+  /** When the next attempt from each address may be compared. */
   private readonly due = new Map<string, Millis>()
 
-  /** A client needs one of them. */
+  /** A client may authenticate with any of the passwords. */
   constructor(passwords: readonly string[]) {
     this.accepted = this.digestsOf(passwords)
   }
 
-  /** Clients that have given an earlier password stay connected. */
+  /** Replaces the passwords. Clients that have authenticated with an old one stay connected. */
   replace(passwords: readonly string[]): void {
     this.accepted = this.digestsOf(passwords)
   }
@@ -36,12 +39,12 @@ export class Passwords {
     return passwords.map((password) => this.digest(Buffer.from(password)))
   }
 
-  /** Digests have one length, whatever the password's. */
+  /** Comparing digests of a fixed length hides the password's length. */
   private digest(password: Uint8Array): Buffer {
     return createHmac('sha256', this.secret).update(password).digest()
   }
 
-  /** `address`: the IP address of the client, or the path of the Unix socket. */
+  /** Checks a password. `address` is the client's IP address, or the path of the Unix socket. */
   check(address: string, password: Uint8Array): Verdict | Promise<Verdict> {
     const source = sourceOf(address)
     const now = Date.now()
@@ -72,7 +75,10 @@ export class Passwords {
   }
 }
 
-/** The address, or of an IPv6 client its network: the client may have all 2^64 addresses of that. */
+/**
+ * Returns the key for rate limiting: the address itself, or for IPv6 its /64 network, since one client may
+ * control all of that network's addresses.
+ */
 export function sourceOf(address: string): string {
   if (!address.includes(':') || address.includes('.')) return address
   const [head = '', tail] = address.split('::')

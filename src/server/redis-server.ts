@@ -1,6 +1,7 @@
-// The server of the Redis protocol (RESP2 and RESP3), by TCP or TLS. It uses the public interface of a cluster (client/api.ts).
+// The Redis protocol server (RESP2 and RESP3), over TCP or TLS. It uses the cluster's public API
+// (client/api.ts).
 //
-// Invariant: with an identity, the port speaks only TLS. The Unix socket never does.
+// Invariant: if a TLS identity is configured, the port accepts only TLS. The Unix socket never uses TLS.
 
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls'
@@ -27,25 +28,31 @@ import { KeyspaceNotifications, Tracking } from './tracking.js'
 
 export interface RedisServerOptions {
   readonly cluster: Cluster
-  /** Default 127.0.0.1. */
+  /** The address to listen on. Defaults to 127.0.0.1. */
   readonly host?: string
-  /** Default 6379. 0: any free port. */
+  /** The port to listen on, or 0 for any free port. Defaults to 6379. */
   readonly port?: number
-  /** Path of a Unix socket to listen on too. The path must be free. */
+  /** The path of an additional Unix socket to listen on. The path must not exist yet. */
   readonly socket?: string
-  /** Each client needs one of them. Default: every client may do all. */
+  /** The accepted passwords. By default, no authentication is required. */
   readonly passwords?: Passwords | undefined
-  /** Default: no TLS. */
+  /** The TLS identity. By default, connections are unencrypted. */
   readonly tls?: TlsIdentity | undefined
-  /** The longest argument of a request. Default: the cluster's `valueBytesMax`, and at least that of a key. */
+  /**
+   * The maximum size of a request's argument. Defaults to the cluster's `valueBytesMax`, and is never below
+   * the maximum key size.
+   */
   readonly valueBytesMax?: number
-  /** Default 1,024. A further connection gets an error and is closed. */
+  /** Connections beyond this number get an error and are closed. Defaults to 1,024. */
   readonly connectionsMax?: number
-  /** Allows RS.FAULT. Default false. */
+  /** Allows RS.FAULT. Defaults to false. */
   readonly faults?: boolean
-  /** For RS.FIGURES: a source of its own for each connection, since rates are those since its last question. */
+  /**
+   * Creates a metrics source for RS.FIGURES. Each connection gets its own, because rates cover the time since
+   * it last asked.
+   */
   readonly openFigures?: (() => () => object) | undefined
-  /** Bounds of the connections, in place of their defaults. */
+  /** Overrides for the default connection limits. */
   readonly limits?: Partial<ConnectionLimits>
   readonly log?: (level: 'info' | 'warn' | 'error', text: string) => void
 }
@@ -55,9 +62,12 @@ export interface RedisServer {
   readonly port: number
   readonly socket: string | undefined
   readonly statistics: Readonly<Statistics>
-  /** Open connections. */
+  /** The number of open connections. */
   readonly connections: number
-  /** Answers open requests for up to 5 seconds, and closes all connections. The cluster stays open. */
+  /**
+   * Shuts down gracefully: finishes the requests in flight for up to 5 seconds, and closes all connections.
+   * The cluster stays open.
+   */
   close(): Promise<void>
 }
 
@@ -65,22 +75,25 @@ const checkEveryMs: Millis = 1_000
 const closeMsMax: Millis = 5_000
 export const connectionsDefault = 1024
 const bucketHandlesMax = 1_024
-/** As Redis. */
+/** The same default as in Redis. */
 const keepAliveMs: Millis = 300_000
 const handshakeMsMax: Millis = 10_000
-/** Connections that may be in their TLS handshake, beside the others. */
+/** How many connections may be in a TLS handshake, in addition to the connection limit. */
 const handshakesMax = 256
 
-/** Connections of the Redis protocol, wherever they come from. */
+/** A set of Redis protocol connections, independent of how they are accepted. */
 export interface RedisConnections {
   readonly state: ServerState
   readonly open: ReadonlyMap<number, Connection>
   readonly take: (socket: Socket) => void
-  /** Closes connections that are too slow, once a second. */
+  /** The timer that closes slow connections, once a second. */
   readonly sweep: NodeJS.Timeout
 }
 
-/** `bound`: where the server listens. `commands`: those that it knows. */
+/**
+ * Creates the server state and the connection handler. `bound` is the server's address, and `commands` are
+ * the commands that it supports.
+ */
 export function takeConnections(
   options: RedisServerOptions,
   bound: { readonly host: string; readonly port: number },
@@ -130,7 +143,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const { host, port } = await listen(server, options.host ?? '127.0.0.1', options.port ?? 6379)
   const connections = takeConnections(options, { host, port })
   const { state } = connections
-  // Its properties are there before the first request.
+  // Create the default bucket, so that its properties exist before the first request.
   options.cluster.bucket('default')
   const servers: Server[] = []
   const serve = (listening: Server) => {
@@ -159,7 +172,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
 function createPort(tls: TlsIdentity | undefined): Server {
   const common = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs }
   if (tls === undefined) return createServer({ ...common, allowHalfOpen: true })
-  // Half-open from the first request on: a client that leaves during the handshake would otherwise stay connected for ever.
+  // `allowHalfOpen` is set only after the handshake. Otherwise, a client that disconnects during the
+  // handshake would leave its socket open forever.
   const server = createTlsServer({ ...common, ...tls.options, handshakeTimeout: handshakeMsMax })
   tls.follow(server)
   return server
@@ -172,7 +186,7 @@ function limitHandshakes(server: Server, { settings, warnings }: ServerState): v
   )
 }
 
-/** OpenSSL's own reason is shorter than the message. */
+/** Prefers OpenSSL's reason, which is shorter than the message. */
 function handshakeFailure({ message, reason }: Error & { readonly reason?: string }): string {
   if (reason === 'wrong version number') return 'it does not speak TLS'
   return reason ?? message
@@ -235,7 +249,7 @@ function makeState(
     },
     commands,
     sessions,
-    // Larger than all numbers of earlier processes.
+    // Start above all cursor numbers of earlier processes.
     cursors: new CursorTable(Math.floor(Date.now() / 1000) * 2 ** 20),
     statistics,
     settings: {
@@ -269,7 +283,7 @@ function makeSession(id: number, socket: Socket, server: ServerState, path: stri
   return {
     id,
     server,
-    // For a Unix socket its path and 0, as in Redis.
+    // As in Redis, a Unix socket's address is its path with port 0.
     address: `${socket.remoteAddress ?? path ?? '?'}:${socket.remotePort ?? 0}`,
     localAddress:
       path !== undefined && socket.remoteAddress === undefined
@@ -277,7 +291,7 @@ function makeSession(id: number, socket: Socket, server: ServerState, path: stri
         : `${server.settings.host}:${server.settings.port}`,
     connectedAt: now,
     disconnect: () => socket.destroy(),
-    // The connection replaces these two.
+    // `Connection` replaces these two placeholders.
     push: () => {},
     draftReply: () => ({ reserve: () => undefined, release: () => {}, isAbandoned: () => true }),
     subscriptions: undefined,
@@ -337,8 +351,8 @@ function closeGracefully(
 }
 
 /**
- * A bucket keeps the writes of a whole thread in call order. The server orders the commands of each connection
- * itself (key-order.ts), and connections must not wait for each other.
+ * A bucket keeps the writes of a whole thread in call order. The server orders the commands of each
+ * connection itself (key-order.ts), and connections must not wait for each other.
  */
 function unordered<B extends object>(bucket: B): B {
   return (bucket as { unordered?(): B }).unordered?.() ?? bucket

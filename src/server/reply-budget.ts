@@ -22,7 +22,7 @@ export class ReplyBudget {
   private readonly bytesMax: number
   private totalBytes = 0
   private overdrawn: ReplyAccount | undefined
-  /** In the order in which they started to wait. */
+  /** The waiting accounts, in the order in which they started to wait. */
   private readonly waiting = new Set<ReplyAccount>()
   private isWakeScheduled = false
 

@@ -1,17 +1,23 @@
-// What the state of a session means for its next command: whether it gets a reply, whether it may run, and whether it needs a slot.
+// How a session's state affects its next command: whether the command gets a reply, whether it may run, and
+// whether it needs a slot.
 
 import { latin1Slice } from '../base/bytes.js'
 import type { Command, Session } from './commands/command.js'
 import type { Reply } from './resp/reply.js'
 
-/** True when this command gets no reply. CLIENT REPLY SKIP applies to the next command only. */
+/**
+ * Advances the reply mode, and returns true if this command gets no reply. CLIENT REPLY SKIP applies only to
+ * the next command.
+ */
 export function isSilent(session: Session): boolean {
   if (session.replies === 'skip') session.replies = 'skipping'
   else if (session.replies === 'skipping') session.replies = 'on'
   return session.replies !== 'on'
 }
 
-/** With RESP2 a client cannot tell replies from messages, so that a subscriber may send only these. */
+/**
+ * The only commands that a RESP2 subscriber may send, because RESP2 cannot distinguish replies from messages.
+ */
 const subscriberCommands: ReadonlySet<string> = new Set(
   'subscribe psubscribe unsubscribe punsubscribe ping quit reset'.split(' '),
 )
@@ -20,24 +26,27 @@ export function mayRunSubscribed({ protocol }: Session, { name }: Command): bool
   return protocol === 3 || subscriberCommands.has(name)
 }
 
-/** Commands of this client only have to run and be answered. */
+/** Whether the session is in no special mode, so that its commands can simply run and reply. */
 export function isPlain(session: Session): boolean {
   const { isAuthenticated, replies, transaction, subscriptions, tracking } = session
   const isAside = transaction !== undefined || subscriptions !== undefined || tracking !== undefined
   return isAuthenticated && replies === 'on' && !isAside
 }
 
-/** CLIENT CACHING is about the next command, or about all from MULTI to EXEC, which ends it itself. */
+/**
+ * The commands that do not reset CLIENT CACHING. It applies to the next command, or to all commands from
+ * MULTI to EXEC, which resets it separately.
+ */
 export const keepsCaching: ReadonlySet<string> = new Set(['client', 'multi', 'exec'])
 
-/** A little more than the longest name has. */
+/** Slightly more than the maximum length of a command name. */
 const nameBytesMax = 65
 
 export function nameText(name: Buffer): string {
   return latin1Slice(name, 0, Math.min(name.length, nameBytesMax))
 }
 
-/** CLIENT REPLY OFF does not silence what channels have to say. */
+/** Whether the reply is a pub/sub message, which CLIENT REPLY OFF does not suppress. */
 export function isMessage(reply: Reply): boolean {
   const type = (reply as { readonly type?: string } | null)?.type
   return type === 'series' || type === 'push'

@@ -1,7 +1,7 @@
-// The open requests of one connection, in their order: a linked queue of slots. Slots and their two functions are reused, so that
-// a request of a long pipeline costs no closure.
+// One connection's requests in flight, as a linked queue of slots in request order. Slots and their two
+// callbacks are pooled, so a request in a long pipeline allocates no closure.
 //
-// Invariant: a slot is reused only after it is done, and is settled once.
+// Invariant: a slot is settled exactly once, and is reused only after it is done.
 
 import type { Command } from './commands/command.js'
 import type { Lane, Ticket } from './key-order.js'
@@ -16,9 +16,9 @@ export class Slot implements Ticket<Slot> {
   replyBytes = 0
   started = false
   done = false
-  /** Its reply was dropped for lack of memory, and it must run again. */
+  /** True if the reply was dropped for lack of memory, so the command must run again. */
   isPostponed = false
-  /** The client wants no reply (CLIENT REPLY). */
+  /** True if the client has turned off the reply (CLIENT REPLY). */
   silent = false
   write = false
   blockedOn = 0
@@ -33,7 +33,7 @@ export class Slot implements Ticket<Slot> {
   }
 }
 
-/** Unused slots that are kept. */
+/** The maximum number of unused slots to keep. */
 const spareSlotsMax = 256
 const noArguments: readonly Buffer[] = []
 
@@ -41,7 +41,7 @@ export class SlotQueue {
   head: Slot | undefined
   private tail: Slot | undefined
   length = 0
-  /** Slots that may run now: one list for all calls. */
+  /** The slots that may run now. The same array is reused for every call. */
   readonly ready: Slot[] = []
   private spare: Slot | undefined
   private spareCount = 0

@@ -1,7 +1,7 @@
-// The certificate and key by which this process proves its name over TLS, and the authority whose clients it accepts. All ports of
+// The TLS certificate and key of this process, and the CA whose client certificates it accepts. All ports of
 // a process share one identity, which can be renewed while they are open.
 //
-// Invariant: files that do not fit each other are refused as a whole, and the identity stays as it was.
+// Invariant: files that do not match each other are refused as a whole, and the identity stays unchanged.
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -9,17 +9,17 @@ import { createSecureContext, type Server, type TlsOptions } from 'node:tls'
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 
-/** Text in PEM form. `name`: of its file or option, for messages. */
+/** A PEM string. `name` is the file or option that it came from, for error messages. */
 export interface Pem {
   readonly text: string
   readonly name: string
 }
 
 export interface TlsFiles {
-  /** The certificate, and behind it those of the authorities between it and the root. */
+  /** The certificate, followed by any intermediate certificates. */
   readonly cert: Pem
   readonly key: Pem
-  /** With an authority, each client must show a certificate that the authority has signed. */
+  /** If a CA is given, every client must present a certificate signed by it. */
   readonly ca?: Pem | undefined
 }
 
@@ -34,7 +34,7 @@ export class TlsIdentity {
     this.files = files
   }
 
-  /** For the `createServer` of node:tls and node:https. */
+  /** The options for `createServer` of node:tls and node:https. */
   get options(): TlsOptions {
     const { cert, key, ca } = this.files
     return {
@@ -48,25 +48,31 @@ export class TlsIdentity {
     return this.files.ca !== undefined
   }
 
-  /** New connections of this server use the identity as it is then. */
+  /** Registers a server, so that its new connections use the renewed identity after each `renew`. */
   follow(server: Server): void {
     this.servers.push(server)
   }
 
-  /** Throws as the constructor does. Open connections go on. */
+  /**
+   * Replaces the files, without affecting open connections. Throws `option-invalid` for files that cannot be
+   * used.
+   */
   renew(files: TlsFiles): void {
     this.certificate = check(files)
     this.files = files
     for (const server of this.servers) server.setSecureContext(this.options)
   }
 
-  /** Whether the certificate is for this host: then a browser that has connected by that name has verified it. */
+  /**
+   * Whether the certificate is valid for this host name. If so, a browser that connected with that name has
+   * verified it.
+   */
   covers(host: string): boolean {
     const { certificate } = this
     return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined
   }
 
-  /** Why clients refuse the certificate now; undefined when they need not. */
+  /** Returns why clients would reject the certificate at this time, or undefined if it is valid. */
   problem(now: Millis): string | undefined {
     const { validFrom, validTo } = this.certificate
     const { name } = this.files.cert

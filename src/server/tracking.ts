@@ -1,9 +1,11 @@
-// Tells clients which keys have changed: by keyspace notifications, and by CLIENT TRACKING, so that they can cache them.
+// Notifies clients of changed keys, through keyspace notifications and through CLIENT TRACKING for
+// client-side caching.
 //
-// Invariant: after a connection has read a key, an invalidation of it follows every later write of other clients, whichever thread or
-// server made it. The connection registers the key before the read, and the invalidation goes out after the reply. An event of
-// the cluster comes when reads see its write (client/watch/follower.ts), so the next read is not stale. After a clear, and when
-// events may be missing, clients are told to drop all.
+// Invariant: once a connection has read a key, a later write by another client causes an invalidation,
+// whichever thread or server made the write. The key is registered before the read, and the invalidation is
+// sent after the reply. The cluster emits an event only once reads can see the write
+// (client/watch/follower.ts), so the next read is not stale. After a clear, or if events may have been
+// missed, all keys are invalidated.
 
 import { RingspunError } from '../base/errors.js'
 import type { Cluster } from '../client/api.js'
@@ -25,12 +27,15 @@ import {
 } from './commands/command.js'
 import type { Reply } from './resp/reply.js'
 
-/** Own writes of a connection with NOLOOP that may still come back as events. */
+/** How many of its own writes a NOLOOP connection remembers, in order to recognize their events. */
 const ownWritesMax = 4_096
-/** Readers of one key, beside twice the connections that track, before those that have gone are dropped. */
+/**
+ * A key's stale readers are pruned once it has this many readers more than twice the number of tracking
+ * connections.
+ */
 const readersMin = 16
 
-/** Of one connection. */
+/** The tracking state of one connection. */
 class ClientTracking implements SessionTracking {
   readonly options: TrackingOptions
   caching: boolean | undefined
@@ -78,18 +83,18 @@ class ClientTracking implements SessionTracking {
   }
 }
 
-/** Of all connections of a server. */
+/** The tracking state of all connections of a server. */
 export class Tracking implements ServerTracking {
   private readonly cluster: Cluster
   private readonly sessions: ReadonlyMap<number, Session>
   private readonly tracked = new Set<Session>()
-  /** Those of them that are told of keys which they have not read. */
+  /** The tracking sessions in BCAST mode, which are also notified of keys that they have not read. */
   private readonly broadcasting = new Set<Session>()
-  /** What they have not been told yet. */
+  /** The invalidations that have not yet been sent to each BCAST session. */
   private readonly gathered = new Map<Session, Set<string>>()
-  /** The numbers of the connections that have read a key, by bucket and key. */
+  /** The IDs of the connections that have read each key, indexed by bucket and key. */
   private readonly readers = new Map<string, Set<number>>()
-  /** Connections in all sets of `readers`. */
+  /** The total size of all sets in `readers`. */
   private readersCount = 0
   private watches: readonly BucketWatch[] = []
   private begun: Promise<void> | undefined
@@ -114,7 +119,7 @@ export class Tracking implements ServerTracking {
         bucket,
         prefix: '',
         isBegun: false,
-        // All watches hear of missing events, and one tells the clients.
+        // Every watch reports missed events, so only the first one passes that on.
         tell: (event) => (event.type !== 'missed' || at === 0) && this.heard(event),
       }))
       this.begun = beginWatches(this.cluster, this.watches)
@@ -132,7 +137,10 @@ export class Tracking implements ServerTracking {
     }
   }
 
-  /** The connection stays a reader of its keys until they are written, or have many readers: then it is found gone. */
+  /**
+   * Stops tracking for a connection. It is removed from a key's readers lazily, when the key is written or
+   * has too many readers.
+   */
   stop(session: Session): void {
     if (session.tracking === undefined) return
     session.tracking = undefined
@@ -166,7 +174,10 @@ export class Tracking implements ServerTracking {
     }
   }
 
-  /** A key that is often read and never written would otherwise gather all connections that have ever read it. */
+  /**
+   * Prunes readers that are no longer tracking. Otherwise, a key that is often read but never written would
+   * accumulate every connection that ever read it.
+   */
   private dropGone(readers: Set<number>): void {
     for (const reader of readers) {
       if (this.sessions.get(reader)?.tracking !== undefined) continue
@@ -193,7 +204,7 @@ export class Tracking implements ServerTracking {
       return
     }
     const { bucket, key } = event
-    // An expiry is no write of the connection.
+    // An expiry never counts as the connection's own write.
     const stamp = event.type === 'expire' ? 0 : event.stamp
     const name = `${bucket}\0${key}`
     const readers = this.readers.get(name)
@@ -234,7 +245,7 @@ export class Tracking implements ServerTracking {
     else tell()
   }
 
-  /** Keys that are written together are told together. */
+  /** Batches invalidations, so that keys written together are reported in one message. */
   private gather(session: Session, key: string): void {
     const keys = this.gathered.get(session)
     if (keys !== undefined) {
@@ -250,7 +261,7 @@ export class Tracking implements ServerTracking {
     this.gathered.set(session, new Set([key]))
   }
 
-  /** `names`: undefined for all keys. */
+  /** Sends an invalidation for these keys, or for all keys if `names` is undefined. */
   private invalidate(session: Session, names: readonly string[] | undefined): void {
     const redirect = session.tracking?.options.redirect ?? 0
     const target = redirect === 0 ? session : this.sessions.get(redirect)
@@ -265,10 +276,10 @@ export class Tracking implements ServerTracking {
   }
 }
 
-// Keyspace notifications: messages about changed keys, on channels that Redis names. CONFIG SET notify-keyspace-events switches them on for
-// the subscribers of this server's thread.
+// Keyspace notifications: messages about changed keys, on the channels that Redis defines. CONFIG SET
+// notify-keyspace-events enables them for the subscribers in this server's thread.
 
-/** Kinds of events that `A` stands for. This server has those of strings, of all types, and of expired keys. */
+/** The event classes that `A` stands for. This server emits only string, generic and expired events. */
 const allKinds = 'g$lshzxetd'
 const otherFlags = 'KEmn'
 
@@ -294,12 +305,15 @@ export class KeyspaceNotifications {
     }))
   }
 
-  /** As Redis writes them. */
+  /** The flags, formatted as Redis would. */
   get flags(): string {
     return this.flags_
   }
 
-  /** False for a flag that Redis does not know. Resolves when events are told. */
+  /**
+   * Sets the flags, and resolves once events are being delivered. Returns false for a flag that Redis does
+   * not know.
+   */
   async set(text: string): Promise<boolean> {
     const wanted = new Set(text.replace('A', allKinds))
     if ([...wanted].some((flag) => !allKinds.includes(flag) && !otherFlags.includes(flag))) return false
@@ -332,9 +346,9 @@ export class KeyspaceNotifications {
   }
 }
 
-// Begins the watches of a command, which is answered in time even while a node is silent.
+// Starting watches has a timeout, so that the command gets a reply even while a node is unresponsive.
 
-/** Resolves when all nodes tell of changes. After a failure the caller ends the watches. */
+/** Resolves once all nodes are reporting changes. After a failure, the caller must remove the watches. */
 async function beginWatches(cluster: Cluster, watches: readonly BucketWatch[]): Promise<void> {
   const reason = 'a node is not responding, so its changes would be missed'
   await within(eventsOf(cluster).watch(watches), {

@@ -53,7 +53,9 @@ interface FinishResult {
 const prefixDefault = 'bull'
 const lockMsDefault: Millis = 30_000
 const eventsMsDefault: Millis = 10_000
-/** After consecutive failures to fetch a job, the worker waits twice as long each time, within these bounds. */
+/**
+ * After consecutive failures to fetch a job, the worker waits twice as long each time, within these bounds.
+ */
 const backOffMsMin: Millis = 50
 const backOffMsMax: Millis = 5_000
 
@@ -78,7 +80,7 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
   private newsSeen = -1
   private readonly inbox: EventInbox | undefined
 
-  /** A backend without `hears` holds no resources, because BullMQ never closes it. */
+  /** A backend without a subscription holds no resources, because BullMQ never closes it. */
   constructor(name: string, options: Options, queues: SharedQueues, hears?: Hears) {
     super()
     this.setMaxListeners(0)

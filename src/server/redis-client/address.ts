@@ -26,7 +26,7 @@ function refuse(reason: string): never {
   throw new RingspunError('option-invalid', `${reason}; a target is ${form}`, { option: 'target' })
 }
 
-/** The message omits the text: in a URL that lacks its host, it could be a part of the password. */
+/** The error message omits the input, because in a URL without a host it could be part of the password. */
 function integerIn(name: string, text: string, min: number, max: number): number {
   const value = Number(text)
   if (/^\d{1,9}$/.test(text) && value >= min && value <= max) return value
@@ -66,7 +66,7 @@ function percentDecoded(text: string): string {
   }
 }
 
-/** Cuts the credentials out before `URL` sees them, because they may contain `/`, `?`, `#` or `@`. */
+/** Extracts the credentials before `URL` parses the rest, because they may contain `/`, `?`, `#` or `@`. */
 function splitCredentials(text: string): { readonly credentials: string; readonly rest: string } {
   const start = text.indexOf('//') + 2
   // The name of a TLS file may contain an @ too.

@@ -1,7 +1,7 @@
-// One connection to a Redis server. Requests are pipelined: all that are made in one turn of the event loop leave together, and
-// replies come in their order.
+// One pipelined connection to a Redis server. All requests from one turn of the event loop are sent together,
+// and the replies arrive in the same order.
 //
-// A connection that breaks is opened again. Its open requests fail, and may have happened.
+// A broken connection is reopened. Its requests in flight fail, but may have taken effect.
 
 import type { Socket } from 'node:net'
 import { type Outcome, RingspunError } from '../../base/errors.js'
@@ -13,7 +13,7 @@ import { nameOf, type RedisAddress } from './address.js'
 
 type Word = string | Uint8Array
 
-/** A request that has no reply, because the connection is broken. */
+/** The error for a request that gets no reply because the connection is broken. */
 class ConnectionError extends Error {
   readonly code = 'connection-lost'
   readonly outcome: Outcome
@@ -49,7 +49,10 @@ export class Pipe {
   private readonly silentMsMax: Millis
   private readonly itemsMax: number | undefined
   private socket: Socket | undefined
-  /** A ring would save little: the array is emptied whenever all replies are there. */
+  /**
+   * The requests awaiting a reply. A ring buffer would save little, because the array is emptied whenever all
+   * replies have arrived.
+   */
   private waiting: Waiting[] = []
   private answered = 0
   private out: Buffer = Buffer.allocUnsafe(outBytes)
@@ -81,11 +84,11 @@ export class Pipe {
     return pipe
   }
 
-  /** Rejects with a `ReplyError` when the server replies one. */
+  /** Sends a request. Rejects with a `ReplyError` if the server replies with an error. */
   send(words: readonly Word[]): Promise<Reply> {
     return new Promise((resolve, reject) => {
       if (this.socket === undefined) {
-        // The pause keeps clients from asking in vain a million times a second.
+        // The delay keeps callers from retrying in a tight loop.
         setTimeout(() => reject(new ConnectionError('refused')), reconnectMs)
         return
       }
@@ -122,7 +125,7 @@ export class Pipe {
     socket.once('close', () => this.broken())
     socket.resume()
     this.socket = socket
-    // All at once: no other request may come before the database is selected.
+    // Send these together, so that no other request gets in before the database is selected.
     const greeting = [['PING']]
     if (database !== 0) greeting.unshift(['SELECT', String(database)])
     if (password !== '') greeting.unshift(username === '' ? ['AUTH', password] : ['AUTH', username, password])
@@ -164,7 +167,9 @@ export class Pipe {
     }, reconnectMs)
   }
 
-  /** A server that accepts requests and never replies would keep the run from its end. */
+  /**
+   * Drops the connection if the server has stopped replying, since the caller would otherwise wait forever.
+   */
   private endIfSilent(): void {
     if (this.waiting.length > this.answered && now() - this.heardAt > this.silentMsMax) this.socket?.destroy()
   }
@@ -185,7 +190,7 @@ export class Pipe {
   }
 
   private writeText(text: string): void {
-    // A character has three bytes at most.
+    // A UTF-16 code unit takes at most three bytes in UTF-8.
     if (text.length * 3 > this.out.length - this.outLength) {
       this.writeBytes(Buffer.from(text))
       return

@@ -1,31 +1,32 @@
-// Parses requests of the Redis protocol from chunks of bytes, one at a time. RESP2 and RESP3 have the same form: an array of bulk
-// strings, or an inline line.
+// An incremental parser for Redis protocol requests. A request has the same form in RESP2 and RESP3: an array
+// of bulk strings, or an inline command.
 //
-// Invariants: requests and errors do not depend on how the bytes are cut into chunks. A declared length takes no memory before
-// its bytes arrive. An argument within one chunk is a view of it; others are copied, twice at most. After a ProtocolError the
-// stream cannot be parsed any further: the caller sends the error and closes.
+// Invariants: requests and errors do not depend on how the bytes are divided into chunks. A declared length
+// takes no memory before its bytes arrive. An argument that lies within one chunk is a view of that chunk,
+// and any other is copied at most twice. After a `ProtocolError`, the stream cannot be parsed any further, so
+// the caller sends the error and closes the connection.
 
 import { latin1Slice, viewIn } from '../../base/bytes.js'
 
-/** Ends the connection. Its message follows "ERR Protocol error: " in the reply. */
+/** An error that closes the connection. In the reply, its message follows "ERR Protocol error: ". */
 export class ProtocolError extends Error {}
 
 export interface ParserOptions {
-  /** Bytes of one bulk string. Refused as soon as a longer one is declared. */
+  /** The maximum size of a bulk string. A longer one is refused as soon as its length is declared. */
   readonly bulkBytesMax: number
-  /** Bulk strings of one request. */
+  /** The maximum number of bulk strings in a request. */
   readonly argumentsMax?: number
-  /** Bytes of one request, all its bulk strings together. */
+  /** The maximum total size of a request's bulk strings. */
   readonly requestBytesMax?: number
-  /** Sees the requests of a pipeline that have come together, before `next` returns the first of them. */
+  /** Called with pipelined requests that arrived together, before `next` returns the first of them. */
   readonly onPipeline?: (requests: readonly (readonly Buffer[])[]) => void
 }
 
-/** Requests that are parsed together. The memory of so many reads fits the processor's caches. */
+/** The maximum number of requests to parse together. The data of this many reads fits in the CPU caches. */
 const pipelineMax = 64
 
 const KiB = 1024
-/** Bytes of an inline request or of a line with a count. */
+/** The maximum size of an inline request or a header line. */
 const lineBytesMax = 64 * KiB
 const argumentsMaxDefault = 1_048_576
 const requestBytesMaxDefault = 256 * KiB * KiB
@@ -40,14 +41,14 @@ const minus = 45
 const zero = 48
 const tlsHandshake = 22
 
-/** Before AUTH, as in Redis. */
+/** The limits before AUTH, as in Redis. */
 const strangerArgumentsMax = 10
 const strangerBulkBytesMax = 16 * KiB
 
-/** Longer names of commands are not kept for the next request. */
+/** Command names longer than this are not cached for the next request. */
 const nameBytesMax = 32
 
-/** Result of `header` for a line without its end. No count is as small. */
+/** What `header` returns for an incomplete line. No valid count is this small. */
 const incomplete = Number.MIN_SAFE_INTEGER
 const empty = Buffer.alloc(0)
 
@@ -56,28 +57,31 @@ export class RequestParser {
   private readonly argumentsMax: number
   private readonly requestBytesMax: number
   private readonly onPipeline: ParserOptions['onPipeline']
-  /** Whole requests that were parsed together, the next one last. */
+  /** Complete requests that were parsed together, in reverse order. */
   private readonly parsed: Buffer[][] = []
   private chunk: Buffer = empty
-  /** The memory of the chunk, and where the chunk begins in it: reading them from a Buffer takes as long as making a view. */
+  /**
+   * The chunk's `buffer` and `byteOffset`. They are cached because reading them from a Buffer costs as much
+   * as creating a view.
+   */
   private memory: ArrayBufferLike = empty.buffer
   private offset = 0
   private at = 0
-  /** The name of the last command, in memory of its own. */
+  /** A copy of the last command's name. */
   private lastName: Buffer = empty
-  /** Chunks behind the current one. */
+  /** The chunks that follow the current one. */
   private readonly waiting: Buffer[] = []
   /** The first part of a line or bulk string that spans chunks. */
   private gathered: Buffer = empty
   private gatheredLength = 0
   private arguments: Buffer[] = []
-  /** Bulk strings that the current request lacks; 0 between requests. */
+  /** The number of bulk strings still missing from the current request, or 0 between requests. */
   private missing = 0
-  /** Declared length of the current bulk string, or -1. */
+  /** The declared length of the current bulk string, or -1. */
   private bulkLength = -1
-  /** Bytes of the bulk strings of the current request. */
+  /** The total size of the current request's bulk strings. */
   private requestBytes = 0
-  /** The client has not authenticated: it may send short requests only. */
+  /** True until the client has authenticated. Only short requests are accepted until then. */
   isStranger = false
 
   constructor(options: ParserOptions) {
@@ -87,7 +91,7 @@ export class RequestParser {
     this.onPipeline = options.onPipeline
   }
 
-  /** Adds the next bytes. The chunk must not change afterwards: requests are views of it. */
+  /** Adds the next bytes. The chunk must not be modified afterwards, because requests are views of it. */
   feed(chunk: Buffer): void {
     if (this.at >= this.chunk.length && this.waiting.length === 0) {
       this.use(chunk)
@@ -96,12 +100,12 @@ export class RequestParser {
     }
   }
 
-  /** True when a part of a request has come. */
+  /** True if a request has been partly received. */
   get isInside(): boolean {
     return this.missing > 0 || this.gatheredLength > 0
   }
 
-  /** Bytes of the request that has come in part, as far as their number is known. */
+  /** The size that the partly received request has declared so far. */
   get announcedBytes(): number {
     return this.missing > 0 ? this.requestBytes : 0
   }
@@ -119,8 +123,9 @@ export class RequestParser {
   }
 
   /**
-   * The next whole request (at least one argument), or undefined when more bytes are needed. Throws ProtocolError. While a client
-   * repeats a command, its name is the same Buffer.
+   * Returns the next complete request, which has at least one argument, or undefined if more bytes are
+   * needed. Throws `ProtocolError`. While a client repeats a command, the same Buffer is returned for its
+   * name.
    */
   next(): Buffer[] | undefined {
     const parsed = this.parsed.pop()
@@ -159,7 +164,10 @@ export class RequestParser {
     return chunk !== undefined
   }
 
-  /** The first of the requests that lie whole in the chunk. The others wait in `parsed`. */
+  /**
+   * Parses the requests that lie entirely within the chunk. Returns the first, and queues the others in
+   * `parsed`.
+   */
   private pipeline(): Buffer[] | undefined {
     const first = this.wholeRequest()
     if (first === undefined || this.at === this.chunk.length) return first
@@ -172,7 +180,10 @@ export class RequestParser {
     return parsed.pop()
   }
 
-  /** A request of up to nine arguments that lies whole in the chunk. Undefined for any other, and for a wrong one. */
+  /**
+   * The fast path: parses a request of up to nine arguments that lies entirely within the chunk. Returns
+   * undefined for any other request, including an invalid one.
+   */
   private wholeRequest(): Buffer[] | undefined {
     const { chunk, memory, offset } = this
     const end = chunk.length
@@ -189,7 +200,7 @@ export class RequestParser {
       let length = (chunk[at + 1] as number) - zero
       if (length < 0 || length > 9) return undefined
       for (at += 2; chunk[at] !== carriageReturn; at++) {
-        // The end of the chunk, a leading zero, or a length that is refused.
+        // Give up at the end of the chunk, on a leading zero, or if the length is too large.
         if (at >= end || length === 0 || length > this.bulkBytesMax) return undefined
         const digit = (chunk[at] as number) - zero
         if (digit < 0 || digit > 9) return undefined
@@ -220,7 +231,7 @@ export class RequestParser {
       if (at === length) return lastName
     }
     if (length > nameBytesMax) return chunk.subarray(start, start + length)
-    // A view would keep the chunk alive while the client is quiet.
+    // Copy the name, because a view would keep the chunk alive while the client is idle.
     this.lastName = Buffer.from(latin1Slice(chunk, start, start + length), 'latin1')
     return this.lastName
   }
@@ -256,7 +267,10 @@ export class RequestParser {
     return true
   }
 
-  /** The number of a line `*3` or `$5`; NaN when it is none, `incomplete` when the line has not ended. */
+  /**
+   * Parses the number in a line such as `*3` or `$5`. Returns NaN if it is invalid, and `incomplete` if the
+   * line has not ended.
+   */
   private header(tooLong: string): number {
     if (this.gatheredLength === 0) {
       const chunk = this.chunk
@@ -280,13 +294,13 @@ export class RequestParser {
     return line === undefined ? incomplete : strictInteger(line)
   }
 
-  /** The next line without its line feed; undefined while it is incomplete. */
+  /** Returns the next line without its line feed, or undefined while it is incomplete. */
   private line(tooLong: string): Buffer | undefined {
     const chunk = this.chunk
     const start = this.at
     const end = chunk.indexOf(lineFeed, start)
     const part = (end < 0 ? chunk.length : end) - start
-    // The carriage return counts and the line feed does not, however the bytes are cut.
+    // The carriage return counts toward the limit and the line feed does not, regardless of chunk boundaries.
     if (this.gatheredLength + part > lineBytesMax) throw new ProtocolError(tooLong)
     this.at = end < 0 ? chunk.length : end + 1
     if (end >= 0 && this.gatheredLength === 0) return chunk.subarray(start, end)
@@ -306,7 +320,7 @@ export class RequestParser {
     return parts
   }
 
-  /** The current bulk string without its line end; undefined while it is incomplete. */
+  /** Returns the current bulk string without its CRLF, or undefined while it is incomplete. */
   private bulk(): Buffer | undefined {
     const length = this.bulkLength
     const chunk = this.chunk
@@ -329,7 +343,9 @@ export class RequestParser {
     return value.subarray(0, length)
   }
 
-  /** Appends to `gathered`. Its capacity grows with the bytes that have arrived, not with the declared length. */
+  /**
+   * Appends to `gathered`. Its capacity grows with the bytes that have arrived, not with the declared length.
+   */
   private gather(source: Buffer, start: number, count: number, capacityMax: number): void {
     const length = this.gatheredLength + count
     if (length > this.gathered.length) {
@@ -350,7 +366,10 @@ export class RequestParser {
   }
 }
 
-/** Stricter than Redis, which skips any two bytes: without CRLF the lengths of the stream are wrong. */
+/**
+ * This is stricter than Redis, which skips any two bytes. A missing CRLF means that the declared lengths are
+ * wrong.
+ */
 function expectLineEnd(bytes: Buffer, at: number): void {
   if (bytes[at] !== carriageReturn || bytes[at + 1] !== lineFeed) {
     throw new ProtocolError('expected CRLF after the bytes of a bulk string')
@@ -358,8 +377,8 @@ function expectLineEnd(bytes: Buffer, at: number): void {
 }
 
 /**
- * The number behind the first byte of a line, or NaN. The line must end with a carriage return; a plus or a leading zero is
- * invalid.
+ * Parses the number after a line's first byte, or returns NaN. The line must end with a carriage return, and
+ * a plus sign or leading zero is invalid.
  */
 function strictInteger(line: Buffer): number {
   const end = line.length - 1
@@ -377,9 +396,9 @@ function strictInteger(line: Buffer): number {
   return negative ? -value : value
 }
 
-// Splits an inline request (a line typed into telnet or netcat) into its arguments, as Redis does: blanks between arguments,
-// "double quotes" with \n \r \t \b \a \\ \" and \xHH, 'single quotes' with \'. A closing quote must stand before a blank or the
-// end.
+// Splits an inline request (a line typed into telnet or netcat) into arguments, as Redis does. Whitespace
+// separates the arguments. "Double quotes" allow the escapes \n \r \t \b \a \\ \" and \xHH, and 'single
+// quotes' allow \'. A closing quote must be followed by whitespace or the end of the line.
 
 const doubleQuote = 34
 const singleQuote = 39
@@ -413,7 +432,7 @@ function unescaped(byte: number): number {
   }
 }
 
-/** The arguments of the line, none for a blank one, or undefined when a quote is not closed. */
+/** Returns the line's arguments (none for a blank line), or undefined if the quotes are unbalanced. */
 function splitInline(line: Buffer): Buffer[] | undefined {
   const parts: Buffer[] = []
   const scratch = Buffer.allocUnsafe(line.length)
@@ -438,7 +457,10 @@ function splitInline(line: Buffer): Buffer[] | undefined {
   }
 }
 
-/** Copies the text in quotes to `scratch`. Returns the next place in both; undefined when the quote is not closed. */
+/**
+ * Copies a quoted string to `scratch`. Returns the next offset in `line` and in `scratch`, or undefined if
+ * the quote is not properly closed.
+ */
 function quoted(
   line: Buffer,
   start: number,

@@ -17,7 +17,7 @@ export class ReplyError extends Error {
     super(text)
     const [, prefix = 'ERR', code = ''] = /^([A-Z]+) (?:([a-z-]+): )?/.exec(text) ?? []
     this.code = isErrorCode(code) ? code : prefix
-    // A read may fail with a code that is indeterminate for writes; the prefix tells.
+    // A read may fail with a code that would be indeterminate for a write, so the prefix must say so too.
     const isOpen = prefix === 'INDETERMINATE' && (!isErrorCode(code) || outcomeOf(code) === 'indeterminate')
     this.outcome = isOpen ? 'indeterminate' : 'refused'
   }

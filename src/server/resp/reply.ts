@@ -1,8 +1,8 @@
-// Replies as plain data, which writer.ts encodes as RESP2 or RESP3. Frequent ones are plain JavaScript values: bytes and strings
-// become bulk strings, numbers integers, null the null value.
+// Replies as plain data, which writer.ts encodes as RESP2 or RESP3. The common ones are plain JavaScript
+// values: bytes and strings become bulk strings, numbers become integers, and null becomes the null reply.
 
 export interface TextReply {
-  /** `verbatim` is a bulk string in RESP2. Line ends in `simple` and `error` become spaces. */
+  /** `verbatim` is a bulk string in RESP2. Newlines in `simple` and `error` become spaces. */
   readonly type: 'simple' | 'error' | 'verbatim'
   readonly text: string
 }
@@ -17,13 +17,13 @@ export interface SetReply {
   readonly items: readonly Reply[]
 }
 
-/** Several replies to one command, as SUBSCRIBE has them. */
+/** Several replies to one command, as for SUBSCRIBE. */
 export interface SeriesReply {
   readonly type: 'series'
   readonly replies: readonly Reply[]
 }
 
-/** `none`: no reply is sent (CLIENT REPLY OFF). */
+/** A placeholder for which no reply is sent (CLIENT REPLY OFF). */
 export interface BareReply {
   readonly type: 'none'
 }
@@ -50,7 +50,9 @@ export function simple(text: string): Reply {
   return { type: 'simple', text }
 }
 
-/** `text` begins with an upper-case code, such as `ERR`, which clients compare. */
+/**
+ * Creates an error reply. `text` must start with an upper-case code such as `ERR`, which clients match on.
+ */
 export function error(text: string): Reply {
   return { type: 'error', text }
 }
@@ -59,7 +61,7 @@ export function map(entries: readonly (readonly [Reply, Reply])[]): Reply {
   return { type: 'map', entries }
 }
 
-/** Estimated bytes of a reply: its contents without framing. */
+/** Estimates the size of a reply, from its contents without the framing. */
 export function replyBytes(reply: Reply): number {
   if (reply === null || typeof reply === 'number' || typeof reply === 'bigint') return 8
   if (typeof reply === 'string' || reply instanceof Uint8Array) return reply.length + 8

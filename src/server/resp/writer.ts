@@ -1,5 +1,6 @@
-// Encodes replies as RESP2 or RESP3. Small values are copied into a slab; large ones are passed to the socket without a copy. One
-// writer serves all connections: each encodes its replies and takes the bytes in one synchronous step.
+// Encodes replies as RESP2 or RESP3. Small values are copied into a slab, and large ones are passed to the
+// socket without a copy. One writer serves all connections, since each connection encodes its replies and
+// takes the bytes in one synchronous step.
 //
 // Invariant: no byte of a slab is written twice, because `take` returns views of it.
 
@@ -9,9 +10,9 @@ import type { Reply } from './reply.js'
 export type ProtocolVersion = 2 | 3
 
 const slabBytes = 64 * 1024
-/** Longer values are not copied. */
+/** Values of this size or more are passed by reference instead of being copied. */
 const referenceBytesMin = 8 * 1024
-/** A type byte, the digits of any safe integer and two line ends. */
+/** Room for a type byte, the digits of any safe integer and two CRLFs. */
 const headerBytesMax = 32
 
 const plus = 43
@@ -31,10 +32,10 @@ export class ReplyWriter {
   private pieces: Buffer[] = []
   /** Bytes written since the last `take`. */
   bytes = 0
-  /** Error replies since the caller set it to 0. */
+  /** The number of error replies since the caller last reset it. */
   errors = 0
 
-  /** The bytes since the last call, in order. They must not be changed. */
+  /** Returns the bytes written since the last call, in order. They must not be modified. */
   take(): readonly Buffer[] {
     this.closePiece()
     const pieces = this.pieces
@@ -127,7 +128,7 @@ export class ReplyWriter {
     this.raw('\r\n')
   }
 
-  /** A simple string or an error. Line ends in the text become blanks. */
+  /** Writes a simple string or an error. Newlines in the text become spaces. */
   private line(type: number, text: string): void {
     const clean = text.replace(/[\r\n]+/g, ' ')
     const bytes = Buffer.from(`${String.fromCharCode(type)}${clean}\r\n`)
@@ -141,7 +142,7 @@ export class ReplyWriter {
     this.bytes += bytes.length
   }
 
-  /** A type byte, an integer and a line end. */
+  /** Writes a type byte, an integer and CRLF. */
   private header(type: number, value: number): void {
     this.reserve(headerBytesMax)
     const slab = this.slab
@@ -171,7 +172,7 @@ export class ReplyWriter {
     this.bytes += at - start
   }
 
-  /** A short ASCII text, without framing. */
+  /** Writes a short ASCII string without framing. */
   private raw(text: string): void {
     this.reserve(text.length)
     latin1Write(this.slab, text, this.at)
