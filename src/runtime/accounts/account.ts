@@ -1,7 +1,9 @@
-// What a node holds of one bucket in one partition, as sums over its objects. Two replicas with equal sums hold equal live objects.
+// An account holds the key statistics of one bucket in one partition on one node, as sums over its objects.
+// Two replicas with equal sums hold the same live objects.
 //
-// Invariant: an account counts an object as live if its last value expires after `asOf`, the time of all accounts of the node. So the
-// same objects have the same sums at the same time, whatever the order of their changes.
+// Invariant: an account counts an object as live if its last value expires after `asOf`, the point in time
+// that all of the node's accounts share. The same objects therefore have the same sums at the same time,
+// regardless of the order of their changes.
 
 import { crc32 } from 'node:zlib'
 import { Reader, Writer } from '../../base/bytes.js'
@@ -10,35 +12,41 @@ import type { Signature } from '../../core/merkle/tree.js'
 import type { RowKey } from '../../storage/store.js'
 
 export const never: Millis = Number.POSITIVE_INFINITY
-/** The end of an object that does not exist. Given to `endOf`, it makes tombstones end at once. */
+/**
+ * The expiry time of an object that does not exist. Passing it to `endOf` makes tombstones count as already
+ * expired.
+ */
 export const gone: Millis = Number.NEGATIVE_INFINITY
 
 export class Account {
-  /** Keys with a live value. */
+  /** The number of keys with a live value. */
   keys = 0
-  /** Of these, the keys that expire, and the sum of the times at which they do. */
+  /** How many of the live keys have an expiry time, and the sum of those times. */
   expires = 0
   expirySum = 0
-  /** The exclusive or of the signatures of all live objects. */
+  /** The XOR of the signatures of all live objects. */
   high = 0
   low = 0
-  /** All objects, tombstones and expired ones included. */
+  /** The number of objects, including tombstones and expired objects. */
   objects = 0
-  /** When the first object expires that is in the store alone, where no hash finds it. */
+  /**
+   * The earliest expiry of an object that exists only in the store, where it cannot be looked up by hash. The
+   * account is valid until then.
+   */
   knownUntil = never
 
-  /** An object that expires at this time is in the store alone. */
+  /** Records that an object which exists only in the store expires at `ends`. */
   limit(ends: Millis): void {
     if (ends < this.knownUntil) this.knownUntil = ends
   }
 
-  /** A live object that does not expire replaces another. */
+  /** Replaces one live object with another, where neither expires. */
   replace(old: Signature, fresh: Signature): void {
     this.high ^= old.high ^ fresh.high
     this.low ^= old.low ^ fresh.low
   }
 
-  /** Adds an object (`by` is 1), or removes it (-1). `ends`: when its last value expires. */
+  /** Adds an object (`by` is 1) or removes it (`by` is -1). `ends` is when its last value expires. */
   change(by: 1 | -1, ends: Millis, asOf: Millis, signature: Signature): void {
     this.objects += by
     if (ends <= asOf) return
@@ -52,11 +60,11 @@ export class Account {
 }
 
 /**
- * The account of a bucket's rows in one partition (derived/row-totals.ts). It does not follow the clock: every
- * row that expires counts as live, and `knownUntil` says how long that is certain.
+ * The account of a bucket's rows in one partition (derived/row-totals.ts). It does not follow the clock:
+ * every row that expires counts as live, and `knownUntil` says how long that is certain.
  */
 export class Totals extends Account {
-  /** The exclusive or of the signatures of all rows, including tombstones. */
+  /** The XOR of the signatures of all rows, including tombstones. */
   allHigh = 0
   allLow = 0
 
@@ -74,7 +82,9 @@ export class Totals extends Account {
   }
 }
 
-/** What a node knows after a crash: the accounts of its rows, except in the `unknown` partitions. */
+/**
+ * The accounts that a node can recover after a crash: those of its rows, except in the `unknown` partitions.
+ */
 export interface RowAccounts {
   readonly buckets: readonly BucketAccounts[]
   readonly unknown: readonly Partition[]
@@ -82,10 +92,10 @@ export interface RowAccounts {
 
 /** The accounts of one bucket. */
 export class BucketAccounts {
-  /** The bucket's name and NUL, with which all its keys begin. */
+  /** The bucket's name followed by NUL, which is the prefix of all its keys. */
   readonly prefix: string
   readonly byPartition: (Account | undefined)[]
-  /** All objects of the bucket. */
+  /** The number of objects in the bucket. */
   objects = 0
 
   constructor(prefix: string, partitions: number) {
@@ -107,16 +117,17 @@ export class BucketAccounts {
   }
 }
 
-// The accounts of a node as a row of its store, so that the next life need not count. The last batch of an orderly end writes it.
+// Encodes a node's accounts as a row in its store, so that the next incarnation does not have to recount. The
+// last batch of a graceful shutdown writes this row.
 //
-// Invariant: the row holds for the batch that wrote it, and for no other. A life that writes anything makes it void, also one of an
-// older version, which does not know the row.
+// Invariant: the row is valid only for the batch that wrote it. Any later write invalidates it, even a write
+// by an older version of ringspun that does not know the row.
 
 export const accountsRow: RowKey = 'm:accounts'
 
 const format = 1
 
-/** The batch that wrote the row, as the meta row names it. */
+/** Identifies the batch that wrote the row, in the same way as the meta row does. */
 export interface Batch {
   readonly incarnation: Incarnation
   readonly sequence: number
@@ -127,7 +138,7 @@ export interface StoredAccounts {
   readonly buckets: readonly BucketAccounts[]
 }
 
-/** `expiresFrom`: no key expires earlier. */
+/** `expiresFrom` is a lower bound on the expiry times of all keys. */
 export function encodeAccounts(
   { incarnation, sequence }: Batch,
   partitions: number,
@@ -170,7 +181,7 @@ function writeAccount(writer: Writer, account: Account, expiresFrom: Millis): vo
   writer.f64(expires === 0 ? never : Math.min(knownUntil, expiresFrom))
 }
 
-/** Undefined: the row does not hold for this batch, or is damaged. */
+/** Returns undefined if the row was written by a different batch, or is corrupt. */
 export function decodeAccounts(
   row: Uint8Array,
   batch: Batch,
@@ -228,7 +239,7 @@ export function decodeTotals(row: Uint8Array): Totals | undefined {
   return totals
 }
 
-/** A reader behind the format byte, if the checksum and the format are right. */
+/** Returns a reader positioned after the format byte, or undefined if the checksum or format is wrong. */
 function readerOf(row: Uint8Array): Reader | undefined {
   const end = row.length - 4
   if (end < 1 || new Reader(row, end).u32() !== crc32(row.subarray(0, end))) return undefined

@@ -1,8 +1,10 @@
-// What a node holds of each bucket, partition by partition: how many keys live, how many of them expire, and a sum of
-// their signatures. So a bucket is counted without reading it, and replicas are compared without listing them.
+// A node's key statistics for each bucket and partition: how many keys are live, how many of them expire, and
+// the sum of their signatures. They allow a bucket to be counted without reading it, and replicas to be
+// compared without listing them.
 //
-// Invariant: each account is the sum over all objects of its bucket and partition (account.ts), or is unknown. `HostTurn` tells every
-// change of an object, and the object buffer every eviction. Hints are in no account.
+// Invariant: each account is either unknown or the sum over all objects in its bucket and partition
+// (account.ts). `DispatcherTurn` reports every change to an object, and the object buffer reports every
+// eviction. Hints are not counted.
 
 import { latin1Slice } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -30,25 +32,34 @@ import {
 import { type Counted, Coverage } from './coverage.js'
 import { ExpiryWheel } from './expiry-wheel.js'
 
-/** Pause between two looks at the keys that have expired. */
+/** The interval between two checks for expired keys. */
 const advanceEveryMs: Millis = 100
-/** Pause while none expires soon. */
+/** The interval while no key expires soon. */
 const advanceEveryMsMax: Millis = 1_000
-/** The accounts stay behind by this, so that a count does not ask for a time that is over. */
+/**
+ * The accounts lag the clock by this much, so that a count request does not ask for a time that they have
+ * already passed.
+ */
 const lagMs: Millis = 50
-/** Long slots of the wheel are divided this early. */
+/** Long slots of the expiry wheel are split this far in advance. */
 const divideAheadMs: Millis = 1_000
-/** Hashes that a turn looks up: half a millisecond. */
+/** The most hashes that one turn looks up, which takes about half a millisecond. */
 const visitedMax = 2048
-/** Hashes in the wheel, and for each key that expires, before it is refilled. */
+/**
+ * The wheel is rebuilt once it holds more than `hashesMin` hashes, and more than `hashesPerKeyMax` per
+ * expiring key.
+ */
 const hashesMin = 65_536
 const hashesPerKeyMax = 4
-/** Slots of the index that a turn looks at for the refill. */
+/** The number of index slots that one turn scans while rebuilding the wheel. */
 const refillSlots = 1024
 
-/** A partition whose keys expire in the store is counted again after this time, if a client wants the count. */
+/**
+ * A partition with keys that expire only in the store is recounted after this long, if a client asks for the
+ * count.
+ */
 const recountAfterMs: Millis = 600_000
-/** Objects in memory alone that are subtracted at the end of a life: a tenth of a second. */
+/** The most memory-only objects that are subtracted at shutdown, which takes about a tenth of a second. */
 const volatileMax = 262_144
 
 const empty: Readonly<Account> = new Account()
@@ -57,26 +68,32 @@ export class Accounts {
   private readonly memory: ObjectBuffer
   private readonly partitions: number
   private readonly buckets = new Map<string, BucketAccounts>()
-  /** The bucket of the last change, because most changes are of one bucket. */
+  /** Caches the bucket of the last change, because consecutive changes usually go to the same bucket. */
   private last: BucketAccounts
   readonly coverage = new Coverage()
-  /** As `coverage.isWhole`, for the hot path. */
+  /** A copy of `coverage.isWhole` for the hot path. */
   private isWhole = true
-  /** The time of all accounts: objects that end later are live. */
+  /** The point in time that all accounts describe. Objects that expire later are live. */
   asOf: Millis
-  /** The latest expiry up to `asOf`: the accounts hold for no earlier time. */
+  /** The latest expiry up to `asOf`. The accounts are not valid for any earlier time. */
   private lastExpiry: Millis = 0
   private readonly wheel = new ExpiryWheel()
-  /** The time to which the accounts move. Those of hashes below `passed` have arrived; 0: they do not move. */
+  /**
+   * The time to which the accounts are advancing. Objects with hashes below `passed` have been advanced
+   * already. `passed` is 0 when no advance is in progress.
+   */
   private until: Millis = 0
   private passed = 0
-  /** The hashes of keys that may have expired by `until`, in ascending order, and the next to be looked up. */
+  /**
+   * The hashes of the keys that may have expired by `until`, in ascending order, and the index of the next
+   * one to look up.
+   */
   private expiring: Uint32Array = new Uint32Array(0)
   private nextExpiring = 0
-  /** The time from which the wheel chooses slots for what expires later. */
+  /** The reference time from which the wheel chooses slots for keys that expire later. */
   private slotsFrom: Millis = 0
   private due: Millis = never
-  /** Where the refill of the wheel is; 0 for none. */
+  /** The cursor of the wheel's rebuild, or 0 if none is in progress. */
   private refillAt = 0
   private readonly signature: Signature = { high: 0, low: 0 }
   /** Called for each object in memory whose last value has expired. */
@@ -84,10 +101,10 @@ export class Accounts {
   /** Called for each object that has left memory and is not in the store. */
   onVanish: ((entry: EntryPlace) => void) | undefined
 
-  /** The accounts come from row totals, and the wheel lacks the rows that expire. */
+  /** True if the accounts were restored from row totals, so the wheel is missing the rows that expire. */
   private lacksExpiries = false
 
-  /** `stored`: the accounts that a graceful shutdown has left, or else those of the rows. */
+  /** `stored` holds the accounts saved by a graceful shutdown, or else the accounts of the rows. */
   constructor(memory: ObjectBuffer, partitions: number, wall: Millis, stored?: StoredAccounts | RowAccounts) {
     this.memory = memory
     this.partitions = partitions
@@ -111,7 +128,10 @@ export class Accounts {
     this.lacksExpiries = true
   }
 
-  /** Warming has ended. If all rows fit into memory, the census can give their expiries to the wheel. */
+  /**
+   * Called when warming has finished. If all rows fit in memory, the census can add their expiry times to the
+   * wheel.
+   */
   warmed(): void {
     if (!this.lacksExpiries) return
     this.lacksExpiries = false
@@ -123,34 +143,40 @@ export class Accounts {
     }
   }
 
-  /** What the node holds of a bucket in a partition; undefined: it does not know. Valid until the turn ends. */
+  /**
+   * Returns the account of a bucket in a partition, or undefined if it is unknown. The result is valid until
+   * the turn ends.
+   */
   of(prefix: string, partition: Partition): Readonly<Account> | undefined {
     if (!this.isWhole && !this.coverage.hasPartition(partition)) return undefined
     this.arrive()
     const account = this.buckets.get(prefix)?.byPartition[partition] ?? empty
     if (account.knownUntil > this.asOf) return account
-    // Meanwhile the objects that expire may have come into memory, or be gone.
+    // By now, the expiring objects may have been loaded into memory or removed.
     const isOld = this.asOf - account.knownUntil > recountAfterMs
     if (this.memory.hasAllRows || isOld) this.coverage.markStale(partition)
     return undefined
   }
 
   /**
-   * The prefixes of all keys that the node holds an object of, dead ones included. Undefined: it does not know them all, because it
-   * still counts what it began with.
+   * Returns the prefixes of all keys for which the node holds an object, live or dead. Returns undefined
+   * while the node is still counting the objects that it started with.
    */
   prefixes(): Iterable<string> | undefined {
     return this.isWhole ? this.buckets.keys() : undefined
   }
 
-  /** True when the node certainly holds no object with this prefix, dead ones included. */
+  /** True if the node definitely holds no object with this prefix, live or dead. */
   isEmpty(prefix: string): boolean {
     return this.isWhole && !this.buckets.has(prefix)
   }
 
   // -- changes ------------------------------------------------------------------------------------------
 
-  /** The object of a key changes from `before` to `after`, which have these signatures. Undefined: it does not exist. */
+  /**
+   * Records that a key's object changes from `before` to `after`, whose signatures are `old` and `fresh`.
+   * Undefined means that the object does not exist.
+   */
   update(
     partition: Partition,
     key: Key,
@@ -161,7 +187,7 @@ export class Accounts {
     fresh: Signature,
   ): void {
     const { last } = this
-    // Most writes replace a value that does not expire by another.
+    // Most writes replace one non-expiring value with another.
     if (before !== undefined && after !== undefined && this.isWhole && startsWith(key, last.prefix)) {
       const { bytes, start, end } = before
       if (!isMortal(after) && !isMortalAt(bytes, start, end)) return last.at(partition).replace(old, fresh)
@@ -169,7 +195,7 @@ export class Accounts {
     const was = before === undefined ? gone : endOf(before.bytes, before.start, before.end, gone)
     const ends = after === undefined ? gone : endOf(after, 0, after.length, gone)
     const asOf = this.passed === 0 ? this.asOf : this.timeOf(hash, ends)
-    // The wheel has a hash for the earlier expiry, which serves the later one too.
+    // If the wheel already has the hash for an earlier expiry, that entry covers the later expiry too.
     if (ends !== never && (was <= asOf || was > ends)) this.noteExpiry(hash, ends)
     if (!this.isWhole && !this.coverage.has(partition, key)) {
       const { high, low } = fresh
@@ -197,7 +223,7 @@ export class Accounts {
     if (this.due === never) this.due = 0
   }
 
-  /** An object has left memory. `hasRow`: it is still in the store. */
+  /** Handles the eviction of an object from memory. `hasRow` is true if it is still in the store. */
   private evicted(entry: EntryPlace, hasRow: boolean): void {
     const { bytes, hash, keyAt, valueAt, end } = entry
     if (bytes[keyAt] === hintByte) return
@@ -228,12 +254,15 @@ export class Accounts {
     this.last.objects++
   }
 
-  /** The row for the next life, in the last batch of this one. None: the accounts are not whole, or it would take too long. */
+  /**
+   * Returns the accounts row that this incarnation's last batch saves for the next one. Returns nothing if
+   * the accounts are incomplete, or if preparing them would take too long.
+   */
   rowsAtEnd(batch: Batch, volatileKeys: Pick<VolatileKeys, 'objects'>): readonly Write[] {
     const volatile = volatileKeys.objects(volatileMax)
     if (!this.isWhole || volatile === undefined) return []
     this.arrive()
-    // Memory alone has these.
+    // These objects exist only in memory, and will not survive.
     for (const hash of volatile) {
       this.memory.eachWithHash(hash, (entry) => {
         const { bytes, keyAt, valueAt, end } = entry
@@ -269,7 +298,10 @@ export class Accounts {
     return found
   }
 
-  /** Nothing is left of a bucket. One that was cleared gets another prefix, and needs these accounts no more. */
+  /**
+   * Removes a bucket that has no objects left. A cleared bucket gets a new prefix, so it never needs these
+   * accounts again.
+   */
   private forget(bucket: BucketAccounts): void {
     this.buckets.delete(bucket.prefix)
     this.last = new BucketAccounts('\0', this.partitions)
@@ -279,22 +311,22 @@ export class Accounts {
     return Math.floor((hash * this.partitions) / 0x1_0000_0000)
   }
 
-  // -- what is unknown ----------------------------------------------------------------------------------
+  // -- unknown partitions -------------------------------------------------------------------------------
 
-  /** The accounts of a partition may be wrong: the census counts it again. */
+  /** Marks a partition's accounts as possibly wrong, so that the census recounts it. */
   markUnknown(partition: Partition): void {
     this.coverage.remove(partition)
     this.isWhole = false
     for (const bucket of this.buckets.values()) bucket.drop(partition)
   }
 
-  /** The census begins with a partition. */
+  /** Called when the census starts a partition. */
   begin(partition: Partition): void {
     this.markUnknown(partition)
     this.coverage.begin(partition)
   }
 
-  /** The census has read this object of the present partition. */
+  /** Counts an object that the census has read from the current partition. */
   countObject(key: Key, hash: number, object: Uint8Array): void {
     if (this.coverage.isChanged(key)) return
     signAt(object, 0, object.length, hash, this.signature)
@@ -314,7 +346,7 @@ export class Accounts {
     if (ends > asOf && !this.memory.has(key, hash)) account.limit(ends)
   }
 
-  /** The census has read all of the present partition. */
+  /** Called when the census has read all of the current partition. */
   complete(): void {
     for (const [key, object] of this.coverage.complete()) if (object !== undefined) this.count(key, object)
     this.isWhole = this.coverage.isWhole
@@ -324,23 +356,28 @@ export class Accounts {
 
   // -- expiry -------------------------------------------------------------------------------------------
 
-  // The accounts move from `asOf` to `until` over several turns, in the order of the hashes. Meanwhile an object is counted at the time
-  // of its side of `passed`, and a write must subtract it at that same time:
+  // The accounts advance from `asOf` to `until` over several turns, in hash order. In the meantime, an object
+  // is counted as of the time for its side of `passed`, and a write must subtract it as of that same time:
   //
   //     hashes:   0 ........................ passed ........................ 2^32
   //               counted as of `until`      counted as of `asOf`
   //
-  // Say `asOf` is 100, `until` 200, and a key ends at 150. Below `passed` it was visited and counts as dead; above, it still counts as live.
+  // Suppose `asOf` is 100, `until` is 200, and a key expires at 150. Below `passed`, it has been visited and
+  // counts as dead. Above `passed`, it still counts as live.
 
-  /** The time of the account of this hash, for an object that is counted there now and ends at `ends`. */
+  /** Returns the time as of which to count an object that has this hash and expires at `ends`. */
   private timeOf(hash: number, ends: Millis): Millis {
     if (this.passed === 0) return this.asOf
-    // No slot had the hash of an object that comes with an expiry in the past.
+    // The advance in progress does not know the hash of a new object that expires within it, so finish the
+    // advance first.
     if (ends > this.asOf && ends <= this.until) this.arrive()
     return hash < this.passed ? this.until : this.asOf
   }
 
-  /** Moves all accounts to this time. False: a key has expired after it, because the clock was set back. */
+  /**
+   * Advances all accounts to `to`. Returns false if a key has already expired after that time, because the
+   * clock moved backwards.
+   */
   advance(to: Millis): boolean {
     this.arrive()
     if (to <= this.asOf) return to >= this.lastExpiry
@@ -349,7 +386,7 @@ export class Accounts {
     return true
   }
 
-  /** The accounts begin to move to this time. */
+  /** Starts advancing the accounts to `to`. */
   private depart(to: Millis): void {
     this.expiring = this.wheel.take(to)
     this.nextExpiring = 0
@@ -358,7 +395,7 @@ export class Accounts {
     this.passed = 1
   }
 
-  /** The accounts move on until so many hashes are looked up. */
+  /** Continues the advance, looking up at most `countMax` hashes. */
   private arrive(countMax = never): void {
     if (this.passed === 0) return
     const { expiring, nextExpiring } = this
@@ -380,7 +417,7 @@ export class Accounts {
     }
   }
 
-  /** An object of which the wheel has had the hash. */
+  /** Processes an object whose hash was taken from the wheel. */
   private readonly visitDue = (entry: EntryPlace): void => {
     const { bytes, hash, keyAt, valueAt, end } = entry
     if (bytes[keyAt] === hintByte) return
@@ -398,12 +435,12 @@ export class Accounts {
     account.change(1, ends, until, this.signature)
   }
 
-  /** When `pump` has something to do; undefined: never. */
+  /** Returns when `pump` next has work, or undefined if it has none. */
   nextDue(): Millis | undefined {
     return this.due === never ? undefined : this.due
   }
 
-  /** Follows the clock, a little work at a time. */
+  /** Keeps the accounts up with the clock, a little work at a time. */
   pump(now: Millis, wall: Millis): void {
     if (now < this.due) return
     if (this.passed !== 0) return this.arrive(visitedMax)
@@ -434,7 +471,7 @@ export class Accounts {
     return count
   }
 
-  /** Adds the hashes of some objects that expire. */
+  /** Continues the wheel's rebuild by adding the hashes of some expiring objects. */
   private refill(): void {
     this.refillAt = this.memory.walk(this.refillAt, refillSlots, (key, hash, value) => {
       const ends = endOf(value, 0, value.length, gone)
@@ -445,7 +482,7 @@ export class Accounts {
   }
 }
 
-// Loops, which are faster than `startsWith` and a slice for a short prefix.
+// For a short prefix, these loops are faster than `startsWith` and a slice.
 
 function startsWith(key: string, prefix: string): boolean {
   for (let at = 0; at < prefix.length; at++) if (key.charCodeAt(at) !== prefix.charCodeAt(at)) return false
@@ -457,9 +494,9 @@ function startsAt(bytes: Uint8Array, start: number, prefix: string): boolean {
   return true
 }
 
-// Answers a gateway that counts a bucket (core/protocol/key-list.ts).
+// Responds to a gateway that is counting a bucket (core/protocol/key-list.ts).
 
-/** `isServing`: the node lacks no write of the partition. */
+/** `isServing` returns true if the node is not missing any write in the partition. */
 export function tellAccounts(
   accounts: Accounts,
   { prefix, runs, asOf }: FetchAccounts,

@@ -1,7 +1,9 @@
-// Counts the objects of a node that its accounts do not know: those that a life began with, and those of a partition in which an
-// unreadable object was replaced. It reads one partition after the other, page by page, when requests leave time.
+// Counts the objects that a node's accounts do not cover: those that existed when the incarnation started,
+// and those in a partition where an unreadable object was replaced. It reads one partition at a time, page by
+// page, when requests leave time.
 //
-// It waits for the end of warming. Where all rows fit into memory, the census then reads memory, and the store is read once.
+// The census waits for warming to finish. If all rows fit in memory, it then reads from memory, so the store
+// is read only once.
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
@@ -12,7 +14,7 @@ import type { Warming } from '../background/warming.js'
 import type { DispatcherPorts } from '../ports.js'
 import type { Accounts } from './accounts.js'
 
-/** Pause after a page that could not be read. */
+/** The delay after a page could not be read. */
 const retryMs: Millis = 10_000
 
 export class Census {
@@ -38,7 +40,7 @@ export class Census {
     this.warming = warming
   }
 
-  /** When `pump` has something to do; undefined: when the page that is being read has come, or never. */
+  /** Returns when `pump` next has work. Returns undefined if there is none, or while a page is being read. */
   nextDue(): Millis | undefined {
     return !this.warming.isOver || this.isReading || this.accounts.coverage.next === undefined
       ? undefined
@@ -50,7 +52,8 @@ export class Census {
     const partition = this.accounts.coverage.next
     if (partition === undefined || !this.warming.isOver || this.isReading || now < this.due) return
     this.accounts.begin(partition)
-    // Not the turn's time: a walk of this turn may have listed the unflushed objects before the turn's last writes.
+    // Use the current time, not the turn's. A walk in this turn may have listed the unflushed objects before
+    // the turn's last writes.
     this.read(partition, '', this.ports.now())
   }
 
@@ -70,7 +73,7 @@ export class Census {
     } as const
     this.walks.readPage(wanted, (page) => {
       this.isReading = false
-      // Meanwhile the partition may have become unknown again.
+      // The partition may have become unknown again in the meantime.
       if (!this.accounts.coverage.isAt(partition)) return
       if (!page.failed) return this.take(partition, page, begunAt)
       this.due = this.ports.now() + retryMs

@@ -1,14 +1,15 @@
-// Which objects the accounts of a node have counted. A life that begins with rows counts them in the background (census.ts), one
-// partition after the other, in the order of keys.
+// Tracks which objects a node's accounts have counted. An incarnation that starts with existing rows counts
+// them in the background (census.ts), one partition at a time, in key order.
 //
 //     partition:  counted | counted | key ... position ... key | not counted | not counted
 //
-// Invariant: a change of an object that is counted changes its account. A change further on in the present partition is noted, and
-// counted at the partition's end. All other changes are left to the census.
+// Invariant: a change to a counted object updates its account. A change further along in the current
+// partition is recorded, and counted when that partition is finished. All other changes are left to the
+// census.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
 
-/** An object, as an account counts it. */
+/** The properties of an object that an account needs. */
 export interface Counted {
   readonly hash: number
   readonly ends: Millis
@@ -18,11 +19,11 @@ export interface Counted {
 
 export class Coverage {
   private readonly missing = new Set<Partition>()
-  /** Partitions that are counted, and should be counted again. */
+  /** Partitions that have been counted but should be recounted. */
   private readonly stale = new Set<Partition>()
-  /** The partition that is being counted; -1 for none. */
+  /** The partition being counted, or -1 if there is none. */
   private partition: Partition = -1
-  /** Its last key that is counted. */
+  /** The last key counted in that partition. */
   private position = ''
   private changed = new Map<Key, Counted | undefined>()
 
@@ -37,7 +38,7 @@ export class Coverage {
     return undefined
   }
 
-  /** The partition stays counted until the census comes to it. */
+  /** Schedules a recount. The partition remains valid until the census reaches it. */
   markStale(partition: Partition): void {
     this.stale.add(partition)
   }
@@ -51,14 +52,14 @@ export class Coverage {
     return key <= this.position && !this.changed.has(key)
   }
 
-  /** An object that is not counted has changed. Undefined: it does not exist any more. */
+  /** Records a change to an object that is not counted yet. Undefined means that it no longer exists. */
   note(partition: Partition, key: Key, object: Counted | undefined): void {
     if (partition === this.partition) this.changed.set(key, object)
   }
 
-  /** The partition must be counted, or counted again. */
+  /** Marks the partition as not counted. */
   remove(partition: Partition): void {
-    // To the end of the queue.
+    // Move it to the end of the queue.
     this.missing.delete(partition)
     this.missing.add(partition)
     this.stale.delete(partition)
@@ -75,7 +76,7 @@ export class Coverage {
     return partition === this.partition
   }
 
-  /** The objects up to `position` are counted, except those that `isChanged`. */
+  /** Marks the objects up to `position` as counted, except those for which `isChanged` is true. */
   moveTo(position: string): void {
     this.position = position
   }
@@ -84,7 +85,9 @@ export class Coverage {
     return this.changed.has(key)
   }
 
-  /** All of the present partition is counted, except the objects that this returns. */
+  /**
+   * Marks the current partition as counted, and returns the changed objects that the caller must still count.
+   */
   complete(): ReadonlyMap<Key, Counted | undefined> {
     const { changed } = this
     this.missing.delete(this.partition)

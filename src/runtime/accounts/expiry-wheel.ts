@@ -1,13 +1,15 @@
-// When keys expire: their hashes, in slots of time. The sooner a slot begins, the shorter it is. Slots that have begun are taken, and
-// the accounts look each object up: one that expires later is added again.
+// A timing wheel that holds the hashes of expiring keys in time slots. The sooner a slot starts, the shorter
+// it is. Once a slot has started, the accounts take it and look up each object. An object that expires later
+// is added again.
 //
-// Invariant: each key that expires has its hash in a slot that begins by then. So a write that puts the expiry off adds nothing, and
-// sessions that are renewed take no memory. The hash of a deleted key stays until its slot begins, or until the wheel is refilled.
+// Invariant: every expiring key has its hash in a slot that starts no later than its expiry. A write that
+// postpones the expiry therefore adds nothing, and renewed sessions use no extra memory. The hash of a
+// deleted key stays until its slot starts or the wheel is rebuilt.
 
 import { HashList } from '../../base/hash-list.js'
 import type { Millis } from '../../base/units.js'
 
-/** A slot is at most this part of the time until it begins. */
+/** A slot's length is at most 1/`precision` of the time until it starts. */
 const precision = 64
 const slotMsMin: Millis = 16
 
@@ -26,14 +28,14 @@ const noSlot = new Slot(0, 0)
 
 export class ExpiryWheel {
   private slots = new Map<Millis, Slot>()
-  /** The slot of the last addition. */
+  /** The slot that was last added to. */
   private last = noSlot
-  /** A long slot, whose hashes are moving to short ones. */
+  /** A long slot whose hashes are being moved to shorter ones. */
   private parting = noSlot
-  /** Slots from before a refill, which are dropped at its end. */
+  /** The slots from before a rebuild, which are dropped when it finishes. */
   private replaced: readonly Slot[] = []
 
-  /** Adds a key that expires at `ends`, seen from `now`. */
+  /** Adds a key that expires at `ends`. The slot's length depends on how far that is from `now`. */
   add(hash: number, ends: Millis, now: Millis): void {
     const { last } = this
     const slot = ends >= last.begins && ends < last.begins + last.lengthMs ? last : this.slotOf(ends, now)
@@ -53,14 +55,14 @@ export class ExpiryWheel {
     return slot
   }
 
-  /** Hashes in the wheel. A key may have several. */
+  /** The number of hashes in the wheel. A key may appear more than once. */
   get size(): number {
     let size = this.parting.count
     for (const { count } of this.slots.values()) size += count
     return size
   }
 
-  /** When the first slot begins; Infinity for none. */
+  /** When the first slot starts, or Infinity if there is none. */
   get earliest(): Millis {
     let earliest = Number.POSITIVE_INFINITY
     for (const { begins } of this.all()) earliest = Math.min(earliest, begins)
@@ -72,7 +74,7 @@ export class ExpiryWheel {
     return [...slots.values(), ...replaced, ...(parting.count === 0 ? [] : [parting])]
   }
 
-  /** Takes the hashes of all slots that have begun at `now`, each once, in ascending order. */
+  /** Removes all slots that have started by `now`, and returns their distinct hashes in ascending order. */
   take(now: Millis): Uint32Array {
     const due = this.all().filter(({ begins }) => begins <= now)
     const hashes = new Uint32Array(due.reduce((sum, { count }) => sum + count, 0))
@@ -90,7 +92,10 @@ export class ExpiryWheel {
     return hashes.subarray(0, unique)
   }
 
-  /** Takes some hashes of a long slot that begins by `now`, to be added to short ones. Empty: there is no such slot. */
+  /**
+   * Takes up to `countMax` hashes from a long slot that starts by `now`, for the caller to add to shorter
+   * slots. Returns an empty array if there is no such slot.
+   */
   takeLong(now: Millis, countMax: number): Uint32Array {
     if (this.parting.count === 0) {
       for (const slot of this.slots.values()) {
@@ -107,7 +112,7 @@ export class ExpiryWheel {
     return hashes
   }
 
-  /** Begins to replace all hashes. The caller adds those of all keys that expire, and then calls `endRefill`. */
+  /** Starts a rebuild. The caller adds the hashes of all expiring keys, and then calls `endRefill`. */
   beginRefill(): void {
     this.replaced = this.all()
     this.slots = new Map()

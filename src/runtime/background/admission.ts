@@ -1,58 +1,64 @@
-// Admission control (Dynamo 6.5). Background tasks that read the store (repair, handoff, comparisons, hints, reaping, warming) read
-// one page at a time, and each page needs a slice. The number of slices per second follows from how long requests wait for their
-// nodes. All nodes of a process share one measure, since they share its cores:
+// Admission control (Dynamo 6.5). Background tasks that read the store (repair, handoff, comparisons, hints,
+// reaping, warming) read one page at a time, and each page needs a slice. The number of slices per second
+// depends on how long requests wait for their nodes. All nodes of a process share one measurement, because
+// they share its CPU cores:
 //
 //     more than 1 % of the requests are late:     half as many slices
-//     otherwise, while tasks use them:            a quarter more, finally no limit
+//     otherwise, while tasks use them:            a quarter more, and eventually no limit
 //     no task has used any for a while:           few, because the next task may want many
 //
 // There is always a minimum, so that repair never stops.
 
 import type { Millis } from '../../base/units.js'
 
-/** A request that waits longer is late. */
+/** A request that waits longer than this is late. */
 const waitMsMax = 5
-/** One late request in so many is acceptable. */
+/** One late request in this many is acceptable. */
 const lateShare = 100
 /** How often the number of slices is adjusted. */
 const windowMs = 100
-/** How long lateness counts: nodes adjust at different times. */
+/**
+ * How long a declaration of lateness lasts. It exceeds one window, because nodes adjust at different times.
+ */
 const lateForMs = 1.5 * windowMs
-/** Slices per second: the minimum, the first value, and the greatest before there is no limit. */
+/** Slices per second: the minimum, the initial rate, and the highest rate before the limit is lifted. */
 const slicesMin = 20
 const slicesFirst = 50
 const slicesMax = 500
-/** Slices of this time may be used together, since threads do not wake to the millisecond. */
+/**
+ * The slices of this much time may be used in one burst, because threads do not wake with millisecond
+ * precision.
+ */
 const burstMs = 10
-/** A waiting task gives up after ten seconds. All waiting tasks get a slice within half of that. */
+/** A waiting task gives up after ten seconds, so all waiting tasks get a slice within half that time. */
 const waitSecondsMax = 5
 
-/** How nodes tell each other that requests are late. */
+/** How nodes notify each other that requests are late. */
 export interface Lateness {
-  /** Requests count as late until then. */
+  /** Requests count as late until this time. */
   readonly lateUntil: Millis
-  /** Declares the requests of this node late until then. */
+  /** Declares this node's requests late until the given time. */
   declareLate(until: Millis): void
 }
 
-/** Why the number of slices is what it is. */
+/** The possible reasons for the current slice rate. */
 export const sliceReasons = ['no-requests', 'requests-late', 'requests-in-time', 'no-tasks'] as const
 
 export class Admission {
   /** Slices per second. */
   slices = Number.POSITIVE_INFINITY
   reason: (typeof sliceReasons)[number] = 'no-requests'
-  /** Slices that tasks have taken in this life. */
+  /** The number of slices that tasks have taken in this incarnation. */
   taken = 0
   private readonly now: () => Millis
   private readonly lateness: Lateness | undefined
   private readonly waiting: (() => void)[] = []
-  /** The greatest number of tasks that have waited together since none waited. */
+  /** The peak length of the queue since it was last empty. */
   private queuedMost = 0
   /** When the next slice is available. */
   private sliceAt: Millis = 0
   private adjustAt: Millis = 0
-  /** Since the last adjustment. */
+  /** Counts since the last adjustment. */
   private requests = 0
   private late = 0
   private slicesTaken = 0
@@ -63,13 +69,13 @@ export class Admission {
     this.lateness = lateness
   }
 
-  /** Counts requests that have just been received, and the longest that they may have waited. */
+  /** Counts requests that were just received. `waitedMs` is an upper bound on how long they waited. */
   noteRequests(requests: number, waitedMs: Millis): void {
     this.requests += requests
     if (waitedMs > waitMsMax) this.late += requests
   }
 
-  /** Tasks that wait for a slice. */
+  /** The number of tasks waiting for a slice. */
   get tasksWaiting(): number {
     return this.waiting.length
   }
@@ -79,7 +85,7 @@ export class Admission {
     return this.slices === Number.POSITIVE_INFINITY
   }
 
-  /** Runs the task when there is a slice for it, possibly at once. Tasks run in the order of the calls. */
+  /** Runs the task as soon as a slice is available, possibly synchronously. Tasks run in FIFO order. */
   schedule(task: () => void): void {
     if (this.waiting.length === 0 && this.takeSlice(this.now())) return task()
     this.waiting.push(task)
@@ -112,7 +118,7 @@ export class Admission {
   private adjust(now: Millis): void {
     this.adjustAt = now + windowMs
     if (this.lateness === undefined) return
-    // A single late request is chance.
+    // A single late request is noise.
     if (this.late > 1 && this.late * lateShare > this.requests) this.lateness.declareLate(now + lateForMs)
     this.reason = this.reasonAt(now)
     if (this.reason === 'requests-late')

@@ -1,8 +1,8 @@
-// Finds the buckets that a node has objects of, and the mode of each. This is needed when a directory that does not list all its
-// buckets is opened with another default mode for new buckets.
+// Finds the buckets in which a node has objects, and the conflict mode of each. This is needed when a
+// directory that does not list all its buckets is opened with a different default mode for new buckets.
 //
-// The latest write that is found tells the mode of its bucket. The search reads all unflushed objects, and the first object of
-// each bucket in each partition: one seek each, however many objects there are.
+// The latest write found determines a bucket's mode. The search reads all unflushed objects, plus the first
+// object of each bucket in each partition. That is one seek each, regardless of the number of objects.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
@@ -19,7 +19,7 @@ import type { RowKey, Store } from '../../storage/store.js'
 export interface BucketMode {
   readonly bucket: string
   readonly conflicts: Conflicts
-  /** The stamp of the write that told the mode. */
+  /** The timestamp of the write that determined the mode. */
   readonly stamp: Timestamp
 }
 
@@ -29,7 +29,7 @@ export interface ModeSources {
   readonly ring: Ring
 }
 
-/** The end of the objects of all partitions. */
+/** The upper bound of the object rows of all partitions. */
 const end = partitionBounds(0xffff).before
 
 export function findModes(
@@ -52,7 +52,10 @@ export function findModes(
   next(partitionBounds(0).after)
 }
 
-/** A damaged object still proves that its bucket exists. The bucket then gets the mode of old objects, which name none. */
+/**
+ * A corrupt object still proves that its bucket exists. The bucket then gets the mode of old objects, which
+ * do not record one.
+ */
 function modeOf(value: Uint8Array, hash: number): Omit<BucketMode, 'bucket'> {
   try {
     const object = decodeObject(value, hash)
@@ -67,7 +70,7 @@ function noteLatest(latest: Map<string, BucketMode>, mode: BucketMode): void {
   if (mode.stamp >= (latest.get(mode.bucket)?.stamp ?? 0)) latest.set(mode.bucket, mode)
 }
 
-/** Merges the findings of several nodes: for each bucket the mode of its latest write. */
+/** Merges the results from several nodes, keeping the mode of each bucket's latest write. */
 export function latestModes(modes: Iterable<BucketMode>): Iterable<BucketMode> {
   const latest = new Map<string, BucketMode>()
   for (const mode of modes) noteLatest(latest, mode)

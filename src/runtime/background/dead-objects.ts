@@ -1,5 +1,6 @@
-// Finds the dead objects of a partition for the reaper, page by page. It reads the entries of the expiry index
-// that are due, and then only their objects. The first page also has the dead objects that are not flushed.
+// Finds the dead objects of a partition for the reaper, page by page. It reads the entries of the expiry
+// index that are due, and then only their objects. The first page also has the dead objects that are not
+// flushed.
 //
 // Invariant: a search leaves the partition's earliest time of death no later than that of any stored object.
 // So an object that the reaper could not remove is found again by the next search.
@@ -66,7 +67,7 @@ export class DeadObjects {
       if (object === undefined) continue
       const diesAt = timeOfDeath(object)
       derived.expiries.note(partition, diesAt)
-      // The rest is found by a later search.
+      // A later search finds the rest.
       if (diesAt <= diedBy && !known.has(key) && rows.length < limits.walkRowsMax)
         rows.push({ key, object: copyBytes(object) })
     }

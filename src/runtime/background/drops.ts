@@ -1,9 +1,10 @@
-// Drops the keys of earlier generations after a clear (base/internal-key.ts), a few a turn and when requests leave time. It asks no
-// other node: each node drops its own copies. It goes through memory, and through the store where memory lacks rows.
-// Nothing waits for it, so it leaves the processors to requests while there are any.
+// Deletes the keys of earlier generations after a clear (base/internal-key.ts), a few per turn and only when
+// requests leave time. Each node deletes its own replicas without contacting other nodes. A sweep scans
+// memory, and also the store if some rows are not in memory. Nothing waits for it, so it yields the CPU while
+// there are requests.
 //
-// Invariant: when a sweep has ended, this node holds no key that was cleared before it began. None comes later, because the turn
-// does not store cleared keys.
+// Invariant: when a sweep finishes, this node holds no key that was cleared before the sweep started. No such
+// key can arrive later, because the turn does not store cleared keys.
 
 import { bucketPrefix } from '../../base/internal-key.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
@@ -16,24 +17,30 @@ import { ClearedKeys, type Generations } from '../shared/generations.js'
 import type { DispatcherTurn } from '../turn.js'
 import type { Admission } from './admission.js'
 
-/** Keys that one turn drops, about. */
+/** The approximate number of keys that one turn deletes. */
 const keysMax = 64
-/** Entries of the object buffer's index that one turn visits. */
+/** The number of slots in the object buffer's index that one turn visits. */
 const placesMax = 2048
 const placesPerStep = 64
 /**
- * The first rounds over the index visit every sixteenth step, the next step in each round. In one go, the part that is not visited yet
- * would have all old keys and all new ones, and searches there would pass thousands of slots.
+ * The first rounds over the index each visit every sixteenth step, shifted by one step per round. With a
+ * single pass, the unvisited part of the index would hold all old keys as well as all new ones, and lookups
+ * there would probe thousands of slots.
  */
 const rounds = 16
-/** Bytes of rows that are read together, about. */
+/** The approximate number of bytes of rows that are read at once. */
 const pageBytes = 256 * 1024
 const pageRowsMax = 128
-/** Pause until the deletions of one page are committed: the next page must not show their rows again. */
+/**
+ * The delay while one page's deletions are committed, so that the next page does not return the same rows.
+ */
 const pauseMs: Millis = 5
-/** Pause after each step while requests come: all nodes together then drop for a fifth of one processor's time. */
+/**
+ * The delay after each step while requests are arriving. All nodes together then spend a fifth of one CPU on
+ * deleting.
+ */
 const pauseMsBusy: Millis = 20
-/** Pause before a sweep is made again, because it could not read some rows. */
+/** The delay before repeating a sweep that could not read some rows. */
 const retryMs: Millis = 60_000
 
 interface Cleared {
@@ -41,7 +48,7 @@ interface Cleared {
   readonly generation: number
 }
 
-/** The parts of the host that drops use. */
+/** The dispatcher's components that `Drops` uses. */
 export interface DropsParts {
   readonly journal: Journal
   readonly turn: DispatcherTurn
@@ -51,23 +58,26 @@ export interface DropsParts {
   readonly generations: Generations
 }
 
-/** One pass over all that this node holds. */
+/** One pass over everything that this node holds. */
 interface Sweep {
-  /** The value of `Generations.changes` at its beginning. */
+  /** The value of `Generations.changes` when the sweep started. */
   readonly changes: number
-  /** Memory had all rows at its beginning, so none is loaded behind the cursor. */
+  /** True if all rows were in memory when the sweep started, so none can be loaded behind the cursor. */
   readonly isInMemory: boolean
   /** Buckets that were cleared since the last sweep. */
   readonly buckets: Cleared[]
-  /** The cursor in memory; undefined when memory is done. */
+  /** The cursor in memory, or undefined once the memory scan is finished. */
   cursor: number | undefined
-  /** Of those over the index. The last one visits all steps: a drop may move a key to a place that an earlier round has passed. */
+  /**
+   * The current round over the index. The last round visits every step, because a deletion can move a key to
+   * a slot that an earlier round has passed.
+   */
   round: number
   partition: Partition
   after: RowKey | undefined
-  /** Rows that were read and are not dropped yet. */
+  /** Rows that have been read but not yet deleted. */
   page: readonly Row[]
-  /** A page could not be read. */
+  /** True if a page could not be read. */
   hasFailed: boolean
 }
 
@@ -82,10 +92,10 @@ export class Drops {
   private readonly generations: Generations
   private readonly cleared: ClearedKeys
   private sweep: Sweep | undefined
-  /** The clears that earlier sweeps have covered, and by bucket the last generation. */
+  /** The number of clears that earlier sweeps have covered, and the generation last swept for each bucket. */
   private changes = 0
   private readonly swept = new Map<string, number>()
-  /** Waits for a slice or for the store. */
+  /** True while waiting for a slice or for the store. */
   private isWaiting = false
   private due: Millis = 0
   private pageRows = 16
@@ -112,7 +122,7 @@ export class Drops {
     return hasWork && !this.isWaiting && !this.journal.isEnding ? this.due : undefined
   }
 
-  /** Drops the next keys, if there are any and requests leave time. */
+  /** Deletes the next keys, if there are any and requests leave time. */
   pump(now: Millis): void {
     if (this.isWaiting || now < this.due || this.journal.isEnding) return
     this.sweep ??= this.beginSweep()
@@ -129,13 +139,16 @@ export class Drops {
     })
   }
 
-  /** False also when memory fills with what it should drop. */
+  /**
+   * True if the sweep should yield to requests. It does not yield once memory is half full, since cleared
+   * keys may be filling it.
+   */
   private isBehindRequests(): boolean {
     const { freeBytes, capacityBytes } = this.storage.memory
     return this.admission.reason !== 'no-requests' && freeBytes > capacityBytes / 2
   }
 
-  /** True when the node certainly holds no cleared key. False may be wrong. */
+  /** True if the node definitely holds no cleared key. False is inconclusive. */
   private holdsNone(): boolean {
     const prefixes = this.accounts.prefixes()
     if (prefixes === undefined) return false

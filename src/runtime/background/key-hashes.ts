@@ -1,19 +1,22 @@
-// The hashes of the keys in memory, by partition, for listings (key-lists.ts): of all keys, or of those that begin with a prefix. The
-// first page of a listing waits until they are gathered, some slots of the index a turn. From then on memory notes the hashes of new
-// keys.
+// Collects the hashes of the keys in memory by partition, for listings (key-lists.ts). A selection covers
+// either all keys or the keys with a given prefix. A listing's first page waits while the hashes are
+// collected, a few index slots per turn. After that, the object buffer reports the hashes of new keys.
 //
-// Invariant: a selection that is complete has the hash of every key in memory that it is about. Some of its hashes may belong to other
-// keys, or to none any more.
+// Invariant: a complete selection contains the hash of every matching key in memory. It may also contain
+// hashes of other keys, or of keys that no longer exist.
 
 import { HashList, unique } from '../../base/hash-list.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
-/** Steps of `ObjectBuffer.findKeys` in one turn: about a millisecond. */
+/** The number of `ObjectBuffer.findKeys` steps per turn, which takes about a millisecond. */
 const stepsPerTurn = 64
-/** New keys, beyond the number of objects, after which all hashes are gathered again: those of deleted keys go then. */
+/**
+ * Once the number of new keys exceeds the number of objects by this much, all hashes are collected again,
+ * which discards those of deleted keys.
+ */
 const newHashesMax = 1 << 16
-/** Prefixes that have hashes of their own. Listings by further ones look at all keys. */
+/** The most prefixes that get their own selection. Listings with further prefixes scan all keys. */
 const selectionsMax = 16
 const idleMsMax: Millis = 10_000
 
@@ -22,9 +25,9 @@ const none = new Int32Array(0)
 /** The hashes of a partition's keys. */
 export class PartitionHashes {
   private known: Int32Array
-  /** No hash is in `known` twice. */
+  /** True if `known` contains no duplicates. */
   private isUnique = false
-  /** Of new keys, in the order in which they came. The first `merged` are in `known`. */
+  /** The hashes of new keys, in arrival order. The first `merged` of them are already in `known`. */
   readonly fresh: number[] = []
   private merged = 0
 
@@ -32,7 +35,7 @@ export class PartitionHashes {
     this.known = known
   }
 
-  /** All of them, each once. */
+  /** Returns all hashes, without duplicates. */
   all(): Int32Array {
     const { known, fresh, merged } = this
     if (this.isUnique && merged === fresh.length) return known
@@ -46,19 +49,19 @@ export class PartitionHashes {
   }
 }
 
-/** The keys that begin with a prefix. */
+/** The hashes of the keys that start with a prefix. */
 class Selection {
   readonly prefix: Buffer
-  /** In the order of the index, until the walk over memory has ended. */
+  /** The hashes in index order, until the scan of memory finishes. */
   readonly found = new HashList()
-  /** Of each partition. */
+  /** The number of hashes in each partition. */
   readonly counts: Uint32Array
-  /** Where the walk is; undefined when it has ended. */
+  /** The position of the scan, or undefined once it has finished. */
   cursor: number | undefined = 0
   usedAt: Millis = 0
-  /** Pages that wait for its end. */
+  /** The pages that are waiting for the scan to finish. */
   readonly waiting: Ready[] = []
-  /** New keys that came before its end. */
+  /** The hashes of new keys that arrived during the scan. */
   readonly early: number[] = []
   private partitions: readonly PartitionHashes[] = []
 
@@ -71,7 +74,7 @@ class Selection {
     return this.partitions[partition] as PartitionHashes
   }
 
-  /** Divides the hashes by partition. */
+  /** Groups the hashes by partition. */
   complete(partitionOf: (hash: number) => Partition): void {
     const { found, counts } = this
     const divided = new PartitionedHashes(found, counts, partitionOf)
@@ -88,11 +91,11 @@ type Ready = (hashes: Pick<Selection, 'at'>) => void
 export class KeyHashes {
   private readonly memory: ObjectBuffer
   private readonly partitionOf: (hash: number) => Partition
-  /** By prefix; '' for all keys. */
+  /** Keyed by prefix. '' selects all keys. */
   private readonly selections = new Map<string, Selection>()
-  /** Memory adds the hashes of new keys to it. */
+  /** The object buffer appends the hashes of new keys to this array. */
   private readonly newHashes: number[] = []
-  /** How many came since the oldest selection began. */
+  /** The number of new keys since the oldest selection was created. */
   private newCount = 0
 
   constructor(memory: ObjectBuffer, partitionOf: (hash: number) => Partition) {
@@ -101,8 +104,8 @@ export class KeyHashes {
   }
 
   /**
-   * Calls back with the hashes of the keys that begin with `prefix`, possibly at once. They are complete until the callback returns.
-   * `prefix` begins with that of a bucket.
+   * Calls back, possibly synchronously, with the hashes of the keys that start with `prefix`. The hashes are
+   * complete only until the callback returns. `prefix` must start with a bucket's prefix.
    */
   gather(prefix: string, now: Millis, ready: Ready): void {
     this.takeNew()
@@ -142,7 +145,7 @@ export class KeyHashes {
     newHashes.length = 0
   }
 
-  /** Gathers some more hashes. False: there was nothing to do. */
+  /** Collects some more hashes. Returns false if there was nothing to do. */
   pump(): boolean {
     for (const selection of this.selections.values()) {
       if (selection.cursor === undefined) continue
@@ -172,7 +175,7 @@ export class KeyHashes {
     for (const ready of selection.waiting.splice(0)) ready(selection)
   }
 
-  /** Forgets selections that no page has used for a while. True: there are none now. */
+  /** Discards selections that no page has used for a while. Returns true if none remain. */
   releaseIdle(now: Millis): boolean {
     if (this.selections.size > 0) this.forget(({ usedAt }) => now >= usedAt + idleMsMax)
     return this.selections.size === 0
@@ -188,20 +191,21 @@ export class KeyHashes {
   }
 }
 
-// Hashes of keys, divided by partition. Walks need those of one partition, or of all partitions one after the other, and there may be
-// hundreds of thousands: two passes over plain memory take a tenth of the time of a list for each partition.
+// Key hashes grouped by partition. Walks need the hashes of one partition, or of each partition in turn, and
+// there may be hundreds of thousands. Two passes over a flat array (a counting sort) take a tenth of the time
+// of building one list per partition.
 
 export class PartitionedHashes {
   private readonly hashes: Int32Array
   /** Where the hashes of each partition end. */
   private readonly ends: Uint32Array
 
-  /** `counts`: how many hashes each partition has. */
+  /** `counts` holds the number of hashes in each partition. */
   constructor(found: HashList, counts: Uint32Array, partitionOf: (hash: number) => Partition) {
     const { all } = found
     const ends = new Uint32Array(counts.length)
     for (let p = 1; p < counts.length; p++) ends[p] = (ends[p - 1] as number) + (counts[p - 1] as number)
-    // Here `ends` has the beginnings, which the hashes push on to the ends.
+    // At this point `ends` holds the start offsets. Adding the hashes advances them to the end offsets.
     this.hashes = new Int32Array(all.length)
     for (let i = 0; i < all.length; i++) {
       const hash = all[i] as number
@@ -226,7 +230,7 @@ export class PartitionedHashes {
     return new PartitionedHashes(found, counts, partitionOf)
   }
 
-  /** In the order of the list. */
+  /** Returns a partition's hashes in their original order. */
   at(partition: Partition): Int32Array {
     return this.hashes.subarray(partition === 0 ? 0 : this.ends[partition - 1], this.ends[partition])
   }

@@ -1,8 +1,8 @@
-// Pages of listings from memory, where it holds all objects: no iterator of the store, and no cost for puts without a listing. The
-// keys are found by their hashes (key-hashes.ts). Where a partition does not fit into one page, its keys are sorted once and kept
-// for the pages that follow.
+// Builds listing pages from memory when memory holds all objects. This needs no store iterator, and costs
+// puts nothing while no listing runs. Keys are found by their hashes (key-hashes.ts). If a partition does not
+// fit in one page, its keys are sorted once and cached for the following pages.
 //
-// Invariant: a page holds exactly the keys that are in memory in the turn that makes it.
+// Invariant: a page contains exactly the keys that are in memory during the turn that builds it.
 
 import { copyBytes, latin1Slice, Malformed, viewOf, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -19,20 +19,20 @@ import { keyOfRow } from '../../storage/row-keys.js'
 import type { Row } from '../../storage/store.js'
 import { KeyHashes, type PartitionHashes } from './key-hashes.js'
 
-/** Sorted keys that are kept for further pages. */
+/** The most sorted keys that are cached for later pages. */
 const sortedKeysMax = 1 << 18
-/** Bytes of keys in one page. */
+/** The most bytes of keys in one page. */
 const keyBytesMax = limits.walkBytesMax / 4
 
-/** The keys of a partition that begin with a prefix, deleted ones too, in order. */
+/** The sorted keys of a partition that start with a prefix, including deleted keys. */
 interface SortedKeys {
   readonly keys: Key[]
   readonly hashes: PartitionHashes
-  /** How many of the partition's fresh hashes are in it. */
+  /** How many of the partition's fresh hashes are included. */
   seen: number
 }
 
-/** What a page asks for, as in `fetch-page`. */
+/** The parameters of a page, as in `fetch-page`. */
 export interface KeysWanted {
   readonly partition: Partition
   readonly prefix: string
@@ -45,11 +45,11 @@ export class KeyLists {
   private readonly memory: ObjectBuffer
   private readonly hashOf: (key: Key) => number
   private readonly hashes: KeyHashes
-  /** By partition and prefix, the last used at the end. */
+  /** Keyed by partition and prefix, with the most recently used last. */
   private readonly sorted = new Map<string, SortedKeys>()
   private sortedCount = 0
   private readonly located: Located = { bytes: new Uint8Array(0), start: 0, end: 0 }
-  /** Hashes whose entries are loaded into the processor's caches together. */
+  /** Hashes whose entries are prefetched into the CPU cache together. */
   private readonly ahead = new Uint32Array(64)
   private readonly writer = new Writer(keyBytesMax)
 
@@ -59,14 +59,17 @@ export class KeyLists {
     this.hashOf = hashOf
   }
 
-  /** Calls back, possibly at once, with a function that makes the page. It must be called before the callback returns. */
+  /**
+   * Calls back, possibly synchronously, with a function that builds the page. That function must be called
+   * before the callback returns.
+   */
   prepare(wanted: KeysWanted, now: Millis, ready: (page: (wall: Millis) => RowsRead) => void): void {
     this.hashes.gather(wanted.prefix, now, (found) => {
       ready((wall) => this.page(wanted, found.at(wanted.partition), wall))
     })
   }
 
-  /** Gathers some more hashes for pages that wait. False: none does. */
+  /** Collects more hashes for waiting pages. Returns false if no page is waiting. */
   pump(): boolean {
     return this.hashes.pump()
   }
@@ -77,7 +80,7 @@ export class KeyLists {
     return whole ?? this.sortedPage(wanted, hashes, wall)
   }
 
-  /** All keys, in no order; undefined when they do not fit into one page. */
+  /** Returns all keys in no particular order, or undefined if they do not fit in one page. */
   private wholePage(
     { prefix, limit, form }: KeysWanted,
     hashes: PartitionHashes,
@@ -120,7 +123,7 @@ export class KeyLists {
       if (form !== 'versions') {
         const life = lifeAt(located.bytes, located.start, located.end, hash, wall)
         if (life === 'dead') continue
-        // The gateway finds a damaged object by itself.
+        // When whole objects are listed, the gateway detects corruption itself.
         if (life === 'damaged' && form !== 'objects') return failedPage
       }
       count++
@@ -169,7 +172,7 @@ export class KeyLists {
     return keys
   }
 
-  /** Visits the keys in memory that begin with `prefix` and have one of these hashes. */
+  /** Visits the keys in memory that start with `prefix` and have one of these hashes. */
   private eachKey(hashes: Int32Array, prefix: string, visit: (entry: EntryPlace) => void): void {
     const { memory, ahead } = this
     const wanted = Buffer.from(prefix, 'latin1')
@@ -192,7 +195,7 @@ export class KeyLists {
     this.sorted.delete(name)
   }
 
-  /** Always keeps the last list. */
+  /** Evicts the least recently used lists, but always keeps the newest. */
   private forgetOldest(): void {
     for (const [name, { keys }] of this.sorted) {
       if (this.sortedCount <= sortedKeysMax || this.sorted.size === 1) return
@@ -201,7 +204,7 @@ export class KeyLists {
     }
   }
 
-  /** Forgets everything some time after the last page. */
+  /** Releases all cached state some time after the last page. */
   releaseIdle(now: Millis): void {
     if (!this.hashes.releaseIdle(now) || this.sorted.size === 0) return
     this.sorted.clear()
@@ -218,7 +221,10 @@ function beginsWith({ bytes, keyAt, valueAt }: EntryPlace, prefix: Uint8Array): 
 
 const failedPage: RowsRead = { type: 'rows-read', rows: [], next: undefined, failed: true }
 
-/** Whether an encoded object has a value that is neither deleted nor expired. Only a whole object proves that it has none. */
+/**
+ * Determines whether an encoded object has a value that is neither deleted nor expired. It counts as dead
+ * only if its checksum is valid.
+ */
 export function lifeAt(
   bytes: Uint8Array,
   start: number,
@@ -242,17 +248,18 @@ function placeAfter(keys: readonly string[], after: string): number {
   return low
 }
 
-// Pages from the store. Where nothing in a partition has changed since its unflushed objects were listed, every other row is as new as
-// memory: a page looks up these few objects, and no row.
+// Builds listing pages from the store. If nothing in a partition has changed since its unflushed objects were
+// listed, every other row is as recent as memory. A page then looks up only those few objects in memory,
+// instead of every row's key.
 
-/** What a page is made from. Rows and keys are in order. */
+/** The inputs for a page. Rows and keys are sorted. */
 export interface PageSources {
   readonly rows: readonly Row[]
-  /** Keys whose object was in memory alone, or newer there than its row. */
+  /** Keys whose object existed only in memory, or was newer there than its row. */
   readonly newer: readonly Key[]
-  /** No object has changed since `newer` was listed. */
+  /** True if no object has changed since `newer` was listed. */
   readonly isUnchanged: boolean
-  /** Where the rows end; undefined at the end of the partition. */
+  /** The key at which the rows end, or undefined at the end of the partition. */
   readonly next: string | undefined
   readonly memory: Pick<ObjectBuffer, 'locate'>
   readonly hashOf: (key: Key) => number
@@ -262,8 +269,9 @@ export interface PageSources {
 }
 
 /**
- * The live keys with this prefix, or all that have a version of `since` or later. 'again': an object of `newer` has left memory, so its
- * row is newer than `rows`. 'damaged': whether a key lives is unknown.
+ * Lists the live keys with this prefix, or all keys that have a version at or after `since`. Returns 'again'
+ * if an object in `newer` has left memory, so its row is newer than `rows`. Returns 'damaged' if corruption
+ * makes it impossible to tell whether a key is live.
  */
 export function listRows(
   { rows, newer, isUnchanged, next, memory, hashOf, isDeleted, wall }: PageSources,
@@ -296,7 +304,7 @@ export function listRows(
       if (since > 0 && newestStamp(viewOf(bytes, start, end), hashOf(key)) < since) continue
     } else if (endOf(bytes, start, end, Number.NEGATIVE_INFINITY) <= wall) {
       const life = lifeAt(bytes, start, end, hashOf(key), wall)
-      // The gateway finds a damaged object by itself.
+      // When whole objects are listed, the gateway detects corruption itself.
       if (life === 'damaged' && form !== 'objects') return 'damaged'
       if (life === 'dead') continue
     }
@@ -305,7 +313,7 @@ export function listRows(
   return list.page(next)
 }
 
-/** A damaged object counts as new, so that the walk's caller finds it. */
+/** A corrupt object counts as new, so that the caller of the walk detects it. */
 function newestStamp(bytes: Uint8Array, hash: number): Timestamp {
   try {
     let newest = 0

@@ -1,9 +1,9 @@
-// Lists the keys and signatures of a partition for a sync, in one of two ways. A full listing reads through the
-// partition and keeps the keys in the requested leaves of its hash tree. A listing of named keys reads only
-// those, and reports what else each leaf contains.
+// Lists the keys and signatures of a partition for a sync, in one of two ways. A full listing reads through
+// the partition and keeps the keys in the requested leaves of its hash tree. A listing of named keys reads
+// only those, and reports what else each leaf contains.
 //
-// Invariant: a full listing answers with the first page that arrives after a second, however few keys it has
-// found. So its requester sees progress, and the reading stops when the requester gives up.
+// Invariant: a full listing responds with the first page that arrives after one second, however few keys it
+// has found. The requester therefore sees progress, and reading stops when the requester gives up.
 
 import type { ListWanted, RowsWanted } from '../../actors/actor.js'
 import { limits } from '../../base/limits.js'
@@ -106,7 +106,9 @@ export class Listings {
     }
   }
 
-  /** The keys in these leaves that are unflushed, volatile, or whose rows were written or deleted recently. */
+  /**
+   * The keys in these leaves that are unflushed, volatile, or whose rows were written or deleted recently.
+   */
   recentKeys(partition: Partition, leaves: ReadonlySet<number>): Key[] {
     const { trees, derived } = this.storage
     const { walks, hashOf } = this.parts
@@ -144,8 +146,8 @@ export class Listings {
   }
 
   /**
-   * A row may be unreadable, or outdated by now. Its true signature then remains in the remainder of its leaf,
-   * so the sync does not take that leaf for explained.
+   * A row may be unreadable, or outdated by now. Its true signature then stays in the remainder of its leaf,
+   * so the sync does not consider that leaf explained.
    */
   private listNamed(wanted: ListWanted, keys: readonly Key[], rows: ReadonlyMap<Key, Stored>): Listing {
     const { memory, trees } = this.storage

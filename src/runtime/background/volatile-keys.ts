@@ -1,8 +1,9 @@
-// The keys of objects and hints that are kept in memory only. The store does not list them, so walks take them from here. There may be
-// many millions, so it has only their hashes, 4 to 16 bytes for each key, outside of the collector's heap.
+// Tracks the keys of volatile objects and hints, which exist only in memory. The store cannot list them, so
+// walks get them from here. There may be many millions, so only their hashes are kept, at 4 to 16 bytes per
+// key, outside the garbage-collected heap.
 //
-// Invariant: a list has the hash of every such key in memory. It may have hashes more than once, and of keys that memory has evicted: these
-// go when the list has doubled.
+// Invariant: a list contains the hash of every such key in memory. It may also contain duplicates and the
+// hashes of evicted keys, which are removed whenever the list has doubled.
 
 import { HashList, unique } from '../../base/hash-list.js'
 import type { Key, NodeId, Partition } from '../../base/units.js'
@@ -10,17 +11,17 @@ import { hintByte, isHintKey, ownerOfHint } from '../../core/protocol/hint.js'
 import { modeAt } from '../../core/versions/encoded-object.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
-/** Hashes of a list before it is looked through for the first time. */
+/** The size at which a list is first compacted. */
 const dueMin = 64
 
 class List extends HashList {
-  /** The number of hashes at which those of evicted keys go. */
+  /** The size at which the hashes of evicted keys are next removed. */
   due = dueMin
 }
 
 export class VolatileKeys {
   private readonly memory: Pick<ObjectBuffer, 'eachEntry' | 'eachWithHash' | 'keysWithHashes'>
-  /** Of objects, by partition. */
+  /** The hashes of objects, by partition. */
   private readonly partitions = new Map<Partition, List>()
   private readonly hints = new List()
 
@@ -28,7 +29,7 @@ export class VolatileKeys {
     this.memory = memory
   }
 
-  /** Adds the keys that an earlier life has left in memory. */
+  /** Adds the keys that an earlier incarnation left in memory. */
   restore(partitionOf: (hash: number) => Partition): void {
     this.memory.eachEntry(({ bytes, hash, keyAt, valueAt, end }) => {
       if (!modeAt(bytes, valueAt, end).volatile) return
@@ -56,7 +57,7 @@ export class VolatileKeys {
     list.due = Math.max(dueMin, 2 * list.count)
   }
 
-  /** Leaves each hash once, and those of evicted keys out. */
+  /** Removes duplicates and the hashes of evicted keys. */
   private clean(list: List): void {
     const hashes = unique(list.all.sort())
     list.count = 0
@@ -69,13 +70,13 @@ export class VolatileKeys {
     }
   }
 
-  /** The keys of a partition's objects, and possibly some that have rows. */
+  /** Returns the keys of a partition's volatile objects, and possibly some keys that have rows. */
   of(partition: Partition): readonly Key[] {
     const list = this.partitions.get(partition)
     return list === undefined ? [] : this.keysOf(list).filter((key) => !isHintKey(key))
   }
 
-  /** The hashes of all objects, each once, or none when there are more than `countMax`. */
+  /** Returns the distinct hashes of all volatile objects, or undefined if there are more than `countMax`. */
   objects(countMax: number): readonly number[] | undefined {
     let count = 0
     for (const list of this.partitions.values()) count += list.count

@@ -1,8 +1,8 @@
-// Walks over all objects of a partition, or over all hints for a node, page by page. A page merges the rows of the store with newer
-// and unflushed objects in memory, so a walk writes nothing. Only a page of hints waits for a flush, of what was unflushed when
-// the walk began.
+// Walks all objects of a partition, or all hints for a node, page by page. A page merges the store's rows
+// with the newer, unflushed objects in memory, so a walk writes nothing. Only a page of hints waits for a
+// flush, which covers the objects that were unflushed when the walk started.
 //
-// Invariant: a walk visits every key that exists from its beginning to its end.
+// Invariant: a walk visits every key that exists throughout the walk.
 
 import type { RowsWanted } from '../../actors/actor.js'
 import { copyBytes } from '../../base/bytes.js'
@@ -23,22 +23,28 @@ import { PartitionedHashes } from './key-hashes.js'
 import { KeyLists, listRows } from './key-lists.js'
 import { VolatileKeys } from './volatile-keys.js'
 
-/** What the store may not list at one moment, by partition: the hashes of unflushed objects, and the keys once a walk needs them. */
+/**
+ * A snapshot of the objects that the store may not list, by partition: the hashes of unflushed objects, and
+ * their keys once a walk needs them.
+ */
 interface Unflushed {
   readonly at: Millis
   /** Undefined before the first walk. */
   readonly hashes: PartitionedHashes | undefined
   readonly keys: Map<Partition, readonly Key[]>
-  /** Of objects that are kept in memory only. */
+  /** The keys of objects that exist only in memory. */
   readonly volatile: Map<Partition, readonly Key[]>
-  /** The sum of each partition at that moment: while it is the same, no object has come since. Undefined: only listings need them. */
+  /**
+   * Each partition's sum at the time of the snapshot. While a sum is unchanged, no object has been written
+   * since. Undefined unless a listing needs the sums.
+   */
   readonly sums: readonly (readonly number[])[] | undefined
 }
 
-/** What the store has answered for a page. */
+/** The rows that the store returned for a page. */
 interface StoredRows {
   readonly rows: readonly Row[]
-  /** Fewer rows mean the end of the partition. */
+  /** Fewer rows than this mean that the partition has ended. */
   readonly limit: number
   readonly unflushed: readonly Key[]
   /** The sum of the partition when its unflushed objects were listed. */
@@ -56,7 +62,7 @@ export class Walks {
   private readonly deliver: (envelope: Envelope) => void
   private readonly admission: Admission
   private readonly accounts: Accounts | undefined
-  /** Estimated size of the largest rows. It decides how many rows one page reads. */
+  /** The estimated size of the largest rows, which determines how many rows one page reads. */
   private rowBytes = 4096
   private unflushed: Unflushed = {
     at: Number.NEGATIVE_INFINITY,
@@ -66,7 +72,7 @@ export class Walks {
     sums: undefined,
   }
   readonly volatileKeys: VolatileKeys
-  /** Pages for clients that the store reads now. */
+  /** The number of client pages that the store is currently reading. */
   private pagesUnderWay = 0
   private readonly keyLists: KeyLists
 
@@ -90,12 +96,14 @@ export class Walks {
     this.keyLists = new KeyLists(storage.memory, (hash) => storage.trees.partitionOf(hash), hashOf)
   }
 
-  /** True while the store reads pages for clients. */
+  /** True while the store is reading pages for clients. */
   get isListing(): boolean {
     return this.pagesUnderWay > 0
   }
 
-  /** Prepares pages of listings that wait, and frees what only listings need when there was none for a while. */
+  /**
+   * Prepares waiting listing pages, and frees the listing caches once there has been no listing for a while.
+   */
   pump(now: Millis): void {
     if (this.keyLists.pump()) this.ports.wake()
     this.keyLists.releaseIdle(now)
@@ -121,12 +129,15 @@ export class Walks {
     )
   }
 
-  /** Chooses the cheapest way that is right now. A way that has become wrong while its page waited begins here again. */
+  /**
+   * Chooses the cheapest source that is currently valid. If that source becomes invalid while the page waits,
+   * the read restarts here.
+   */
   private read(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
     const isListing = wanted.priority === 'client'
     if (isListing && this.isInMemory(wanted.prefix)) this.readFromMemory(wanted, done)
-    // A listing of a small bucket mostly meets empty partitions, and an iterator of the store costs 100 microseconds. A comparison
-    // reads the rows all the same, because it corrects the trees.
+    // A listing of a small bucket mostly hits empty partitions, and a store iterator costs 100 microseconds.
+    // A comparison reads the rows regardless, because it corrects the trees.
     else if (isListing && this.storage.trees.isEmpty(wanted.partition)) done(noRows)
     else this.readFromStore(wanted, done)
   }
@@ -155,7 +166,7 @@ export class Walks {
         error === undefined
           ? this.storedPage(wanted, { rows, limit, unflushed, sumBefore })
           : this.failed(error)
-      // The walk is over, or some of these objects have rows now: the next page looks them up again.
+      // Either the walk is over, or some of these objects now have rows. The next page looks them up again.
       if (page?.next === undefined) {
         this.unflushed.keys.delete(partition)
         this.unflushed.volatile.delete(partition)
@@ -170,7 +181,7 @@ export class Walks {
     return replicaSum(this.storage, this.accounts, partition, prefix, n, asOf)
   }
 
-  /** Undefined: the rows must be read again. */
+  /** Returns undefined if the rows must be read again. */
   private storedPage(wanted: RowsWanted, read: StoredRows): RowsRead | undefined {
     const { form = 'versions', partition } = wanted
     const { rows, unflushed, sumBefore } = read
@@ -196,7 +207,7 @@ export class Walks {
     )
     if (page === 'damaged') return nothingRead
     if (page === 'again') return undefined
-    // The objects of a partition that changes are of different times, so no sum holds for them.
+    // If the partition changed, its objects are from different points in time, so no sum describes them.
     return isUnchanged ? { ...page, sum: this.sum(wanted) } : page
   }
 
@@ -235,7 +246,10 @@ export class Walks {
     return keys.filter((key) => isWanted(key) && this.storage.memory.has(key, this.hashOf(key)))
   }
 
-  /** For all partitions at once, because vnodes that catch up walk over theirs at the same time. */
+  /**
+   * Takes the snapshot for all partitions at once, because vnodes that are catching up walk their partitions
+   * at the same time.
+   */
   private listUnflushed(withSums: boolean): Unflushed {
     const { memory, trees } = this.storage
     const found = new HashList()
@@ -254,7 +268,7 @@ export class Walks {
     }
   }
 
-  /** The number of rows that make about one page of bytes. */
+  /** The number of rows that roughly fill one page. */
   private rowCountOf(wanted: RowsWanted): number {
     return Math.min(wanted.limit, Math.max(rowsMin, Math.floor(limits.walkBytesMax / this.rowBytes)))
   }
@@ -263,7 +277,10 @@ export class Walks {
     this.rowBytes = Math.max(largest, (this.rowBytes + largest) / 2)
   }
 
-  /** A page of hints for one node. `next` is the name of a row: rows are ordered by partition, which a hint's key does not contain. */
+  /**
+   * Reads a page of hints for one node. `next` is a row key, because rows are ordered by partition, which a
+   * hint's key does not contain.
+   */
   private readHints(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
     const { after, before } = hintBounds(wanted.owner)
     const from = wanted.after === '' ? after : wanted.after
@@ -301,7 +318,7 @@ export class Walks {
     return { type: 'rows-read', rows, next, failed: false }
   }
 
-  /** The object in memory, or else its row, unless that row is being deleted. */
+  /** Returns the object in memory, or else its row, unless that row is being deleted. */
   private newest(key: Key, hash: number, stored: Uint8Array | undefined): Uint8Array | undefined {
     const view = this.storage.memory.peek(key, hash)
     if (view !== undefined) return copyBytes(view)
@@ -309,13 +326,13 @@ export class Walks {
   }
 }
 
-/** The last key that was read; undefined at the end of the partition. */
+/** The last key that was read, or undefined at the end of the partition. */
 function lastKeyOf({ rows, limit }: StoredRows): Key | undefined {
   const last = rows.length < limit ? undefined : rows.at(-1)
   return last && keyOfRow(last.row)
 }
 
-/** False when one of the sums is not known. */
+/** Returns false if either sum is unknown. */
 function isSame(sum: readonly number[], other: readonly number[] = []): boolean {
   return sum.length > 0 && sum.every((word, at) => word === other[at])
 }
@@ -327,14 +344,20 @@ function isWithin(key: Key, { prefix, after }: RowsWanted, last: string | undefi
 const noRows: RowsRead = { type: 'rows-read', rows: [], next: undefined, failed: false }
 const nothingRead: RowsRead = { type: 'rows-read', rows: [], next: undefined, failed: true }
 
-/** A text in front of the prefix and behind nearly all keys that precede it. The walk drops those that are left. */
+/**
+ * Returns a string that sorts before the prefix, and after nearly all keys that precede the prefix. The walk
+ * filters out the remaining ones.
+ */
 function before(prefix: string): string {
   const last = prefix.charCodeAt(prefix.length - 1)
   if (prefix === '' || last === 0) return prefix.slice(0, -1)
   return `${prefix.slice(0, -1)}${String.fromCharCode(last - 1)}ÿÿÿÿÿÿÿÿ`
 }
 
-/** The end of all rows with this prefix. It ends in 0xff only behind the bucket's name, which has no such byte. */
+/**
+ * Returns the upper bound of all rows with this prefix. Trailing 0xff bytes can occur only after the bucket's
+ * name, which never contains one.
+ */
 function endOf(partition: Partition, prefix: string): RowKey {
   if (prefix === '') return objectRow(partition, '' as Key).slice(0, 1) + nextPartition(partition)
   const counted = prefix.replace(/ÿ+$/, '')
@@ -348,9 +371,9 @@ function nextPartition(partition: Partition): string {
   return String.fromCharCode(next >>> 8, next & 0xff)
 }
 
-// The sums by which replicas vouch for each other's pages (core/protocol/pages.ts).
+// The sums that replicas use to verify each other's pages (core/protocol/pages.ts).
 
-/** Of the objects that this node holds of a partition, as replica of a bucket with this n. */
+/** Returns the sums of this node's objects in a partition, as a replica of a bucket with the given n. */
 export function replicaSum(
   { trees }: DispatcherStorage,
   accounts: Accounts | undefined,
@@ -359,12 +382,12 @@ export function replicaSum(
   n: number,
   asOf: Millis,
 ): ReplicaSum {
-  // Replicas whose accounts are of different times would differ in what has expired in between.
+  // Accounts at different points in time would disagree about the keys that expired in between.
   if (accounts !== undefined && asOf > accounts.asOf) accounts.advance(asOf)
   const account = accounts?.of(prefix.slice(0, prefix.indexOf('\0') + 1), partition)
   return {
     live: account === undefined ? [] : [account.high, account.low],
-    // The trees do not hear when memory evicts an object that has no row.
+    // The trees are not updated when memory evicts an object that has no row.
     all: trees.hasVolatile(partition) ? [] : trees.sum(partition, n),
   }
 }

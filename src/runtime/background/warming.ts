@@ -1,12 +1,14 @@
-// Fills the object buffer from the store after a restart, in the background, so that reads soon need neither disk nor message. It
-// reads no page while many messages wait, and stops before anything would be evicted.
+// Fills the object buffer from the store in the background after a restart, so that reads soon need neither
+// the disk nor a message. It reads no page while many messages are queued, and stops before anything would be
+// evicted.
 //
-// When it has read the whole store, and nothing was evicted since this life began, memory is `hasAllRows`: a key that is not in
-// memory does not exist.
+// Once it has read the whole store, and nothing has been evicted since this incarnation started, it sets
+// `hasAllRows` on the buffer: a key that is not in memory then does not exist.
 //
-// Invariant: it loads only what the store holds now. A page may be older than writes since it was read: those are in memory, and
-// stay. If a row's object was evicted or deleted since, or a deletion was under way, the page is not used. A bucket with a limit of
-// its own may evict all the time: that concerns only the rows of such buckets.
+// Invariant: warming loads only data that the store currently holds. A page may be older than writes made
+// since it was read, but those are in memory and are not overwritten. A page is discarded if a row's object
+// was evicted or deleted since the read, or if a deletion was in flight. A bucket with its own memory limit
+// may evict continually, which affects only the rows of such buckets.
 
 import type { Key, Millis } from '../../base/units.js'
 import { keyOfHint } from '../../core/protocol/hint.js'
@@ -17,19 +19,22 @@ import type { Journal } from '../commit/journal.js'
 import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { Admission } from './admission.js'
 
-/** The rows of all objects, then those of all hints. */
+/** The row ranges to read: all objects, then all hints. */
 const ranges: readonly Bounds[] = [
   { after: 'o', before: 'p' },
   { after: 'h', before: 'i' },
 ]
 const pageRowsMax = 256
-/** The same while no requests come: three milliseconds' work. */
+/** The most rows per page while there are no requests, which is about three milliseconds of work. */
 const pageRowsMaxIdle = 1024
 const pageBytes = 256 * 1024
-/** Pause between two pages while requests come, and while clients list keys that are in the store. */
+/**
+ * The delay between two pages while requests are arriving, and the delay while clients are listing keys from
+ * the store.
+ */
 const pauseMs: Millis = 5
 const pauseMsListing: Millis = 25
-/** While more messages than this wait, no page is read. */
+/** No page is read while more than this many messages are queued. */
 const queuedMax = 64
 /** The share of memory that warming leaves free for writes. */
 const roomShare = 1 / 8
@@ -45,11 +50,11 @@ export class Warming {
   private after: RowKey = (ranges[0] as Bounds).after
   private due: Millis
   private reading = false
-  /** Few at first, since rows can be large; then as many as make one page of bytes. */
+  /** Starts small, because rows can be large, and then adapts to fill one page of bytes. */
   private pageRows = 16
   private readonly drops: number
   private readonly limitedDrops: number
-  /** Memory has held everything that was read so far, and of buckets with a limit. */
+  /** Whether every row read so far is in memory, tracked separately for buckets with a memory limit. */
   private hasAll = true
   private hasAllLimited = true
   isOver = false
@@ -78,7 +83,7 @@ export class Warming {
     return this.isOver || this.reading ? undefined : this.due
   }
 
-  /** Reads the next page when it is due and few messages wait. */
+  /** Reads the next page if it is due and few messages are queued. */
   pump(now: Millis, queued: number): void {
     if (this.isOver || this.reading || now < this.due) return
     const { memory } = this.storage
@@ -121,7 +126,7 @@ export class Warming {
     return memory.freeBytes >= memory.capacityBytes * roomShare
   }
 
-  /** `limitedDrops`: `limits.rowDrops` when the page was requested. */
+  /** `limitedDrops` is the value of `limits.rowDrops` when the page was requested. */
   private loadPage(rows: readonly Row[], limitedDrops: number): void {
     let largest = 1
     for (const { row, value } of rows) {
@@ -150,7 +155,7 @@ export class Warming {
     const isTaken =
       !mayBeOld &&
       memory.limits.hasRoomFor(key, value.length) &&
-      // A read of the key finds and repairs a damaged row.
+      // Skip a corrupt row. A read of the key detects and repairs it.
       hasValidChecksum(value, hash) &&
       memory.put(key, hash, value, 'flushed')
     if (isTaken) return

@@ -1,39 +1,53 @@
-// Plans flushes: which unflushed objects get their rows, when and how fast, and which part of the redo log may go afterwards
-// (Dynamo 6.1, the writer thread of the object buffer). The journal writes the batches.
+// Plans flushes: which unflushed objects are written to their rows, when and how fast, and which part of the
+// redo log can be deleted afterwards (Dynamo 6.1, the object buffer's writer thread). The journal writes the
+// batches.
 //
 //     log:   ... | batches since the last flush began | batches since this flush began
 //                ^ objects last written before this get their rows, then the log up to here is deleted
 //
-// An object that is written again and again needs no row, since the log has its latest record. A flush is spread over seconds,
-// and speeds up when log or memory fill. When a caller waits for rows, or memory is nearly full, it is thorough: it writes all
-// unflushed objects, without pauses.
+// An object that is rewritten continually needs no row, because the log has its latest record. A flush is
+// spread over several seconds, and speeds up as the log or memory fills. If a caller is waiting for rows, or
+// memory is nearly full, the flush is thorough: it writes all unflushed objects without pausing.
 //
-// Invariant: a flush visits every object that was unflushed when it began, and the log is deleted only after it has ended.
+// Invariant: a flush visits every object that was unflushed when it started, and the log is deleted only
+// after the flush has finished.
 
 import type { Millis } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
-/** From one flush to the next. A longer interval keeps more of the log, and saves more rows. */
+/** The interval between flushes. A longer interval retains more of the log, but saves more row writes. */
 const flushEveryMs = 10_000
-/** From the beginning of a life to the flush of what the last life has left. Until then the requests that have waited go first. */
+/**
+ * The delay from startup until the objects left by the previous incarnation are flushed. Requests that have
+ * been waiting go first.
+ */
 const firstFlushMs = 1_000
-/** Unflushed bytes that start a flush early, at most a quarter of memory. An orderly end must write them all. */
+/**
+ * The unflushed bytes that trigger an early flush, capped at a quarter of memory. A graceful shutdown must
+ * write all of them.
+ */
 const flushBytesMax = 128 * 1024 * 1024
 /**
- * Logged bytes that start a flush early: a quarter of memory, within these limits. A new life reads up to twice as much at its
- * start, at about 200 MB a second.
+ * The logged bytes that trigger an early flush: a quarter of memory, clamped to these limits. A new
+ * incarnation reads up to twice as much at startup, at about 200 MB per second.
  */
 const redoBytesMin = 64 * 1024 * 1024
 const redoBytesMax = 128 * 1024 * 1024
-/** The shortest duration of a flush that nothing hurries. */
+/** The minimum duration of a flush that is not urgent. */
 const spreadMs = 5_000
-/** Its duration when a background task waits for it. The task gives up after ten seconds, and another flush may have to end first. */
+/**
+ * The duration of a flush that a background task is waiting for. The task gives up after ten seconds, and
+ * another flush may have to finish first.
+ */
 const waitedForMs = 2_000
-/** The shortest duration for each object: at most 10,000 objects a second, beside one for each object that is written. */
+/**
+ * The minimum time per object. A flush writes at most 10,000 objects per second, plus one for each incoming
+ * write.
+ */
 const objectMs = 0.1
-/** Objects that one batch takes at most: more would hold up the next turns. */
+/** The most objects that one batch takes. More would delay the following turns. */
 const batchObjects = 512
-/** A smaller portion gets no batch of its own, unless it is the last. */
+/** A smaller portion does not get its own batch, unless it is the last. */
 const portionMin = 128
 
 interface Barrier {
@@ -42,38 +56,43 @@ interface Barrier {
   readonly isUrgent: boolean
 }
 
-/** A point in time: the last batch, and the last put into memory. */
+/** A point in time, given by the last batch and the last put into memory. */
 interface Mark {
   readonly sequence: number
   readonly puts: number
 }
 
 export class Flush {
-  /** All objects received before this time have their rows, so a listing of rows is complete up to here. */
+  /**
+   * All objects received before this time have their rows, so a listing of rows is complete up to this time.
+   */
   flushedTo: Millis
   private readonly memory: ObjectBuffer
-  /** As many unflushed bytes start a flush early. `limits.dirtyBytesMax`, beyond which puts are refused, is higher. */
+  /**
+   * This many unflushed bytes trigger an early flush. It is lower than `limits.dirtyBytesMax`, beyond which
+   * puts are refused.
+   */
   private readonly unflushedBytesDue: number
-  /** As many logged bytes start a flush early. */
+  /** This many logged bytes trigger an early flush. */
   private readonly loggedBytesDue: number
   private isRunning = false
   private begunAt: Millis = 0
-  /** The present flush writes all objects that were unflushed when it began. */
+  /** True if the current flush writes all objects that were unflushed when it started. */
   private isThorough = true
-  /** Otherwise it skips objects that were put after this. */
+  /** A flush that is not thorough skips the objects that were put after this point. */
   private skippedAfter = 0
-  /** Unflushed objects when the present flush began. */
+  /** The number of unflushed objects when the current flush started. */
   private total = 0
   private due: Millis
   private isFullSpeed = false
   private readonly barriers: Barrier[] = []
-  /** Bytes logged since the last flush began. */
+  /** The bytes logged since the last flush started. */
   private loggedBytes = 0
-  /** When the last flush began. */
+  /** When the last flush started. */
   private lastBegin: Mark
-  /** The last batch whose log is superfluous after the present flush. */
+  /** The last batch whose log record the current flush makes obsolete. */
   private logCoveredTo = -1
-  /** Earlier batches have no log any more. 0 includes the log of earlier lives. */
+  /** The first batch that is still in the log. 0 includes the log of earlier incarnations. */
   private loggedFrom = 0
 
   constructor(memory: ObjectBuffer, now: Millis) {
@@ -82,31 +101,35 @@ export class Flush {
     this.unflushedBytesDue = Math.min(flushBytesMax, quarter)
     this.loggedBytesDue = Math.max(redoBytesMin, Math.min(redoBytesMax, quarter))
     const isEmpty = memory.unflushedObjects === 0
-    // Objects from the last life are flushed soon. Otherwise their log would grow with each life that ends early.
+    // Flush the previous incarnation's objects soon. Otherwise, their log would grow with each short-lived
+    // incarnation.
     this.due = now + (isEmpty ? flushEveryMs : firstFlushMs)
     this.flushedTo = isEmpty ? now : 0
     this.lastBegin = { sequence: -1, puts: memory.puts }
   }
 
-  /** Objects that the present flush still has to visit. */
+  /** The number of objects that the current flush has yet to visit. */
   get left(): number {
     return this.isRunning ? this.memory.flushLeft : 0
   }
 
-  /** Calls back when all objects received before `begunAt` have their rows. An urgent barrier speeds up the flush. */
+  /**
+   * Calls back when all objects received before `begunAt` have their rows. An urgent barrier speeds up the
+   * flush.
+   */
   barrier(begunAt: Millis, done: () => void, isUrgent: boolean): void {
     if (this.flushedTo >= begunAt) return done()
     this.barriers.push({ begunAt, done, isUrgent })
     this.due = 0
   }
 
-  /** From now on runs one flush after another, as fast as possible. */
+  /** Runs flushes back to back from now on, as fast as possible. */
   runAtFullSpeed(): void {
     this.isFullSpeed = true
     this.due = 0
   }
 
-  /** Objects that were put after this need no row; undefined: all do. */
+  /** Objects that were put after this point need no row. Undefined means that all objects need one. */
   get since(): number | undefined {
     return this.isThorough || this.isFull ? undefined : this.skippedAfter
   }
@@ -115,9 +138,9 @@ export class Flush {
     return this.memory.unflushedBytes >= this.unflushedBytesDue
   }
 
-  /** When the next flush, or the next portion of the present one, is due. */
+  /** Returns when the next flush, or the next portion of the current one, is due. */
   nextDue(): Millis {
-    // A flush with nothing left ends with the batch that is under way or requested.
+    // A flush with nothing left finishes with the batch that is in flight or requested.
     if (this.left === 0)
       return this.memory.unflushedObjects > 0 && !this.isRunning ? this.due : Number.POSITIVE_INFINITY
     if (this.mustHurry()) return 0
@@ -125,7 +148,7 @@ export class Flush {
     return this.begunAt + Math.ceil((this.durationMs * next) / this.total)
   }
 
-  /** The planned duration of the present flush. */
+  /** The planned duration of the current flush. */
   private get durationMs(): Millis {
     if (this.barriers.length > 0) return waitedForMs
     return Math.max(spreadMs, objectMs * this.total)
@@ -135,23 +158,23 @@ export class Flush {
   portion(now: Millis): number {
     const { total, left } = this
     if (total <= batchObjects || this.mustHurry()) return Math.min(left, batchObjects)
-    // A flush keeps pace with the writes. If it were faster it would take processor time from requests; if it were slower,
-    // memory would fill.
+    // A flush keeps pace with the writes. A faster flush would take CPU time from requests, and a slower one
+    // would let memory fill up.
     const written = this.loggedBytes / Math.min(this.loggedBytesDue / 2, this.unflushedBytesDue)
     const progress = Math.max((now - this.begunAt) / this.durationMs, written)
-    // The addend compensates for rounding, so that a portion is complete at the moment when it is due.
+    // The small constant compensates for rounding, so that a portion is complete at the moment it is due.
     const due = Math.floor(total * progress + 0.001)
     return Math.max(0, Math.min(left, batchObjects, due - (total - left)))
   }
 
-  /** True when the due portion is worth a batch of its own. */
+  /** True if the portion that is due is large enough for its own batch. */
   wantsBatch(now: Millis): boolean {
     return this.left > 0 && this.portion(now) >= Math.min(this.left, portionMin)
   }
 
   /**
-   * True when a caller waits urgently, when memory fills faster than it is flushed, so that puts would soon be refused, or when
-   * objects of the last life are still unflushed.
+   * True if an urgent caller is waiting, if memory is filling so fast that puts would soon be refused, or if
+   * objects from the previous incarnation are still unflushed.
    */
   private mustHurry(): boolean {
     const isFilling = this.memory.unflushedBytes >= 1.25 * this.unflushedBytesDue
@@ -164,7 +187,10 @@ export class Flush {
     this.loggedBytes += bytes
   }
 
-  /** Begins a flush if one is due. `sequence` is the last batch so far. True: there was nothing to flush, so it has ended too. */
+  /**
+   * Starts a flush if one is due. `sequence` is the latest batch. Returns true if there was nothing to flush,
+   * so the flush is already finished.
+   */
   begin(now: Millis, sequence: number): boolean {
     const { memory, lastBegin: last, isFull } = this
     if (this.isRunning) return false
@@ -180,7 +206,7 @@ export class Flush {
     return this.total === 0
   }
 
-  /** True when the next batch ends the flush. */
+  /** True if the next batch finishes the flush. */
   get isLastBatch(): boolean {
     return this.isRunning && this.left === 0
   }
@@ -199,8 +225,8 @@ export class Flush {
   }
 
   /**
-   * The range of batches whose log has become superfluous since the last call; undefined for none. `all`: the last batch, when
-   * nothing is unflushed.
+   * Returns the range of batches whose log records have become obsolete since the last call, or undefined if
+   * there are none. If nothing is unflushed, pass the latest batch as `all`.
    */
   superfluous(all: number | undefined): { readonly from: number; readonly to: number } | undefined {
     const from = this.loggedFrom

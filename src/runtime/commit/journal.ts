@@ -1,14 +1,16 @@
-// Commits the writes of turns to the store. All writes since the last batch become the next batch, and one batch is under way at a
-// time (group commit).
+// Commits the writes of turns to the store. All writes since the last batch form the next batch, and only one
+// batch is in flight at a time (group commit).
 //
 //     write, gate ... pump --> [ commit batch ] --> high water --> release gates --> pump
 //
-// The journal gives each batch a record of all objects that were written since the last one (`RecordEncoder`); the store decides
-// which of its two logs takes the batch (storage/redo-log/logged-store.ts). Flushes write the rows: Dynamo 6.1 has a writer thread
-// for this; here each batch takes some unflushed objects along, so two versions of a key are never under way at once. After a
-// flush the log before it is deleted (flush.ts).
+// Each batch gets a record of all objects written since the previous batch (`RecordEncoder`), and the store
+// decides which of its two logs receives the batch (storage/redo-log/logged-store.ts). Flushes write the
+// rows. Dynamo 6.1 uses a writer thread for this. Here, each batch also carries some unflushed objects, so
+// two versions of a key are never in flight at once. After a flush, the log that precedes it is deleted
+// (flush.ts).
 //
-// Invariant: a message that waits for a level leaves only after all writes before it have reached that level.
+// Invariant: a message that waits for a durability level is sent only after all earlier writes have reached
+// that level.
 
 import { copyBytes, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -31,11 +33,14 @@ import type { Flushed } from './trees.js'
 
 /** How long a write that no client waits for (dw 0) may wait for others to share its batch. */
 const sharedBatchMs = 5
-/** How long a write of level `memory` may wait for a batch. Until then it survives the death of a thread, but not of the process. */
+/**
+ * How long a write at level `memory` may wait for a batch. Until then, it survives a thread crash but not a
+ * process crash.
+ */
 const logEveryMs = 20
-/** How long a logged write may wait for an fsync when no answer waits for it. */
+/** How long a logged write may wait for an fsync if no response depends on it. */
 const syncEveryMs = 1_000
-/** Logged bytes that start a batch before its time. */
+/** This many logged bytes start a batch early. */
 const batchBytesMin = 256 * 1024
 
 interface Gate {
@@ -49,27 +54,33 @@ interface Taken extends Flushed {
   readonly token: number
 }
 
-/** One commit of the store: what the journal collects for it until it begins, and what its end releases. */
+/**
+ * One commit to the store: the writes that the journal collects until the commit starts, and the messages to
+ * release when it finishes.
+ */
 class Batch {
   level: CommitLevel = 'os'
-  /** When it begins at the latest. */
+  /** The latest time at which the batch starts. */
   due: Millis = Number.POSITIVE_INFINITY
-  /** The shortest time that one of its writes may wait. */
+  /** The shortest wait that any of its writes allows. */
   waitMsMin: Millis = Number.POSITIVE_INFINITY
   readonly gates: Gate[] = []
   readonly deletions = new Map<Key, RowKey>()
-  /** Objects that get their rows at once, with their hashes: large ones, instead of being logged, and overdue ones. */
+  /**
+   * Objects that are written to their rows immediately, with their hashes: large objects, which bypass the
+   * log, and overdue ones.
+   */
   readonly largeObjects = new Map<Key, number>()
-  /** Rows that are not objects, such as the history of membership. */
+  /** Rows that are not objects, such as the membership history. */
   readonly otherRows = new Map<RowKey, Uint8Array>()
-  /** From its beginning on: all objects whose rows it writes, and whether a flush ends with them. */
+  /** Set when the batch starts: all objects whose rows it writes, and whether they finish a flush. */
   readonly taken: Taken[] = []
   endsFlush = false
 }
 
-/** Keeps rows of its own in step with the rows of objects (runtime/lists). */
+/** A component that keeps its own rows in step with the object rows (runtime/lists). */
 export interface JournalFollower {
-  /** True if it has rows to write even though no object has. */
+  /** True if it has rows to write even when no object does. */
   readonly wantsBatch: boolean
   /** Adds its rows to a batch that deletes and then writes the rows of these keys. */
   addWrites(
@@ -92,34 +103,38 @@ export class Journal {
   private readonly storage: DispatcherStorage
   private readonly release: (envelope: Envelope) => void
   private readonly partitionOf: (hash: number) => Partition
-  /** While the node catches up: it may lack writes since this stamp. */
+  /** While the node is catching up, returns the timestamp since which it may be missing writes. */
   private readonly lacksSince: () => Timestamp | undefined
   private readonly redo = new RecordEncoder()
   private readonly flush: Flush
   private next = new Batch()
   private committing: Batch | undefined
-  /** Counts the deletions of this life. */
+  /** The number of deletions in this incarnation. */
   deletionCount = 0
   private isCommitting = false
   private sequence: number
   /** The last batch that is on disk. Other nodes remember this number, so it must survive a power failure. */
   syncedSequence: number
-  /** Everything received before this time (wall clock) is in the store, logged or as a row. `Flush.flushedTo`: all as rows. */
+  /**
+   * Everything received before this wall-clock time is in the store, in the log or as a row. Compare
+   * `Flush.flushedTo`, which requires rows.
+   */
   private storedUntil: Millis
   private metaDirty = true
   private readonly hashes = new Uint32Array(prefetchMax)
   private onDrained: ((error: Error | undefined) => void) | undefined
-  /** The time of the first commit since the last fsync; 0 for none. */
+  /** The time of the first commit since the last fsync, or 0 if there has been none. */
   private unsyncedSince: Millis = 0
   /** Called after the next fsync. */
   private afterSync: (() => void)[] = []
   /**
-   * The next life uses only greater stamps. This is the maximum of all stamps written here and of the latest time that the wall
-   * clock has shown, even if it was set back since. It is no greater, because a version with a later stamp wins against others.
+   * The next incarnation issues only higher timestamps than this. It is the maximum of all timestamps written
+   * here and the latest wall-clock reading, even if the clock has since moved backwards. It is kept no higher
+   * than necessary, because a version with a later timestamp wins over others.
    */
   stampFloor: Timestamp
   failed: Error | undefined
-  /** Rows for the last batch of an orderly end, which has this number. */
+  /** Returns extra rows for the last batch of a graceful shutdown, given that batch's sequence number. */
   lastRows: (sequence: number) => readonly Write[] = () => []
   follower: JournalFollower | undefined
   readonly counters: JournalCounters = { commits: 0, syncs: 0, flushed: 0 }
@@ -142,43 +157,47 @@ export class Journal {
     this.stampFloor = ports.life.stampFloor
     this.flush = new Flush(storage.memory, ports.now())
     this.storedUntil = storage.memory.unflushedObjects === 0 || storage.logged ? ports.wall() : 0
-    // A life that has died may have left objects in memory that it had not logged.
+    // An incarnation that crashed may have left objects in memory that it had not logged.
     if (storage.logged) return
     storage.memory.eachUnflushed((key, hash, value) => {
       if (!modeOf(value).volatile) this.write(key, hash, value, 'memory')
     })
   }
 
-  /** Objects whose rows are in the batch under way: the store may or may not have them yet. */
+  /** The objects whose rows are in the batch in flight. The store may or may not have them yet. */
   get underWay(): readonly { readonly key: Key; readonly hash: number }[] {
     return this.committing?.taken ?? []
   }
 
-  /** Notes the stamp of an object that is written. The next batch stores the greatest. */
+  /** Records the timestamp of an object being written. The next batch persists the highest one. */
   noteStamp(stamp: Timestamp): void {
     if (stamp > this.stampFloor) this.stampFloor = stamp
   }
 
-  /** Has the next batch log this object. */
+  /** Adds this object to the next batch's log record. */
   write(key: Key, hash: number, value: Uint8Array, level: Level): void {
     if (!this.redo.object(key, hash, value)) this.next.largeObjects.set(key, hash)
     this.persist(level)
   }
 
-  /** Starts a batch soon, for the writes so far. */
+  /** Schedules a batch for the writes so far. */
   persist(level: Level): void {
     if (level === 'disk') this.next.level = 'disk'
-    // Nothing was written since the last batch began, so no other batch is due. An answer that needs that batch waits in `gate`.
+    // Nothing was written since the last batch started, so no further batch is needed. A response that
+    // depends on that batch waits in `gate`.
     if (this.redo.bytes === 0) return
     const linger = level === 'memory' ? logEveryMs : sharedBatchMs
-    // The time of a batch is set only when it becomes earlier, to read the clock seldom.
+    // Update the due time only when it moves earlier, to avoid reading the clock.
     if (linger < this.next.waitMsMin) {
       this.next.waitMsMin = linger
       this.next.due = Math.min(this.next.due, this.ports.now() + linger)
     }
   }
 
-  /** Has the next batch delete the row of this key. A later write of the key in the same batch wins, since deletions come first. */
+  /**
+   * Deletes this key's row in the next batch. A later write of the key in the same batch wins, because
+   * deletions are applied first.
+   */
   delete(partition: Partition, key: Key): void {
     this.redo.deleted(key)
     this.persist('os')
@@ -188,7 +207,7 @@ export class Journal {
     this.next.deletions.set(key, objectRow(partition, key))
   }
 
-  /** Has the next batch write a row that is not an object. */
+  /** Writes a row that is not an object in the next batch. */
   writeRow(row: RowKey, value: Uint8Array): void {
     this.next.otherRows.set(row, value)
   }
@@ -212,7 +231,7 @@ export class Journal {
     this.flush.barrier(begunAt, done, isUrgent)
   }
 
-  /** Calls back when all objects received so far have their rows, on disk. */
+  /** Calls back when all objects received so far have their rows, and those are fsynced. */
   flushAll(done: () => void): void {
     const sync = () => {
       if (this.unsyncedSince === 0) return done()
@@ -223,7 +242,7 @@ export class Journal {
     this.barrier(this.ports.now(), sync, true)
   }
 
-  /** When the journal needs `pump` without a new write; undefined: never. */
+  /** Returns when the journal next needs `pump` if no write arrives, or undefined if it never does. */
   nextDue(): Millis | undefined {
     if (this.failed !== undefined || this.isCommitting) return undefined
     let due = Math.min(this.flush.nextDue(), this.next.due)
@@ -231,12 +250,12 @@ export class Journal {
     return due === Number.POSITIVE_INFINITY ? undefined : due
   }
 
-  /** No new work may begin: the journal has failed, or the node is being closed. */
+  /** True if no new work may start, because the journal has failed or the node is shutting down. */
   get isEnding(): boolean {
     return this.failed !== undefined || this.onDrained !== undefined
   }
 
-  /** A batch is in flight. */
+  /** True while a batch is in flight. */
   get isBusy(): boolean {
     return this.isCommitting
   }
@@ -245,11 +264,12 @@ export class Journal {
     return !this.isCommitting && this.next.gates.length === 0 && this.redo.bytes === 0
   }
 
-  /** Starts a batch if none is under way and one is due. */
+  /** Starts a batch if one is due and none is in flight. */
   pump(): void {
     if (this.isCommitting || this.failed !== undefined || this.commitLast()) return
     const now = this.ports.now()
-    // A deletion is logged, and its key may have an older row. So the log stays until the batch with the deletion is stored.
+    // A deletion is logged, but its key may have an older row. The log must therefore stay until the batch
+    // with the deletion is stored.
     if (this.flush.begin(now, this.sequence) && this.next.deletions.size === 0) this.flushDone(now)
     const syncDue = this.unsyncedSince > 0 && now >= this.unsyncedSince + syncEveryMs
     if (syncDue) this.next.level = 'disk'
@@ -269,7 +289,9 @@ export class Journal {
     this.deleteLog()
   }
 
-  /** Deletes the part of the log that the flush has made superfluous: all of it, when nothing is unflushed. */
+  /**
+   * Deletes the part of the log that the flush has made obsolete, or the whole log if nothing is unflushed.
+   */
   private deleteLog(): void {
     const { memory, store } = this.storage
     const isAll = memory.unflushedObjects === 0 && this.redo.bytes === 0
@@ -288,7 +310,7 @@ export class Journal {
     this.storage.derived?.write(this.sequence + 1, objects, this.lacksSince, writes)
     if (writes.length === 0 && batch.gates.length === 0 && batch.level === 'os' && !this.metaDirty) {
       if (batch.endsFlush) this.flushDone(now)
-      // No batch follows whose end would continue the drain.
+      // No batch follows whose completion would continue the drain.
       if (this.onDrained !== undefined) this.ports.wake()
       return
     }
@@ -305,7 +327,7 @@ export class Journal {
     store.commit(writes, batch.level, (error) => this.committed(error, batch))
   }
 
-  /** In this order: deletions, rows of objects, other rows, and the record of the log. */
+  /** Returns the batch's writes in this order: deletions, object rows, other rows, and the log record. */
   private writesOf(batch: Batch, now: Millis): Write[] {
     const writes: Write[] = []
     for (const row of batch.deletions.values()) writes.push({ row, value: undefined })
@@ -322,13 +344,16 @@ export class Journal {
     return writes
   }
 
-  /** Takes the objects that get their rows by this batch: those that cannot wait, and then the portion of the flush. */
+  /**
+   * Selects the objects whose rows this batch writes: first those that cannot wait, then the flush's portion.
+   */
   private takeObjects(batch: Batch, now: Millis): void {
     const { memory } = this.storage
     const { deletions, largeObjects, taken } = batch
     const take = (key: Key, hash: number, view: Uint8Array, token: number, stored: Stored) => {
       const value = copyBytes(view)
-      // The object is volatile now and was not logged. A record of its row keeps the log from restoring the one it replaced.
+      // The object has become volatile and was not logged. Logging that its row was written prevents recovery
+      // from restoring the version that it replaced.
       if (modeOf(value).volatile) this.redo.rowWritten(key)
       const { high: storedHigh, low: storedLow, copies: storedCopies } = stored
       taken.push({ key, hash, token, value, storedHigh, storedLow, storedCopies })
@@ -347,7 +372,7 @@ export class Journal {
     batch.endsFlush = this.flush.isLastBatch
   }
 
-  /** Loads the memory that the next `markFlushed` calls read, all at once. */
+  /** Prefetches the memory that the next `markFlushed` calls will read. */
   private prefetch(keys: readonly { readonly hash: number }[], first: number): void {
     const count = Math.min(prefetchMax, keys.length - first)
     for (let i = 0; i < count; i++) this.hashes[i] = (keys[first + i] as Taken).hash
@@ -368,8 +393,8 @@ export class Journal {
   }
 
   /**
-   * Writes all unflushed objects, fsyncs, and marks the node as cleanly closed. Calls back when that is done, or with the
-   * store's error. No write may follow.
+   * Writes all unflushed objects, fsyncs, and marks the node as cleanly shut down. Calls back when done, or
+   * with the store's error. No write may follow.
    */
   drain(done: (error: Error | undefined) => void): void {
     if (this.failed !== undefined) return done(this.failed)
@@ -378,7 +403,10 @@ export class Journal {
     this.pump()
   }
 
-  /** Commits the last batch of an orderly end. Only this batch says `clean`, when everything before it is in the store. */
+  /**
+   * Commits the last batch of a graceful shutdown. Only this batch sets `clean`, once everything before it is
+   * in the store.
+   */
   private commitLast(): boolean {
     if (this.onDrained === undefined || this.isCommitting || this.storage.memory.unflushedObjects > 0)
       return false
@@ -424,7 +452,10 @@ export class Journal {
     this.ports.wake()
   }
 
-  /** After an error the state of the store is unknown, so every message that waits for it is answered with its alternative. */
+  /**
+   * After an error, the state of the store is unknown, so each gated message is replaced by its `otherwise`
+   * message.
+   */
   private fail(error: Error, gates: readonly Gate[]): void {
     for (const gate of gates) this.release(gate.otherwise)
     if (this.failed !== undefined) return
@@ -435,28 +466,34 @@ export class Journal {
   }
 }
 
-// Encodes the record that the journal logs with its next batch (storage/redo-log/redo-record). Each change is encoded when its object
-// is written, while its bytes are at hand.
+// Encodes the record that the journal logs with its next batch (storage/redo-log/redo-record). Each change is
+// encoded when its object is written, while the bytes are at hand.
 //
-// Invariant: a record names all objects that were written, deleted or moved to their rows since the last batch, in order.
+// Invariant: a record lists, in order, all objects that were written, deleted or moved to their rows since
+// the last batch.
 
 const bytesFirst = 64 * 1024
-/** A larger buffer is released after its batch. */
+/** A buffer larger than this is released after its batch. */
 const bytesKept = 4 * 1024 * 1024
-/** Larger objects go to their rows at once: logging them as well would cost more than it saves. */
+/**
+ * Larger objects are written directly to their rows, because logging them as well would cost more than it
+ * saves.
+ */
 const loggedBytesMax = 16 * 1024
 
 export class RecordEncoder {
   private writer = new Writer(bytesFirst)
-  /** Holds the record of the batch under way. */
+  /** Holds the record of the batch in flight. */
   private underWay = new Writer(bytesFirst)
 
-  /** Bytes for the next batch. */
+  /** The size of the next batch's record so far. */
   get bytes(): number {
     return this.writer.length
   }
 
-  /** Adds an object. False: it is large, so the next batch must write its row. */
+  /**
+   * Adds an object. Returns false if it is too large to log, in which case the next batch must write its row.
+   */
   object(key: Key, hash: number, value: Uint8Array): boolean {
     const isLogged = value.length <= loggedBytesMax
     if (isLogged) writeObject(this.writer, key, hash, value)
@@ -464,7 +501,7 @@ export class RecordEncoder {
     return isLogged
   }
 
-  /** The batch writes the row of this key, so older changes of the key are void. */
+  /** Records that the batch writes this key's row, which supersedes the key's older log entries. */
   rowWritten(key: Key): void {
     writeSettled(this.writer, redoKind.row, key)
   }
@@ -473,7 +510,10 @@ export class RecordEncoder {
     writeSettled(this.writer, redoKind.deleted, key)
   }
 
-  /** The record for the next batch; undefined when nothing has changed. Its bytes stay valid until the call after the next. */
+  /**
+   * Returns the record for the next batch, or undefined if nothing has changed. The bytes stay valid until
+   * the second following call.
+   */
   take(): Uint8Array | undefined {
     if (this.writer.length === 0) return undefined
     const { writer } = this

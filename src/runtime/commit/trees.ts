@@ -1,13 +1,15 @@
-// The hash trees of a node, by which replicas are compared (Dynamo 4.7). Each write updates them, so objects are never read again
-// for them. A partition has one tree for each n, because two replicas compare only the objects that both should have. Volatile
-// objects have separate trees, because a later life will not find them.
+// A node's hash trees, which are used to compare replicas (Dynamo 4.7). Every write updates them
+// incrementally, so objects never have to be reread. A partition has one tree per n, because two replicas
+// compare only the objects that both should have. Volatile objects have separate trees, because a later
+// incarnation will not find them.
 //
-// Invariants: a tree is the sum of all objects of its slot, in memory or in the store. A stored tree is the sum of what the store
-// holds after the next batch; a later life starts with it. For each object that differs from its row, memory remembers the
-// signature of the row (buffer/unflushed-entries).
+// Invariants: a live tree is the sum of all objects in its slot, whether in memory or in the store. A stored
+// tree is the sum of the rows that the store holds after the next batch, and a later incarnation starts from
+// it. For each object that differs from its row, the object buffer remembers the row's signature
+// (buffer/unflushed-entries).
 //
-// A partition becomes unsound when an unreadable row was overwritten, since its signature is unknown. The next start reads its
-// rows again, and comparisons correct the running trees.
+// A partition becomes unsound when an unreadable row is overwritten, because that row's signature is unknown.
+// The next start rereads the partition's rows, and comparisons correct the live trees.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
@@ -34,14 +36,14 @@ import {
   unsoundRow,
 } from '../../storage/tree-rows.js'
 
-/** Logged changes that start a checkpoint. A start reads them, 14 bytes each. */
+/** The number of logged changes that triggers a checkpoint. A restart reads them, at 14 bytes each. */
 const changesMax = 128 * 1024
-/** Rows of logged changes that start a checkpoint. */
+/** The number of change rows that triggers a checkpoint. */
 const rowsMax = 16 * 1024
-/** Set in the slot of volatile objects. */
+/** The bit that marks a slot for volatile objects. */
 const volatileBit = 0x10_0000
 
-/** An object whose row is in a batch, and the signature of the row before. */
+/** An object whose row is in a batch, with the signature of its previous row. */
 export interface Flushed {
   readonly hash: number
   readonly value: Uint8Array
@@ -55,7 +57,7 @@ export class Trees {
   readonly leaves: number
   private readonly trees: Forest
   private readonly stored: Forest
-  /** Changes of the stored trees by the next batch, beside the objects that it writes. */
+  /** The next batch's changes to the stored trees, in addition to the objects that it writes. */
   private readonly changes = new LeafChanges()
   private readonly unsound = new Set<Partition>()
   private readonly unsoundNew = new Set<Partition>()
@@ -69,7 +71,7 @@ export class Trees {
   /** The result of `touch`, kept so that the compiler does not remove its loads. */
   touched = 0
   private readonly signatureBefore: Stored = { high: 0, low: 0, copies: 1 }
-  /** Of the object after the last `update`. */
+  /** The signature of the object after the last `update`. */
   readonly signatureAfter: Signature = { high: 0, low: 0 }
 
   constructor(partitions: number) {
@@ -104,7 +106,7 @@ export class Trees {
     return found
   }
 
-  /** The present tree of a partition, for objects whose n is at least `copiesMin`. */
+  /** Returns a partition's live tree for the objects whose n is at least `copiesMin`. */
   tree(partition: Partition, copiesMin: number): VersionTree {
     const found = this.treesOf(partition, copiesMin)
     const [only] = found
@@ -118,8 +120,9 @@ export class Trees {
   }
 
   /**
-   * The sum of all objects of a partition, for replicas of a bucket with this n. Empty when it may be wrong, or when objects with a
-   * lower n lie in the partition: not every replica has those.
+   * Returns the sum of all objects in a partition, for the replicas of a bucket with this n. The result is
+   * empty if the sum may be wrong, or if the partition contains objects with a lower n, which not every
+   * replica has.
    */
   sum(partition: Partition, n: number): readonly number[] {
     if (this.unsound.has(partition) || this.holds(partition, 1, n - 1)) return []
@@ -133,7 +136,7 @@ export class Trees {
     return [high, low]
   }
 
-  /** True when the partition has objects that are in memory alone. */
+  /** True if the partition has objects that exist only in memory. */
   hasVolatile(partition: Partition): boolean {
     for (let copies = 1; copies <= limits.copiesMax; copies++) {
       const tree = this.trees.row((slotOf(partition, copies, false) | volatileBit) >>> 16)?.[partition]
@@ -147,7 +150,7 @@ export class Trees {
     return this.treesOf(partition, copiesMin, copiesMax).some((tree) => !tree.isEmpty())
   }
 
-  /** True when the node certainly holds no object of the partition, tombstones included. */
+  /** True if the node definitely holds no object in the partition, not even a tombstone. */
   isEmpty(partition: Partition): boolean {
     return !this.unsound.has(partition) && !this.holds(partition, 1, limits.copiesMax)
   }
@@ -155,8 +158,9 @@ export class Trees {
   // -- changes ------------------------------------------------------------------------------------------
 
   /**
-   * An object changes from `before` to `after`; undefined: it does not exist. Answers the signature of `before`, which the store
-   * holds if `before` is flushed. It is valid until the next change.
+   * Records that an object changes from `before` to `after`, where undefined means that it does not exist.
+   * Returns the signature of `before`, which is also the signature of its row if `before` is flushed. The
+   * result is valid until the next change.
    */
   update(hash: number, before: Located | undefined, after: Uint8Array | undefined, now: Millis): Stored {
     const was = before === undefined ? nothing : modeAt(before.bytes, before.start, before.end)
@@ -179,7 +183,7 @@ export class Trees {
     return old
   }
 
-  /** The next batch deletes the row of an object. */
+  /** Records that the next batch deletes an object's row. */
   deleteStored(hash: number, stored: Stored): void {
     const slot = slotOf(this.partitionOf(hash), stored.copies, false)
     this.changeStored(slot, this.leafOf(hash), stored.high, stored.low)
@@ -191,7 +195,10 @@ export class Trees {
     this.changes.add(slot, leaf, high, low)
   }
 
-  /** Loads the memory that changes of these hashes will need, assuming the slot of the last change. */
+  /**
+   * Prefetches the memory that changes to these hashes will need, assuming that they have the same n and
+   * volatility as the last change.
+   */
   touch(hashes: Uint32Array, count: number): void {
     const trees = this.trees.row(this.lastRow)
     if (trees === undefined) return
@@ -218,8 +225,9 @@ export class Trees {
   }
 
   /**
-   * Corrects trees by a listing that began at `since`. `sums` are the true sums by leaf and n (`sumKey`) of these leaves, or of all
-   * when undefined. Trees that have changed meanwhile are skipped. Answers how many leaves were wrong.
+   * Corrects the trees from a listing that started at `since`. `sums` holds the true sums by leaf and n
+   * (`sumKey`) for `leaves`, or for all leaves if that is undefined. Trees that have changed since then are
+   * skipped. Returns the number of leaves that were wrong.
    */
   correct(
     partition: Partition,
@@ -270,14 +278,14 @@ export class Trees {
       rows.push({ row, value: changes.encoded() })
     }
     changes.clear()
-    // After the checkpoint, which deletes the marks of the last life.
+    // These must follow the checkpoint, which deletes the previous incarnation's marks.
     for (const partition of this.unsoundNew)
       rows.push({ row: unsoundRow(partition), value: new Uint8Array(1) })
     this.unsoundNew.clear()
     return rows
   }
 
-  /** The next batch writes the row of this object. */
+  /** Records that the next batch writes this object's row. */
   private updateStored({ hash, value, storedHigh, storedLow, storedCopies }: Flushed): void {
     sign(value, hash, this.signatureAfter)
     const { high, low } = this.signatureAfter
@@ -290,7 +298,7 @@ export class Trees {
     this.changeStored(newSlot, leaf, high, low)
   }
 
-  /** Writes all changed trees as a whole, and deletes the rows of single changes. */
+  /** Writes each changed tree in full, and deletes the rows of individual changes. */
   private checkpoint(rows: Write[]): void {
     for (const row of this.changeRows) rows.push({ row, value: undefined })
     this.changeRows = []
@@ -302,14 +310,14 @@ export class Trees {
     this.changedSlots.clear()
   }
 
-  /** The trees of what the store holds after the next batch, by slot. */
+  /** Returns the trees of the rows that the store holds after the next batch, by slot. */
   storedTrees(): Map<number, VersionTree> {
     const found = new Map<number, VersionTree>()
     this.stored.each((tree, slot) => found.set(slot, tree))
     return found
   }
 
-  /** The sum of all rows of a partition; undefined if its stored trees may be wrong. */
+  /** Returns the sum of all rows in a partition, or undefined if its stored trees may be wrong. */
   storedRoot(partition: Partition): Signature | undefined {
     if (this.unsound.has(partition)) return undefined
     const root = { high: 0, low: 0 }
@@ -339,18 +347,18 @@ export class Trees {
     }
   }
 
-  /** Changes the present and the stored tree. */
+  /** Changes both the live tree and the stored tree. */
   private restore(slot: number, leaf: number, high: number, low: number): void {
     this.trees.at(slot).toggle(leaf, high, low)
     this.stored.at(slot).toggle(leaf, high, low)
   }
 
-  /** The rows of a checkpoint were complete. */
+  /** Called when the checkpoint's rows were all restored. */
   rowsRestored(): void {
     this.hasMarker = true
   }
 
-  /** Has the first batch write all trees again, and delete these rows. */
+  /** Makes the first batch rewrite all trees and delete these rows. */
   rewrite(rows: readonly RowKey[]): void {
     this.changeRows = [...rows]
     this.changesSince = Number.POSITIVE_INFINITY
@@ -365,7 +373,7 @@ export class Trees {
     this.restore(slot, this.leafOf(hash), high, low)
   }
 
-  /** False when the store certainly holds no object with this hash. */
+  /** Returns false if the store definitely holds no object with this hash. */
   mayStore(hash: number): boolean {
     const partition = this.partitionOf(hash)
     const leaf = this.leafOf(hash)
@@ -376,21 +384,21 @@ export class Trees {
     return false
   }
 
-  /** Adds an object in memory that differs from its `row` in the store. Answers the signature of the row. */
+  /** Adds an object in memory that differs from its `row` in the store. Returns the row's signature. */
   restoreMemory(hash: number, value: Uint8Array, row: Uint8Array | undefined): Stored {
     return this.update(hash, row && { bytes: row, start: 0, end: row.length }, value, 0)
   }
 }
 
-/** The mode of no object. */
+/** The mode used for an object that does not exist. */
 const nothing: Mode = { volatile: false, copies: 1 }
 
-/** The number of one tree of a partition: for this n, volatile or not. */
+/** Returns the slot, which identifies one of a partition's trees by its n and volatility. */
 function slotOf(partition: Partition, copies: number, volatile: boolean): number {
   return ((copies - 1) << 16) | partition | (volatile ? volatileBit : 0)
 }
 
-/** The key of `correct`'s sums. */
+/** The key into the `sums` of `correct`. */
 function sumKey(leaf: number, copies: number): number {
   return leaf * limits.copiesMax + copies - 1
 }

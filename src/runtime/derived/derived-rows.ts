@@ -1,6 +1,6 @@
-// Maintains what a node derives from its object rows: the totals by which it counts after a crash, the expiry
-// index of the reaper, and the recent keys of syncs. The turn reports which rows are about to be replaced or
-// deleted, and the journal asks for the derived rows of each batch.
+// Maintains the data that a node derives from its object rows: the totals that it counts with after a crash,
+// the reaper's expiry index, and the recent keys for syncs. The turn reports which rows are about to be
+// replaced or deleted, and the journal asks for the derived rows of each batch.
 //
 // Invariant: for every partition that `coverage` includes, the totals and the expiry index describe exactly
 // the rows that the store holds after the last batch. The other partitions are recounted (row-census.ts).
@@ -38,7 +38,10 @@ function lifetimeAt(bytes: Uint8Array, start: number, end: number): Lifetime {
   return { ends: endOf(bytes, start, end, gone), diesAt: timeOfDeath(bytes, start, end) }
 }
 
-/** When the last version of an object was deleted or expires; infinity if one of them lives on. */
+/**
+ * Returns when the last version of an object was deleted or expires, or infinity if one of its versions never
+ * expires.
+ */
 export function timeOfDeath(bytes: Uint8Array, start = 0, end = bytes.length): Millis {
   return endOf(bytes, start, end, 0)
 }
@@ -51,8 +54,8 @@ export class DerivedRows {
   private readonly memory: Pick<ObjectBuffer, 'staleRow'>
   private readonly partitions: number
   /**
-   * The lifetimes of mortal rows that an unflushed object will replace. The object buffer remembers only the
-   * signature of such a row, which is all that is needed of the other rows.
+   * The lifetimes of mortal (deleted or expiring) rows that an unflushed object will replace. The object
+   * buffer remembers only a replaced row's signature, which is enough for all other rows.
    */
   private readonly replacedMortals = new Map<Key, Lifetime>()
   /** The rows that the next batch deletes. */
@@ -80,12 +83,12 @@ export class DerivedRows {
     if (lifetime !== immortal) this.replacedMortals.set(key, lifetime)
   }
 
-  /** A durable object was written to memory. The reaper need not wait for its row. */
+  /** Called when a durable object is written to memory, so that the reaper need not wait for its row. */
   written(partition: Partition, object: Uint8Array): void {
     if (isMortal(object)) this.expiries.note(partition, timeOfDeath(object))
   }
 
-  /** The next batch deletes the row of this key, which has this signature. */
+  /** Records that the next batch deletes this key's row, which has this signature. */
   deleting(key: Key, hash: number, { high, low }: Signature): void {
     this.deleted.push({ key, hash, ...this.oldRow(key, high, low) })
   }
@@ -97,7 +100,7 @@ export class DerivedRows {
     return { ends, diesAt, high, low }
   }
 
-  /** The derived rows of a partition may be wrong, so the row census builds them again. */
+  /** Marks a partition's derived rows as possibly wrong, so that the row census rebuilds them. */
   markUnknown(partition: Partition): void {
     this.coverage.remove(partition)
     this.totals.discard(partition)
@@ -139,7 +142,7 @@ export class DerivedRows {
     if (fresh !== undefined) totals.change(1, partition, key, fresh, isStored)
   }
 
-  /** Adds a row to the expiry index if it is mortal, and returns what the totals need of it. */
+  /** Adds a row to the expiry index if it is mortal, and returns the properties that the totals need. */
   private indexRow(key: Key, hash: number, value: Uint8Array): Counted {
     const { ends, diesAt } = lifetimeAt(value, 0, value.length)
     if (diesAt !== never) this.expiries.add(this.partitionOf(hash), key, diesAt, value.length)
@@ -148,13 +151,13 @@ export class DerivedRows {
     return counted
   }
 
-  /** The row census has read this row. */
+  /** Counts a row that the row census has read. */
   countRow(key: Key, hash: number, value: Uint8Array): void {
     if (this.coverage.isChanged(key)) return
     this.totals.change(1, this.partitionOf(hash), key, this.indexRow(key, hash, value), false)
   }
 
-  /** The row census has read all rows of this partition. */
+  /** Called when the row census has read all rows of this partition. */
   complete(partition: Partition): void {
     for (const [key, row] of this.coverage.complete())
       if (row !== undefined) this.totals.change(1, partition, key, row, false)

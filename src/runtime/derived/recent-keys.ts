@@ -19,7 +19,7 @@ import type { Row, RowKey, Write } from '../../storage/store.js'
 const bytesMax = 2 * 1024 * 1024
 /** While the node catches up, new writes must not displace the keys from before the crash. */
 const bytesMaxCatchingUp = 32 * 1024 * 1024
-/** What a row is charged in addition to its value, so that the number of rows is bounded too. */
+/** The overhead charged per row in addition to its value, which also bounds the number of rows. */
 const rowOverheadBytes = 128
 
 interface KeyBatch extends Row {
