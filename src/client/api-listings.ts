@@ -156,7 +156,8 @@ export interface RangeOptions<K extends keyof KeyTypes = 'bytes', Index extends 
    * How long to wait for a first entry if the range is empty, in milliseconds, up to 3,600,000. If none
    * arrives, the page is empty.
    * @defaultValue 0
-   * @example const { entries } = await jobs.range({ index: 'byState', equals: ['waiting'], limit: 1, wait: 60_000 })
+   * @example
+   * const { entries } = await jobs.range({ index: 'byState', equals: ['waiting'], limit: 1, wait: 60_000 })
    */
   readonly wait?: Millis | undefined
   /**
@@ -184,10 +185,14 @@ export type RangeResult<T, K extends keyof KeyTypes = 'bytes'> = Promise<RangePa
 export interface Ranges<T, Index extends string = string> {
   /**
    * Reads keys and values in order. A page includes every write that was acknowledged before the call. A key
-   * that moves between two pages may appear twice or not at all. A range waits while the nodes build its index,
-   * or the key order of the bucket. If that takes too long, it fails with `deadline` and `details.percentBuilt`.
-   * @example const { entries, cursor } = await orders.range({ index: 'byCustomer', equals: ['ann'], reverse: true, limit: 20 })
-   * @example for await (const { key, value } of orders.range({ from: '2026-12', to: '2027', keyType: 'text' })) console.log(key, value)
+   * that moves between two pages may appear twice or not at all. A range waits while the nodes build its
+   * index, or the key order of the bucket. If that takes too long, it fails with `deadline` and
+   * `details.percentBuilt`.
+   * @example
+   * const page = await orders.range({ index: 'byCustomer', equals: ['ann'], reverse: true, limit: 20 })
+   * @example
+   * for await (const { key, value } of orders.range({ from: '2026-12', to: '2027', keyType: 'text' }))
+   *   console.log(key, value)
    */
   range<K extends keyof KeyTypes = 'bytes'>(options?: RangeOptions<K, Index>): RangeResult<T, K>
 }

@@ -301,7 +301,7 @@ export interface Explanation {
     readonly node: number
     readonly role: string
     readonly state: string
-    /** It has not answered, and what it has sent and received is missing here. */
+    /** True if the node did not respond, so its messages are missing from this trace. */
     readonly isSilent: boolean
   }[]
   /**

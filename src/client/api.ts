@@ -387,7 +387,7 @@ export interface Cluster extends AsyncDisposable, Messaging {
   /** The effective options, including defaults. */
   readonly options: Readonly<Required<Omit<ClusterOptions, 'dir' | 'log' | 'home'>>> & {
     readonly dir: string | undefined
-    /** The module with the settings of the home, if it was given by its path. */
+    /** The path of the module that exports the home, if the home was given that way. */
     readonly home?: string
   }
   /**
@@ -427,7 +427,9 @@ export interface Cluster extends AsyncDisposable, Messaging {
   verify(options?: RequestOptions & { readonly deep?: boolean }): Promise<Comparison>
   /**
    * Returns a handle with which up to 128 other threads of this process can attach to the cluster.
-   * @example new Worker('./worker.js', { workerData: cluster.handle() }) // there: await Cluster.attach(workerData)
+   * @example
+   * // worker.js calls Cluster.attach(workerData)
+   * new Worker('./worker.js', { workerData: cluster.handle() })
    */
   handle(): ClusterHandle
   /** Operator functions: membership changes, repair, backup and hints. */

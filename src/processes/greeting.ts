@@ -14,7 +14,7 @@ import type { MemoryName } from '../base/system/shared-pages.js'
 import { format } from '../client/attach/handle.js'
 import { version } from '../version.js'
 
-interface Side {
+interface PeerInfo {
   readonly ringspun: string
   readonly format: number
   readonly process: number
@@ -22,7 +22,7 @@ interface Side {
   readonly runtime?: string
 }
 
-export interface Greeting extends Side {
+export interface Greeting extends PeerInfo {
   /**
    * The purpose of the connection:
    * - 'attach': the process wants to use the cluster.
@@ -41,7 +41,7 @@ export interface Greeting extends Side {
   readonly http?: number
 }
 
-export interface Answer extends Side {
+export interface GreetingResponse extends PeerInfo {
   /**
    * With 'closing', the holder is about to exit, which closes this connection. With 'refused', `reason` says
    * why.
@@ -62,8 +62,10 @@ export interface Answer extends Side {
 const lineBytesMax = 64 * 1024
 const newline = 10
 
-export function lineOf(what: Omit<Greeting, keyof Side> | Omit<Answer, keyof Side>): string {
-  const self: Side = {
+export function lineOf(
+  what: Omit<Greeting, keyof PeerInfo> | Omit<GreetingResponse, keyof PeerInfo>,
+): string {
+  const self: PeerInfo = {
     ringspun: version,
     format,
     process: process.pid,
@@ -76,7 +78,7 @@ export function lineOf(what: Omit<Greeting, keyof Side> | Omit<Answer, keyof Sid
  * Reads one line, pauses the socket and leaves any further data in it. Resolves to undefined if the other
  * side did not send a valid line.
  */
-export function readLine<S extends Side>(socket: Socket): Promise<S | undefined> {
+export function readLine<S extends PeerInfo>(socket: Socket): Promise<S | undefined> {
   return new Promise((resolve) => {
     let read = Buffer.alloc(0)
     const end = (line: string) => {
@@ -99,7 +101,7 @@ export function readLine<S extends Side>(socket: Socket): Promise<S | undefined>
   })
 }
 
-function parse<S extends Side>(line: string): S | undefined {
+function parse<S extends PeerInfo>(line: string): S | undefined {
   try {
     const found = JSON.parse(line) as S
     return typeof found?.ringspun === 'string' ? found : undefined
@@ -108,25 +110,25 @@ function parse<S extends Side>(line: string): S | undefined {
   }
 }
 
-export function isSameVersion(other: Side): boolean {
+export function isSameVersion(other: PeerInfo): boolean {
   return other.ringspun === version && other.format === format && (other.runtime ?? 'node') === runtime
 }
 
 /** Returns the error for a process whose request the holder has refused. */
-export function refusedBy(dir: string, answer: Answer): RingspunError {
-  const { ringspun, process: holder, reason } = answer
-  if (isSameVersion(answer)) {
+export function refusedBy(dir: string, response: GreetingResponse): RingspunError {
+  const { ringspun, process: holder, reason } = response
+  if (isSameVersion(response)) {
     return new RingspunError('data-dir-locked', `${dir} is open in another process (${holder}): ${reason}`, {
       dir,
       holder,
     })
   }
-  const { runtime: theirs = 'node' } = answer
+  const { runtime: theirs = 'node' } = response
   if (theirs !== runtime) {
-    const text = `process ${holder} holds the nodes of ${dir} on ${theirs}, and this process runs on ${runtime}`
+    const text = `the holder of ${dir} (process ${holder}) runs on ${theirs}, but this process runs on ${runtime}`
     return new RingspunError('holder-version', text, { dir, holder, version: ringspun })
   }
   const which = ringspun === version ? `another build of ringspun ${version}` : `ringspun ${ringspun}`
-  const text = `process ${holder} holds the nodes of ${dir} with ${which}, and this process has ringspun ${version}`
+  const text = `the holder of ${dir} (process ${holder}) runs ${which}, but this process runs ringspun ${version}`
   return new RingspunError('holder-version', text, { dir, holder, version: ringspun })
 }

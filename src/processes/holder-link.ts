@@ -16,10 +16,10 @@ import { setImmediate, setTimeout } from '../runtime/threads/clock.js'
 import { noExchange } from '../runtime/threads/exchange.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
-import type { HolderOptions } from './begin-holder.js'
 import { missingMemoryWarning } from './mapped-memories.js'
 import { attachToHolder } from './reach-holder.js'
 import { type HandleOwner, SharedCluster } from './shared-cluster.js'
+import type { HolderOptions } from './spawn-holder.js'
 
 /** The initial and maximum backoff between failed attempts to attach. */
 const firstPauseMs: Millis = 20
@@ -103,8 +103,8 @@ export class HolderLink implements HandleOwner {
   private attach(): Promise<Attachment> {
     const { given, settings, folder, lingerMs, memory, http } = this.opening
     const { dir } = given
-    const meeting = { dir, folder, lingerMs, memory, http, holderOptions: () => this.holderOptions() }
-    return attachToHolder(meeting, {
+    const target = { dir, folder, lingerMs, memory, http, holderOptions: () => this.holderOptions() }
+    return attachToHolder(target, {
       exchange: noExchange,
       log: (level, text) => this.opening.settings.log(level, text),
       routing: settings.routing,
@@ -145,7 +145,7 @@ export class HolderLink implements HandleOwner {
 
   private async attachAgain(last: Attachment): Promise<void> {
     // Start the next holder while the last responses of the previous one are still being received.
-    const attaching = this.attachAtLast(last)
+    const attaching = this.attachWithRetries(last)
     await last.loseNodes()
     const next = await attaching
     if (next === undefined) return last.end()
@@ -158,7 +158,7 @@ export class HolderLink implements HandleOwner {
     if (next.welcome.id === last.welcome.id) last.moveTo(next)
     else {
       // The waiting requests were meant for the data of the previous cluster.
-      log('warn', `${this.opening.given.dir} has another cluster than before`)
+      log('warn', `${this.opening.given.dir} now contains a different cluster`)
       last.end()
     }
     dropMemory(next)
@@ -176,15 +176,18 @@ export class HolderLink implements HandleOwner {
       try {
         cache.deref()?.open()
       } catch (error) {
-        this.opening.settings.log('warn', `slower from now on: ${(error as Error).message}`)
+        this.opening.settings.log(
+          'warn',
+          `a cache could not be reopened after the holder process changed, and will be slower: ${(error as Error).message}`,
+        )
       }
     }
   }
 
   /** Tries to attach until it succeeds. Resolves to undefined if the link is closed first. */
-  private async attachAtLast(last: Attachment): Promise<Attachment | undefined> {
+  private async attachWithRetries(last: Attachment): Promise<Attachment | undefined> {
     let pauseMs = firstPauseMs
-    let told = ''
+    let lastLogged = ''
     while (!this.isClosed) {
       try {
         const next = await this.attach()
@@ -194,14 +197,14 @@ export class HolderLink implements HandleOwner {
         const { given, folder } = this.opening
         const { message } = error as Error
         const isGone = !existsSync(folder)
-        const what = isGone ? 'the directory was deleted or renamed' : 'requests wait'
-        const text = `no process holds the nodes of ${given.dir}, and ${what}: ${message}`
+        const what = isGone ? 'the directory was deleted or renamed' : 'requests are waiting'
+        const text = `${given.dir} has no holder process, and ${what}: ${message}`
         if (isGone)
           last.client.core.requests.refuseHeld(
             new RingspunError('storage-unavailable', text, { dir: given.dir }),
           )
-        if (message !== told) this.opening.settings.log('error', text)
-        told = message
+        if (message !== lastLogged) this.opening.settings.log('error', text)
+        lastLogged = message
         const waitMs = pauseMs
         await new Promise((resolve) => setTimeout(resolve, waitMs))
         pauseMs = Math.min(pauseMsMax, 2 * pauseMs)

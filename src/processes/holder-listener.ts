@@ -20,14 +20,14 @@ import { SocketPort } from './socket-port.js'
 
 export interface ListenerEvents {
   /** A process has attached. */
-  readonly came: () => void
+  readonly onAttach: () => void
   /** The last process has left, and asked the holder to keep running for `lingerMs`. */
-  readonly left: (lingerMs: Millis) => void
+  readonly onLastDetach: (lingerMs: Millis) => void
   /**
    * Another process, such as `ringspun serve` or a different version of ringspun, wants the directory. If
    * this callback is undefined, the request is refused.
    */
-  readonly asked: (() => void) | undefined
+  readonly onTakeover: (() => void) | undefined
   /** `ringspun stop` asks this process to shut down gracefully. */
   readonly stop: () => void
 }
@@ -58,7 +58,7 @@ export class HolderListener {
   /** The port on which a process has requested the dashboard. */
   private http: number | undefined
   private isClosing = false
-  private readonly untold: { readonly level: LogLevel; readonly text: string }[] = []
+  private readonly pendingLog: { readonly level: LogLevel; readonly text: string }[] = []
 
   constructor(events?: ListenerEvents) {
     this.events = events
@@ -74,7 +74,7 @@ export class HolderListener {
     if (process.platform === 'win32') {
       const pipe = newPipe()
       await this.listenAt(pipe)
-      writeNumber(join(folder, 'pid'))
+      writePid(join(folder, 'pid'))
       return publishPipe(folder, pipe)
     }
     // The rename replaces the previous holder's socket atomically, with one that is already listening.
@@ -82,7 +82,7 @@ export class HolderListener {
     const path = join(folder, name)
     if (existsSync(path)) unlinkSync(path)
     await withSocketPath(folder, name, (short) => this.listenAt(short))
-    writeNumber(join(folder, 'pid'))
+    writePid(join(folder, 'pid'))
     chmodSync(path, 0o600)
     renameSync(path, join(folder, 'socket'))
   }
@@ -108,7 +108,7 @@ export class HolderListener {
     for (const socket of this.operators.splice(0)) this.operator.serve(socket)
     if (this.http !== undefined) this.operator.showPage(this.http)
     for (const [port, isRelayed] of this.ports) cluster.attachProcess(port, isRelayed)
-    this.tellLines()
+    this.flushLog()
   }
 
   /** Stops accepting clients. Processes that connect later wait for this one to exit. */
@@ -131,18 +131,18 @@ export class HolderListener {
     if (greeting === undefined) socket.destroy()
     else if (greeting.wants === 'answer') socket.end(lineOf({ state: this.isClosing ? 'closing' : 'open' }))
     else if (greeting.wants === 'operate' && !this.isClosing) this.operate(socket)
-    else if (this.events === undefined) refuse(socket, 'it has the directory for itself')
+    else if (this.events === undefined) refuse(socket, 'it opened the directory for exclusive use')
     else if (greeting.wants === 'stop') {
       sayClosing(socket)
       this.events.stop()
-    } else if (greeting.wants === 'end') this.endFor(socket)
+    } else if (greeting.wants === 'end') this.yieldTo(socket)
     else if (this.isClosing) sayClosing(socket)
     else if (greeting.wants === 'unused') {
-      if (this.isIdle) this.endFor(socket)
-      else refuse(socket, 'other processes use it')
+      if (this.isIdle) this.yieldTo(socket)
+      else refuse(socket, 'other processes are using it')
     } else if (isSameVersion(greeting)) this.attach(socket, greeting)
-    else if (this.isIdle) this.endFor(socket)
-    else refuse(socket, `it shares no memory with ringspun ${greeting.ringspun}`)
+    else if (this.isIdle) this.yieldTo(socket)
+    else refuse(socket, `it cannot share memory with ringspun ${greeting.ringspun}`)
   }
 
   /**
@@ -150,7 +150,7 @@ export class HolderListener {
    * or to a new version after an upgrade.
    */
   private get isIdle(): boolean {
-    return this.cluster !== undefined && !this.isUsed && this.events?.asked !== undefined
+    return this.cluster !== undefined && !this.isUsed && this.events?.onTakeover !== undefined
   }
 
   private operate(socket: Socket): void {
@@ -159,11 +159,11 @@ export class HolderListener {
     else this.operator.serve(socket)
   }
 
-  private endFor(socket: Socket): void {
-    const asked = this.events?.asked
-    if (asked === undefined) return refuse(socket, 'it is a server itself')
+  private yieldTo(socket: Socket): void {
+    const onTakeover = this.events?.onTakeover
+    if (onTakeover === undefined) return refuse(socket, 'it is also a server')
     sayClosing(socket)
-    asked()
+    onTakeover()
   }
 
   private attach(socket: Socket, { lingerMs = 0, memory, http }: Greeting): void {
@@ -174,15 +174,15 @@ export class HolderListener {
     this.ports.set(port, isRelayed)
     port.once('close', () => {
       this.ports.delete(port)
-      if (this.ports.size === 0) this.events?.left(lingerMs)
+      if (this.ports.size === 0) this.events?.onLastDetach(lingerMs)
     })
-    this.events?.came()
+    this.events?.onAttach()
     if (http !== undefined) {
       this.http ??= http
       this.operator?.showPage(http)
     }
     this.cluster?.attachProcess(port, isRelayed)
-    this.tellLines()
+    this.flushLog()
   }
 
   /**
@@ -190,20 +190,20 @@ export class HolderListener {
    * until a process attaches.
    */
   log(level: LogLevel, text: string): void {
-    this.untold.push({ level, text })
-    if (this.untold.length > linesMax) this.untold.shift()
-    this.tellLines()
+    this.pendingLog.push({ level, text })
+    if (this.pendingLog.length > linesMax) this.pendingLog.shift()
+    this.flushLog()
   }
 
-  private tellLines(): void {
+  private flushLog(): void {
     const [first] = this.ports.keys()
     if (first === undefined || this.cluster === undefined) return
-    for (const line of this.untold.splice(0)) first.postMessage({ type: 'log', ...line })
+    for (const line of this.pendingLog.splice(0)) first.postMessage({ type: 'log', ...line })
   }
 }
 
 /** Writes the process ID, for users and for error messages. If the disk is full, the file stays empty. */
-function writeNumber(path: string): void {
+function writePid(path: string): void {
   try {
     writeFileSync(path, `${process.pid}\n`)
   } catch (error) {

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { limits } from '../base/limits.js'
 import { holderRest } from '../program.js'
 import { beginThread, setCodeFolder } from '../runtime/threads/ready-threads.js'
-import type { HolderOptions } from './begin-holder.js'
+import type { HolderOptions } from './spawn-holder.js'
 
 const [dir = '', given = '{}'] = process.argv.slice(2)
 const options = JSON.parse(given) as HolderOptions

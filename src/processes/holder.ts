@@ -19,13 +19,13 @@ import { writeError } from '../client/standard-error.js'
 import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
 import { prepareThreads, type ReadyThread } from '../runtime/threads/ready-threads.js'
 import type { SharedClusterOptions } from './api.js'
-import type { HolderOptions, Report } from './begin-holder.js'
 import { HolderListener } from './holder-listener.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
+import type { HolderOptions, StartupReport } from './spawn-holder.js'
 
 /** How long a new holder waits for the process that spawned it to connect. */
-const firstMsMax: Millis = 10_000
+const firstClientMsMax: Millis = 10_000
 
 const standardOutput = 1
 
@@ -39,16 +39,17 @@ export async function holdDirectory(
   threads: readonly ReadyThread[],
 ): Promise<void> {
   prepareThreads(0, threads)
-  const end = new End()
+  const shutdown = new Shutdown()
   const listener = new HolderListener({
-    came: () => end.cancel(),
-    left: (lingerMs) => end.after(Math.min(lingerMs, limits.lingerMsMax), 'the last client process has left'),
-    asked: () => end.now('another process takes the directory over'),
-    stop: () => end.now('ringspun stop'),
+    onAttach: () => shutdown.cancel(),
+    onLastDetach: (lingerMs) =>
+      shutdown.after(Math.min(lingerMs, limits.lingerMsMax), 'the last client process has left'),
+    onTakeover: () => shutdown.now('another process is taking over the directory'),
+    stop: () => shutdown.now('ringspun stop'),
   })
-  process.on('SIGTERM', () => end.whenLeft())
-  process.on('SIGHUP', () => end.whenLeft())
-  process.on('SIGINT', () => end.now('SIGINT'))
+  process.on('SIGTERM', () => shutdown.whenLeft())
+  process.on('SIGHUP', () => shutdown.whenLeft())
+  process.on('SIGINT', () => shutdown.now('SIGINT'))
   const log: NonNullable<ClusterOptions['log']> = (level, text) => {
     writeError(`${new Date().toISOString()} ${level} ${text}`)
     listener.log(level, text)
@@ -63,13 +64,13 @@ export async function holdDirectory(
   }
   const isAwaited = report({ state: 'open' })
   if (!listener.isUsed)
-    end.after(isAwaited ? firstMsMax : 0, 'the process that started this holder never connected')
+    shutdown.after(isAwaited ? firstClientMsMax : 0, 'the process that started this holder never connected')
   listener.open(cluster, log)
-  log('info', `process ${process.pid} holds the nodes of ${dir}`)
+  log('info', `holder process ${process.pid} is serving ${dir}`)
   const lost = new Promise<never>((_, reject) => {
     cluster.directoryLost = reject
   })
-  const reason = await Promise.race([end.reason, lost])
+  const reason = await Promise.race([shutdown.reason, lost])
   log('info', `${reason}: closing the cluster`)
   listener.refuse()
   await cluster.close().finally(() => listener.close())
@@ -85,13 +86,13 @@ export function makeBackup(task: Parameters<typeof giveBackup>[0]): Promise<void
   )
 }
 
-function failureOf(error: unknown): Report {
+function failureOf(error: unknown): StartupReport {
   if (!(error instanceof RingspunError)) return { state: 'failed', reason: String(error), details: {} }
   return { state: 'failed', code: error.code, reason: error.message, details: error.details }
 }
 
 /** Reports to the process that spawned this one. Returns false if that process has exited. */
-function report(what: Report): boolean {
+function report(what: StartupReport): boolean {
   try {
     writeSync(standardOutput, `${JSON.stringify(what)}\n`)
     return true
@@ -101,7 +102,7 @@ function report(what: Report): boolean {
 }
 
 /** Decides when the holder shuts down, and records the reason. */
-class End {
+class Shutdown {
   readonly reason: Promise<string>
   private resolve: (reason: string) => void = () => {}
   private timer: NodeJS.Timeout | undefined

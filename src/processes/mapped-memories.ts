@@ -20,7 +20,7 @@ import type { MemoryNames } from './socket-port.js'
 export const mappedMemories: MemoryNames = {
   nameOf: (memory) => {
     const name = describeMemory(memory)
-    assert(name !== undefined, 'the holder offers its memory before it makes any')
+    assert(name !== undefined, 'the holder must enable memory sharing before it creates shared memory')
     return name
   },
   memoryOf: (name) => openMemory(name as MemoryName),

@@ -66,7 +66,7 @@ function open<Shared>(options?: OpenOptions<Shared>): Promise<OpenedCluster<Shar
 }
 
 async function openAlone(options?: ClusterOptions): Promise<ClusterApi> {
-  const cluster = await openFree(options)
+  const cluster = await openAfterIdleHolder(options)
   await listenToOperators(cluster, options?.log ?? logToStandardError)
   return cluster
 }
@@ -83,7 +83,7 @@ async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['lo
   } catch (error) {
     // A socket that is already listening would keep the process alive.
     listener.close()
-    log('info', `commands cannot reach the cluster by its directory: ${(error as Error).message}`)
+    log('info', `commands with --dir cannot connect to this cluster: ${(error as Error).message}`)
     return
   }
   listener.open(cluster, log)
@@ -97,7 +97,7 @@ async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['lo
 /**
  * Opens the cluster. If a holder without clients is lingering in the directory, it is asked to exit first.
  */
-async function openFree(options?: ClusterOptions): Promise<LocalCluster> {
+async function openAfterIdleHolder(options?: ClusterOptions): Promise<LocalCluster> {
   try {
     return await openCluster(options)
   } catch (error) {
@@ -135,7 +135,7 @@ function isShared(options: ClusterOptions | undefined): options is SharedCluster
 export async function openShared(options: SharedClusterOptions): Promise<SharedCluster> {
   const sharing = sharingOf(options.shared)
   if (options.dir === undefined) {
-    const reason = 'processes share a cluster by its data directory: set the option dir'
+    const reason = 'a shared cluster requires a data directory: set the dir option'
     throw new RingspunError('option-invalid', reason, { option: 'dir' })
   }
   const home = moduleOfHome(options)
@@ -159,7 +159,7 @@ export async function openShared(options: SharedClusterOptions): Promise<SharedC
 function moduleOfHome({ home }: ClusterOptions): string | undefined {
   if (typeof home === 'string') return absoluteModule(home)
   if (home === undefined) return undefined
-  const reason = `processes that share a cluster take its home from a module: set home to the path of one that exports it, got ${describe(home)}`
+  const reason = `in a shared cluster, home must be the path of a module that exports the home, got ${describe(home)}`
   throw new RingspunError('option-invalid', reason, { option: 'home' })
 }
 

@@ -13,21 +13,21 @@ import { type Attachment, type AttachmentOptions, attachOver } from '../client/a
 import { clearInterval, now, setInterval, setTimeout } from '../runtime/threads/clock.js'
 import { isDataDirectoryFree, processesDirectory } from '../storage/data-directory.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
-import { beginHolder, type HolderOptions, holderFailed } from './begin-holder.js'
-import { type Answer, type Greeting, lineOf, readLine, refusedBy } from './greeting.js'
+import { type Greeting, type GreetingResponse, lineOf, readLine, refusedBy } from './greeting.js'
 import { aloneFolderOf, checkOwner, directoryOf, publishedPipe, withSocketPath } from './holder-folder.js'
 import { mappedMemories, obstacleTo } from './mapped-memories.js'
 import { SocketPort } from './socket-port.js'
+import { type HolderOptions, holderFailed, spawnHolder } from './spawn-holder.js'
 
 const pollMs: Millis = 15
 /** The longest time from spawning a holder until it listens, with a margin for busy machines. */
-const beginningMsMax: Millis = 30_000
+const startupMsMax: Millis = 30_000
 /**
  * The polling interval while another process is spawning a holder. It is long to leave the CPUs to the
  * holder, which listens well before its nodes are up.
  */
-const beginningPollMs: Millis = 50
-const beginningTriesMax = beginningMsMax / beginningPollMs
+const startupPollMs: Millis = 50
+const startupTriesMax = startupMsMax / startupPollMs
 /**
  * How long to tolerate a locked directory without a listener. The process with the lock may be about to
  * listen, or may have just died.
@@ -35,12 +35,12 @@ const beginningTriesMax = beginningMsMax / beginningPollMs
 const lockedMsMax: Millis = 2_000
 
 /** How many holders may exit during startup without a report before the call fails. */
-const silentEndsMax = 3
+const silentExitsMax = 3
 
 /** How often this process tries to map the holder's memory before it falls back to messages. */
 const memoryTriesMax = 2
 
-export interface Meeting {
+export interface HolderTarget {
   readonly dir: string
   /** DIR/processes. */
   readonly folder: string
@@ -53,12 +53,12 @@ export interface Meeting {
   readonly holderOptions: () => HolderOptions
 }
 
-export async function attachToHolder(meeting: Meeting, options: AttachmentOptions): Promise<Attachment> {
+export async function attachToHolder(target: HolderTarget, options: AttachmentOptions): Promise<Attachment> {
   let failures = 0
   for (;;) {
-    const port = await reachHolder(failures < memoryTriesMax ? meeting : { ...meeting, memory: 'socket' })
+    const port = await reachHolder(failures < memoryTriesMax ? target : { ...target, memory: 'socket' })
     try {
-      return await whileHolder(meeting.folder, attachOver(port, options))
+      return await unlessHolderHangs(target.folder, attachOver(port, options))
     } catch (error) {
       port.drop()
       const isRefused = error instanceof RingspunError && error.code !== 'closed'
@@ -70,21 +70,21 @@ export async function attachToHolder(meeting: Meeting, options: AttachmentOption
   }
 }
 
-async function reachHolder(meeting: Meeting): Promise<SocketPort> {
-  const { dir, folder, lingerMs, memory, http, holderOptions } = meeting
+async function reachHolder(target: HolderTarget): Promise<SocketPort> {
+  const { dir, folder, lingerMs, memory, http, holderOptions } = target
   const more = { ...(memory !== undefined && { memory }), ...(http !== undefined && { http }) }
   const wants = { wants: 'attach', lingerMs, ...more } as const
   const find = () => findHolder(dir, folder, wants)
-  let silentEnds = 0
+  let silentExits = 0
   for (let tries = 1; ; tries++) {
     const port =
       (await find()) ??
-      (await whileBeginning(folder, tries, async () => {
+      (await withSpawnLock(folder, tries, async () => {
         const other = await whenFree(dir, find)
         if (other !== undefined) return other
-        const opening = beginHolder(folder, dir, holderOptions())
-        const hasOpened = await whileHolder(folder, opening).catch(unlessLocked)
-        if (!hasOpened && ++silentEnds === silentEndsMax) throw holderFailed(folder)
+        const opening = spawnHolder(folder, dir, holderOptions())
+        const hasOpened = await unlessHolderHangs(folder, opening).catch(unlessLocked)
+        if (!hasOpened && ++silentExits === silentExitsMax) throw holderFailed(folder)
         return undefined
       }))
     if (port !== undefined) return port
@@ -101,30 +101,30 @@ function unlessLocked(error: unknown): true {
 }
 
 /** Waits for `awaited`, but fails if the holder hangs. */
-function whileHolder<T>(folder: string, awaited: Promise<T>): Promise<T> {
-  return whileAnswering(folder, () => connectToHolder(folder), awaited)
+function unlessHolderHangs<T>(folder: string, awaited: Promise<T>): Promise<T> {
+  return whileResponsive(folder, () => connectToHolder(folder), awaited)
 }
 
 /**
  * Runs the callback while holding the spawn lock. Returns undefined if another process holds the lock, and
  * the caller should then retry.
  */
-export async function whileBeginning<R>(
+export async function withSpawnLock<R>(
   folder: string,
   tries: number,
-  begin: () => Promise<R>,
+  run: () => Promise<R>,
 ): Promise<R | undefined> {
   const lock = lockFile(join(folder, 'begin'))
   if (lock === undefined) {
-    await pause(beginningPollMs)
-    if (tries % beginningTriesMax > 0) return undefined
+    await pause(startupPollMs)
+    if (tries % startupTriesMax > 0) return undefined
     const socket = await connectToHolder(folder)
-    if (socket === undefined) throw notBegun(folder)
+    if (socket === undefined) throw startupHung(folder)
     socket.destroy()
     return undefined
   }
   try {
-    return await begin()
+    return await run()
   } finally {
     unlockFile(lock)
   }
@@ -151,18 +151,19 @@ async function whenFree<R>(dir: string, find: () => Promise<R | undefined>): Pro
 export async function findHolder(dir: string, folder: string, wants: Wants): Promise<SocketPort | undefined> {
   const socket = await connectToHolder(folder)
   if (socket === undefined) return undefined
-  const answer = await ask(folder, socket, wants)
-  if (answer?.state === 'open') {
-    const { memory } = answer
+  const response = await greet(folder, socket, wants)
+  if (response?.state === 'open') {
+    const { memory } = response
     if (memory === undefined || obstacleTo(memory) === undefined)
       return new SocketPort(socket, mappedMemories)
     // This connection stays open until the new one is established, so that the holder does not exit in
     // between.
     return findHolder(dir, folder, { ...wants, memory: 'socket' }).finally(() => socket.destroy())
   }
-  if (answer?.state === 'closing') await whileHolder(folder, closed(socket)).finally(() => socket.destroy())
+  if (response?.state === 'closing')
+    await unlessHolderHangs(folder, closed(socket)).finally(() => socket.destroy())
   socket.destroy()
-  if (answer?.state === 'refused') throw refusedBy(dir, answer)
+  if (response?.state === 'refused') throw refusedBy(dir, response)
   return undefined
 }
 
@@ -175,11 +176,11 @@ export async function connectToOperator(dir: string): Promise<Socket> {
   for (const folder of [processesDirectory(dir), aloneFolderOf(dir)]) {
     const socket = await connectToHolder(folder)
     if (socket === undefined) continue
-    const answer = await ask(folder, socket, { wants: 'operate' })
-    if (answer?.takesCommands === true) return socket
+    const response = await greet(folder, socket, { wants: 'operate' })
+    if (response?.takesCommands === true) return socket
     socket.destroy()
-    if (answer?.state !== 'open') continue
-    const reason = `process ${answer.process} has ${dir} open with ringspun ${answer.ringspun}, which takes no commands there`
+    if (response?.state !== 'open') continue
+    const reason = `process ${response.process} has ${dir} open with ringspun ${response.ringspun}, which does not accept commands through the directory`
     throw new RingspunError('server-unreachable', reason, { dir })
   }
   throw new RingspunError('server-unreachable', `no process has ${dir} open`, { dir })
@@ -195,11 +196,11 @@ export async function stopHolder(dir: string): Promise<number | undefined> {
     const socket = await connectToHolder(folder)
     if (socket === undefined) continue
     try {
-      const answer = await ask(folder, socket, { wants: 'stop' })
-      if (answer === undefined) continue
-      if (answer.state !== 'closing') throw refusedBy(dir, answer)
-      await whileHolder(folder, closed(socket))
-      return answer.process
+      const response = await greet(folder, socket, { wants: 'stop' })
+      if (response === undefined) continue
+      if (response.state !== 'closing') throw refusedBy(dir, response)
+      await unlessHolderHangs(folder, closed(socket))
+      return response.process
     } finally {
       socket.destroy()
     }
@@ -212,9 +213,9 @@ export async function endUnusedHolder(dir: string): Promise<boolean> {
   const folder = join(dir, 'processes')
   const socket = await connectToHolder(folder)
   if (socket === undefined) return false
-  const answer = await ask(folder, socket, { wants: 'unused' })
-  const hasEnded = answer?.state === 'closing'
-  if (hasEnded) await whileHolder(folder, closed(socket)).finally(() => socket.destroy())
+  const response = await greet(folder, socket, { wants: 'unused' })
+  const hasEnded = response?.state === 'closing'
+  if (hasEnded) await unlessHolderHangs(folder, closed(socket)).finally(() => socket.destroy())
   socket.destroy()
   return hasEnded
 }
@@ -238,8 +239,8 @@ function connectTo(path: string): Promise<Socket | undefined> {
         return resolve(undefined)
       const isForeign = error.code === 'EACCES'
       const reason = isForeign
-        ? `another user, mostly root, has opened the directory of ${path}: end that process and give all files back to their owner (chown -R)`
-        : `${path} does not answer: ${error.message}`
+        ? `another user, usually root, has opened the directory of ${path}: stop that process and restore the ownership of all files (chown -R)`
+        : `cannot connect to ${path}: ${error.message}`
       reject(new RingspunError('data-dir-invalid', reason, { path }, error))
     })
   })
@@ -273,23 +274,23 @@ export type Wants = Pick<Greeting, 'wants' | 'lingerMs' | 'memory' | 'http'>
  * Sends a greeting and returns the response, or undefined if the holder has exited. Fails if the holder is
  * unresponsive.
  */
-async function ask(folder: string, socket: Socket, wants: Wants): Promise<Answer | undefined> {
+async function greet(folder: string, socket: Socket, wants: Wants): Promise<GreetingResponse | undefined> {
   socket.write(lineOf(wants))
   let rounds = 0
   const timer = setInterval(() => {
     if (++rounds === silentRoundsMax) socket.destroy()
   }, roundMs)
-  const answer = await readLine<Answer>(socket)
+  const response = await readLine<GreetingResponse>(socket)
   clearInterval(timer)
-  if (answer === undefined && rounds >= silentRoundsMax) throw silent(folder)
-  return answer
+  if (response === undefined && rounds >= silentRoundsMax) throw holderUnresponsive(folder)
+  return response
 }
 
 /**
  * Waits for `awaited` while probing the holder, and fails if the holder hangs. `connect` returns undefined if
  * no holder is listening.
  */
-async function whileAnswering<T>(
+async function whileResponsive<T>(
   folder: string,
   connect: () => Promise<Socket | undefined>,
   awaited: Promise<T>,
@@ -300,32 +301,32 @@ async function whileAnswering<T>(
   }
   awaited.then(end, end)
   const watch = async () => {
-    for (let rounds = 0; rounds < beginningMsMax / roundMs; rounds++) {
+    for (let rounds = 0; rounds < startupMsMax / roundMs; rounds++) {
       await new Promise((resolve) => setTimeout(resolve, roundMs).unref())
       if (isOver) return awaited
       const socket = await connect()
       if (socket === undefined) continue
-      await ask(folder, socket, { wants: 'answer' })
+      await greet(folder, socket, { wants: 'answer' })
       socket.destroy()
       rounds = 0
     }
-    throw notBegun(folder)
+    throw startupHung(folder)
   }
   return Promise.race([awaited, watch()])
 }
 
 /** Returns the error for a process that started to open the directory, but never listened. */
-function notBegun(folder: string): RingspunError {
+function startupHung(folder: string): RingspunError {
   const dir = dirname(folder)
   const reason = `a process started to open ${dir} for sharing, but is unresponsive`
   return new RingspunError('holder-silent', reason, { dir })
 }
 
-function silent(folder: string): RingspunError {
+function holderUnresponsive(folder: string): RingspunError {
   const dir = directoryOf(folder)
   const holder = Number(readFileSync(join(folder, 'pid'), 'latin1'))
   const who = holder > 0 ? `process ${holder}` : 'a process'
-  const reason = `${who} holds the nodes of ${dir}, and does not answer${causeOf(holder)}`
+  const reason = `${who} has ${dir} open, but is unresponsive${causeOf(holder)}`
   return new RingspunError('holder-silent', reason, { dir, holder })
 }
 
@@ -339,5 +340,5 @@ function causeOf(process: number): string {
     return ''
   }
   if (state === 'T' || state === 't') return ': it was stopped'
-  return state === 'D' ? ': it waits for a disk' : ': its event loop is blocked'
+  return state === 'D' ? ': it is waiting for disk I/O' : ': its event loop is blocked'
 }

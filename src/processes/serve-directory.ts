@@ -7,7 +7,7 @@ import { openCluster } from '../client/open-cluster.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
 import { type OfferedMemory, offerMemories } from './mapped-memories.js'
-import { findHolder, whileBeginning } from './reach-holder.js'
+import { findHolder, withSpawnLock } from './reach-holder.js'
 
 interface ServedDirectory {
   readonly cluster: LocalCluster
@@ -25,7 +25,12 @@ export async function serveDirectory(
   const stopped = new Promise<string>((resolve) => {
     stop = () => resolve('ringspun stop')
   })
-  const listener = new HolderListener({ came: () => {}, left: () => {}, asked: undefined, stop })
+  const listener = new HolderListener({
+    onAttach: () => {},
+    onLastDetach: () => {},
+    onTakeover: undefined,
+    stop,
+  })
   const cannotShare = (error: Error) => log('warn', `other processes cannot share ${dir}: ${error.message}`)
   const open = () =>
     openCluster(options, undefined, (path) => offerCluster(path, listener).catch(cannotShare))
@@ -35,7 +40,7 @@ export async function serveDirectory(
   } catch (error) {
     cannotShare(error as Error)
   }
-  const opening = folder === undefined ? open() : openInTurn(dir, folder, open)
+  const opening = folder === undefined ? open() : openWithSpawnLock(dir, folder, open)
   const cluster = await opening.catch((error: unknown) => {
     // A listening socket would keep the process alive.
     listener.close()
@@ -53,13 +58,13 @@ export async function serveDirectory(
  * Opens the cluster while holding the spawn lock, after shutting down any holder that applications have
  * spawned.
  */
-async function openInTurn(
+async function openWithSpawnLock(
   dir: string,
   folder: string,
   open: () => Promise<LocalCluster>,
 ): Promise<LocalCluster> {
   for (let tries = 1; ; tries++) {
-    const cluster = await whileBeginning(folder, tries, async () => {
+    const cluster = await withSpawnLock(folder, tries, async () => {
       await findHolder(dir, folder, { wants: 'end' })
       return open()
     })
@@ -78,7 +83,7 @@ export async function offerCluster(dir: string, listener: HolderListener): Promi
     memory = offerMemories(folder)
   } catch (error) {
     const { message } = error as Error
-    listener.log('info', `processes use the nodes by messages, and not by shared memory: ${message}`)
+    listener.log('info', `shared memory is unavailable, so other processes will use messages: ${message}`)
   }
   await listener.listen(folder, memory)
 }

@@ -210,7 +210,7 @@ export class Attachment {
     const { requests, caches } = this.client.core
     this.isHeld = true
     requests.hold()
-    caches.nodesEnd()
+    caches.stopStoring()
   }
 
   /** After `hold`, while the opener waits: receives the answers to what was sent, and detaches. */

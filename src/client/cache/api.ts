@@ -189,10 +189,10 @@ export interface Cache<T = unknown> {
    * Returns the values of up to 100,000 keys, in order. The loader is called once with all missing keys,
    * except those that another call is already loading.
    * @example
-   *     await users.getOrSetMany(ids, async (missing) => {
-   *       const rows = await db.findUsers(missing)
-   *       return new Map(rows.map((row) => [row.id, row]))
-   *     })
+   * await users.getOrSetMany(ids, async (missing) => {
+   *   const rows = await db.findUsers(missing)
+   *   return new Map(rows.map((row) => [row.id, row]))
+   * })
    */
   getOrSetMany(keys: readonly CacheKey[], load: ManyLoader<T>, options?: CacheGetOptions): Promise<T[]>
   /**

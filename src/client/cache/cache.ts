@@ -33,8 +33,8 @@ import { cachedFunction } from './cached-function.js'
 import type { CacheContext, Call } from './context.js'
 import { isDueEarly, type Timed } from './early-refresh.js'
 import { Entry, type EntryState, headBytes, kinds } from './entry.js'
-import { abortedCall, type FirstAnswer, KeyLoad, untilAborted } from './key-load.js'
-import { isPrefix, shownKey, tagName, tagNames } from './key-space.js'
+import { abortedCall, type CallKind, KeyLoad, untilAborted } from './key-load.js'
+import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'
 import { checkGetOptions, checkTags, setShape } from './options.js'
 import type { LoadRequest } from './outcome.js'
@@ -88,8 +88,8 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return new ClusterCache<T>(this.cluster, this.name, (cache) => {
       const { context } = this
       const keys = context.keys.namespace(name)
-      const wholes = [...context.wholes, wholeSlot(`${this.name}\0${keys.prefix}`)]
-      cache.context = { ...context, keys, wholes }
+      const scopeSlots = [...context.scopeSlots, wholeSlot(`${this.name}\0${keys.prefix}`)]
+      cache.context = { ...context, keys, scopeSlots }
     })
   }
 
@@ -168,12 +168,12 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
 
   /** Returns the value of an entry that `Entries.find` has just returned. */
   private foundValue(key: KeyInput, entry: Entry, state: EntryState): T {
-    const { entries, wholes } = this.context
-    return (state === 'fresh' ? entries.freshValueOf(key, entry, wholes) : entries.valueOf(entry)) as T
+    const { entries, scopeSlots } = this.context
+    return (state === 'fresh' ? entries.freshValueOf(key, entry, scopeSlots) : entries.valueOf(entry)) as T
   }
 
   private stateOf(entry: Entry | undefined, at: Millis): EntryState {
-    return entry?.stateAt(at, this.core.caches.invalidations, this.context.wholes) ?? 'gone'
+    return entry?.stateAt(at, this.core.caches.invalidations, this.context.scopeSlots) ?? 'gone'
   }
 
   getOrSet(key: KeyInput, load: Loader<T>, options: CacheGetOptions = noOptions): Promise<T> {
@@ -183,7 +183,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   private findOrLoad(key: KeyInput, load: Loader<T>, options: CacheGetOptions): Promise<T> {
     try {
       this.checkLoad(load, options)
-      const { counts, decoded, entries, keys, wholes } = this.context
+      const { counts, decoded, entries, keys, scopeSlots } = this.context
       const stored = keys.storedKey(key)
       if (options.explain !== undefined) return explainLoad(this, this.core, stored, key, load, options)
       if (options === noOptions || options.mode === undefined || options.mode === 'normal') {
@@ -191,21 +191,27 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
           const value = decoded.value as T
           counts.countHit()
           if (isDueEarly(decoded, decoded.at))
-            this.refresh({ stored, shown: shownKey(key), loader: load, options }, decoded)
+            this.refresh({ stored, loaderKey: loaderKeyOf(key), loader: load, options }, decoded)
           return this.core.pace.resolve(value)
         }
         const entry = entries.find(stored)
         const at = cacheWall()
         if (entry !== undefined && entry !== false && this.stateOf(entry, at) === 'fresh') {
           counts.countHit()
-          const value = entries.freshValueOf(stored, entry, wholes) as T
+          const value = entries.freshValueOf(stored, entry, scopeSlots) as T
           if (isDueEarly(entry, at))
-            this.refresh({ stored, shown: shownKey(key), loader: load, options }, entry)
+            this.refresh({ stored, loaderKey: loaderKeyOf(key), loader: load, options }, entry)
           return this.core.pace.resolve(value)
         }
       }
       const own = { ...options }
-      return this.answer({ stored, shown: shownKey(key), loader: load, options: own, answered: ignore })
+      return this.resolveCall({
+        stored,
+        loaderKey: loaderKeyOf(key),
+        loader: load,
+        options: own,
+        onClassified: ignore,
+      })
     } catch (error) {
       return Promise.reject(error)
     }
@@ -228,13 +234,13 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         const { key: stored } = space.identify(space.storedKey(key))
         return {
           stored,
-          shown: shownKey(key),
+          loaderKey: loaderKeyOf(key),
           loader: batch.loaderOf(index),
           options: own,
-          answered: batch.decider(),
+          onClassified: batch.decisionCallback(),
         }
       })
-      return Promise.all(calls.map((call) => this.answer(call).finally(call.answered)))
+      return Promise.all(calls.map((call) => this.resolveCall(call).finally(call.onClassified)))
     }
     return traced('cache', this, 'getOrSetMany', run, keys)
   }
@@ -252,7 +258,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   /**
    * The slow path: reads the entry, with messages if necessary, and loads the key if the entry is not usable.
    */
-  private async answer(call: Call<T>): Promise<T> {
+  private async resolveCall(call: Call<T>): Promise<T> {
     const { counts, entries, settings } = this.context
     const { caches } = this.core
     const { mode = 'normal', signal } = call.options
@@ -266,28 +272,31 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     if (entry === undefined || state === 'gone') return this.waitForLoad(call, startNumber, false)
     if (state === 'grace' && settings.patience > 0) return this.waitForLoad(call, startNumber, true)
     counts.count(state === 'fresh' ? 'hits' : 'staleHits')
-    call.answered()
+    call.onClassified()
     if (state !== 'fresh') this.refresh(call, entry)
     return entries.valueOf(entry) as T
   }
 
   /** Loads a key in the background, unless this thread is already loading it. */
-  private refresh(call: Omit<Call<T>, 'answered'>, { createdAt }: Timed): void {
+  private refresh(call: Omit<Call<T>, 'onClassified'>, { createdAt }: Timed): void {
     const request = this.requestOf(call, createdAt)
-    if (this.context.loads.get(request.text)?.isCurrent !== true) this.begin(request, undefined)
+    if (this.context.loads.get(request.text)?.isCurrent !== true) this.startLoad(request, undefined)
   }
 
   private requestOf(
-    { stored, shown, loader, options }: Omit<Call<T>, 'answered'>,
+    { stored, loaderKey, loader, options }: Omit<Call<T>, 'onClassified'>,
     newerThan: Millis,
   ): LoadRequest<T> {
-    return { ...this.context.keys.identify(stored), shown, loader, options, newerThan }
+    return { ...this.context.keys.identify(stored), loaderKey, loader, options, newerThan }
   }
 
-  private begin(request: LoadRequest<T>, answered: ((how: FirstAnswer) => void) | undefined): KeyLoad<T> {
+  private startLoad(
+    request: LoadRequest<T>,
+    onClassified: ((how: CallKind) => void) | undefined,
+  ): KeyLoad<T> {
     const { loads } = this.context
     const { text, options } = request
-    const load = new KeyLoad(this.context, request, answered)
+    const load = new KeyLoad(this.context, request, onClassified)
     if (options.mode === 'bypass') return load
     loads.set(text, load)
     void load.ended.then(() => {
@@ -302,20 +311,20 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
    */
   private async waitForLoad(call: Call<T>, startNumber: number, hasFallback: boolean): Promise<T> {
     const { invalidations } = this.core.caches
-    const { counts, entries, settings, wholes } = this.context
+    const { counts, entries, settings, scopeSlots } = this.context
     const { signal, mode } = call.options
     const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)
     let isCounted = false
-    const count = (how: FirstAnswer) => {
+    const count = (how: CallKind) => {
       if (!isCounted) counts.count(how)
       isCounted = true
-      call.answered()
+      call.onClassified()
     }
     for (;;) {
       const known = mode === 'bypass' ? undefined : this.context.loads.get(request.text)
       const isKnown = known?.isCurrent === true
       if (isKnown) count('joined')
-      const load = isKnown ? known : this.begin(request, count)
+      const load = isKnown ? known : this.startLoad(request, count)
       let outcome = hasFallback ? await load.wait(signal, settings.patience) : undefined
       if (hasFallback && (outcome === undefined || outcome.type === 'failed')) {
         // Read the entry again, because it may have been removed or replaced since the call started.
@@ -336,7 +345,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const { entry } = outcome
       // If the entry was invalidated after its load started, and possibly before this call, it is too old to
       // return.
-      const isTooOld = startNumber > entry.number && entry.isVoid(invalidations, wholes)
+      const isTooOld = startNumber > entry.number && entry.isVoid(invalidations, scopeSlots)
       if (!isTooOld) return outcome.type === 'value' ? outcome.value : (entries.valueOf(entry) as T)
     }
   }
@@ -346,10 +355,10 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
    * processes may have started loads on the new nodes before the change arrived, and their results must not
    * be stored.
    */
-  private async change<R>(make: (context: CacheContext<T>) => Promise<R>): Promise<R> {
+  private async change<R>(apply: (context: CacheContext<T>) => Promise<R>): Promise<R> {
     const { context } = this
-    const result = await make(context)
-    if (context !== this.context) await make(this.context)
+    const result = await apply(context)
+    if (context !== this.context) await apply(this.context)
     return result
   }
 
@@ -427,7 +436,9 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   clear(how: How = 'gone'): Promise<void> {
     const run = async () => {
       checkOneOf('how', how, ['stale', 'gone'])
-      await this.change((context) => this.invalidateSlots(context, context.wholes.slice(-1), how, undefined))
+      await this.change((context) =>
+        this.invalidateSlots(context, context.scopeSlots.slice(-1), how, undefined),
+      )
       invalidated(this.name, undefined, how)
     }
     return traced('cache', this, 'clear', run)
@@ -468,19 +479,19 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         await entries.remove(key)
     } catch {
       // The old value may still be readable, so invalidate the whole cache.
-      invalidations.raise(this.context.wholes, 'stale', cacheWall())
+      invalidations.raise(this.context.scopeSlots, 'stale', cacheWall())
     }
   }
 
   tagsChanged(tags: readonly string[] | 'all', how: How): void {
-    const { wholes, slotsOf } = this.context
+    const { scopeSlots, slotsOf } = this.context
     const slotOf = (name: string) => (isPrefix(name) ? [wholeSlot(`${this.name}\0${name}`)] : slotsOf([name]))
-    const slots = tags === 'all' ? wholes : tags.flatMap(slotOf)
+    const slots = tags === 'all' ? scopeSlots : tags.flatMap(slotOf)
     this.core.caches.invalidations.raise(slots, how, cacheWall())
   }
 
   lost(): void {
-    this.core.caches.invalidations.raise(this.context.wholes, 'stale', cacheWall())
+    this.core.caches.invalidations.raise(this.context.scopeSlots, 'stale', cacheWall())
   }
 
   cached<A extends readonly unknown[], R extends T>(

@@ -20,7 +20,10 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
 ): CachedFunction<A, R> {
   checkCachedOptions(options)
   if (typeof run !== 'function') {
-    throw new RingspunError('option-invalid', `cached takes a function, got ${describe(run)}`)
+    throw new RingspunError(
+      'option-invalid',
+      `the first argument of cached must be a function, got ${describe(run)}`,
+    )
   }
   const { name, key = keyOfArguments, ...others } = options
   const keyOf = (args: A) => `${name}(${checkedKey(key(...args))})`

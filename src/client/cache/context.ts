@@ -2,18 +2,18 @@
 
 import type { KeyInput } from '../api.js'
 import type { CacheGetOptions, Loader } from './api.js'
-import type { KeptNumbers } from './entries.js'
+import type { PersistedInvalidations } from './entries.js'
 import type { KeyLoad } from './key-load.js'
 import type { LoadContext } from './outcome.js'
 
 /** A call that could not be served from shared memory. */
 export interface Call<T> {
   readonly stored: KeyInput
-  readonly shown: string
+  readonly loaderKey: string
   readonly loader: Loader<T>
   readonly options: CacheGetOptions
   /** Called as soon as it is known whether the call is a hit, starts a load or joins one. */
-  readonly answered: () => void
+  readonly onClassified: () => void
 }
 
 /** The parts of a cache that belong to the current nodes. */
@@ -21,5 +21,5 @@ export interface CacheContext<T> extends LoadContext<T> {
   /** This thread's loads in flight, by key. */
   readonly loads: Map<string, KeyLoad<T>>
   /** Returns the persisted invalidation numbers, if the cache survives restarts. */
-  numbers(): KeptNumbers | undefined
+  numbers(): PersistedInvalidations | undefined
 }

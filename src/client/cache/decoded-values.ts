@@ -41,9 +41,9 @@ const partMax = 8
  */
 const seenBits = 15
 /** The approximate overhead per value: its record, its details and its map entry. */
-const bytesBeside = 320
+const overheadBytes = 320
 /** The approximate heap size of a decoded object, as a multiple of its encoded size. */
-const objectShare = 3
+const objectSizeFactor = 3
 
 /** The index of one cache's decoded values in this thread. */
 class CacheRows {
@@ -199,7 +199,8 @@ export class DecodedMemory {
     const { bytesMax } = this
     const old = cache.byKey.get(key)
     if (old !== undefined) this.remove(old)
-    const size = bytesBeside + key.length + (isPlain(value) ? 1 : objectShare) * (entry.end - entry.start)
+    const size =
+      overheadBytes + key.length + (isPlain(value) ? 1 : objectSizeFactor) * (entry.end - entry.start)
     if (size * partMax > bytesMax) return
     while (this.bytes + size > bytesMax) this.evict()
     const row = this.free.pop() ?? this.values.length

@@ -42,7 +42,7 @@ export class Entries {
   private readonly values: Bytes
   private readonly outcomes: Bytes
   private readonly prefix: string
-  private readonly numbers: () => KeptNumbers | undefined
+  private readonly numbers: () => PersistedInvalidations | undefined
   private readonly found = new Entry(new Uint8Array())
   private readonly place = new ValuePlace()
   private readonly areShared: boolean
@@ -57,7 +57,7 @@ export class Entries {
     name: string,
     values: Bytes,
     outcomes: Bytes,
-    numbers: () => KeptNumbers | undefined,
+    numbers: () => PersistedInvalidations | undefined,
     areShared: boolean,
     decoded: DecodedValues | undefined,
   ) {
@@ -90,11 +90,11 @@ export class Entries {
    * Like `valueOf`, for a fresh entry that `find` has just returned. An immutable value is also offered to
    * the decoded values.
    */
-  freshValueOf(key: KeyInput, entry: Entry, wholes: readonly number[]): unknown {
+  freshValueOf(key: KeyInput, entry: Entry, scopeSlots: readonly number[]): unknown {
     const { value } = entry
     const canKeep = this.areShared ? freeze(value) : typeof value !== 'object' || value === null
     if (canKeep && this.decoded?.wants(key))
-      this.decoded.keep(key, entry, value, [...wholes, ...entry.slots, this.slotOf(key)])
+      this.decoded.keep(key, entry, value, [...scopeSlots, ...entry.slots, this.slotOf(key)])
     return value
   }
 
@@ -136,7 +136,7 @@ export class Entries {
       const entry = value && new Entry(value)
       return entry === undefined || this.isDeleted(key, entry) ? undefined : entry
     } catch (error) {
-      onlyStoreFailures(error)
+      rethrowUnlessStoreFailure(error)
       return undefined
     }
   }
@@ -153,7 +153,7 @@ export class Entries {
   async set(key: KeyInput, entry: Entry): Promise<void> {
     const options = { ...this.logged, ...expiryOf(entry) }
     try {
-      await insist(() => this.values.put(key, entry.bytes, options))
+      await withRetries(() => this.values.put(key, entry.bytes, options))
     } catch (error) {
       this.core.caches.invalidations.raiseKey(this.slotOf(key), cacheWall())
       throw error
@@ -170,9 +170,9 @@ export class Entries {
   /** Removes an entry, and returns whether there was one. A crash cannot bring it back. */
   async remove(key: KeyInput): Promise<boolean> {
     try {
-      return (await insist(() => this.values.delete(key, this.logged))).existed
+      return (await withRetries(() => this.values.delete(key, this.logged))).existed
     } catch (error) {
-      onlyStoreFailures(error)
+      rethrowUnlessStoreFailure(error)
       // The node may still have the old value, which must not be read again.
       const slot = this.slotOf(key)
       this.core.caches.invalidations.raiseKey(slot, cacheWall())
@@ -187,7 +187,7 @@ export class Entries {
     try {
       await this.core.beginGeneration(this.values.name)
     } catch (error) {
-      onlyStoreFailures(error)
+      rethrowUnlessStoreFailure(error)
     }
   }
 
@@ -211,7 +211,7 @@ export class Entries {
     try {
       await this.outcomes.delete(key, { timeout: storeMsMax })
     } catch (error) {
-      onlyStoreFailures(error)
+      rethrowUnlessStoreFailure(error)
     }
   }
 
@@ -229,13 +229,13 @@ export class Entries {
 const atPrimary = { pw: 1 }
 
 /** Retries a write for up to `writeMsMax`, because a node that has exited restarts quickly. */
-async function insist<R>(write: () => Promise<R>): Promise<R> {
+async function withRetries<R>(write: () => Promise<R>): Promise<R> {
   const until = now() + writeMsMax
   for (;;) {
     try {
       return await write()
     } catch (error) {
-      onlyStoreFailures(error)
+      rethrowUnlessStoreFailure(error)
       if (now() > until || !isTemporary(error)) throw error
       await new Promise((resolve) => setTimeout(resolve, retryMs))
     }
@@ -251,7 +251,7 @@ async function put(bucket: Bytes, key: KeyInput, entry: Entry, more: PutOptions 
     await bucket.put(key, entry.bytes, { timeout: storeMsMax, ...expiryOf(entry), ...more })
     return true
   } catch (error) {
-    onlyStoreFailures(error)
+    rethrowUnlessStoreFailure(error)
     return false
   }
 }
@@ -261,7 +261,7 @@ function expiryOf({ endsAt }: Entry): { readonly expiresAt?: Millis } {
   return expiresAt > expiresMax ? {} : { expiresAt }
 }
 
-function onlyStoreFailures(error: unknown): asserts error is RingspunError {
+function rethrowUnlessStoreFailure(error: unknown): asserts error is RingspunError {
   if (!(error instanceof RingspunError) || error.code === 'closed') throw error
 }
 
@@ -275,7 +275,7 @@ function onlyStoreFailures(error: unknown): asserts error is RingspunError {
 /** No application key starts with this prefix (key-space.ts). */
 const prefix = '\0\x01'
 
-export class KeptNumbers {
+export class PersistedInvalidations {
   readonly restored: Promise<void>
   isRestored = false
   private readonly bucket: ClusterBucket<Uint8Array>

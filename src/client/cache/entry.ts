@@ -114,12 +114,12 @@ export class Entry {
    * Returns the entry's state at the given time. `scopeSlots` are the invalidation slots of the cache and of
    * the namespaces that contain the key.
    */
-  stateAt(wall: Millis, invalidations: Invalidations, wholes: readonly number[]): EntryState {
+  stateAt(wall: Millis, invalidations: Invalidations, scopeSlots: readonly number[]): EntryState {
     const { data, start } = this
     this.expiresAt = data.getFloat64(start + freshUntilAt, true)
-    if (!this.isVoid(invalidations, wholes)) {
+    if (!this.isVoid(invalidations, scopeSlots)) {
       if (wall < this.expiresAt) return 'fresh'
-    } else if (!this.expire(wall, invalidations, wholes)) return 'gone'
+    } else if (!this.expire(wall, invalidations, scopeSlots)) return 'gone'
     const past = wall - this.expiresAt
     if (past < data.getFloat64(start + staleAt, true)) return 'stale'
     return past < data.getFloat64(start + graceAt, true) ? 'grace' : 'gone'
@@ -129,9 +129,10 @@ export class Entry {
    * Returns whether one of the entry's tags, its namespaces or the whole cache was invalidated after its load
    * started.
    */
-  isVoid(invalidations: Invalidations, wholes: readonly number[]): boolean {
+  isVoid(invalidations: Invalidations, scopeSlots: readonly number[]): boolean {
     const { number } = this
-    for (let i = 0; i < wholes.length; i++) if (invalidations.isVoid(wholes[i] as number, number)) return true
+    for (let i = 0; i < scopeSlots.length; i++)
+      if (invalidations.isVoid(scopeSlots[i] as number, number)) return true
     const { tags } = this
     for (let i = 0; i < tags; i++) if (invalidations.isVoid(this.slot(i), number)) return true
     return false
@@ -155,10 +156,10 @@ export class Entry {
    * Moves `expiresAt` of an invalidated entry back to the time of the invalidation. Returns false if the
    * invalidation removed the entry.
    */
-  private expire(wall: Millis, invalidations: Invalidations, wholes: readonly number[]): boolean {
+  private expire(wall: Millis, invalidations: Invalidations, scopeSlots: readonly number[]): boolean {
     const { number, slots } = this
     this.expiresAt = Math.min(this.expiresAt, wall)
-    for (const slot of [...wholes, ...slots]) {
+    for (const slot of [...scopeSlots, ...slots]) {
       if (!invalidations.isVoid(slot, number)) continue
       if (invalidations.isGone(slot, number)) return false
       this.expiresAt = Math.min(this.expiresAt, invalidations.timeOf(slot))

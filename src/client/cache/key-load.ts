@@ -18,34 +18,34 @@ import type { KeepOptions, Load } from './api.js'
 import { Entry, headBytes, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
 import { checkTags, keepShape } from './options.js'
-import { keepOutcome, type LoadContext, type LoadRequest, type Outcome, outcomeOf } from './outcome.js'
-import type { OpenLoad } from './tables.js'
+import { type LoadContext, type LoadRequest, type Outcome, outcomeOf, storeOutcome } from './outcome.js'
+import type { LoadInFlight } from './tables.js'
 import { tierWrite } from './tier-link.js'
 
 /**
  * The statistic under which the call that started a load is counted. It is reported as soon as it is known.
  */
-export type FirstAnswer = 'hits' | 'misses' | 'joined'
+export type CallKind = 'hits' | 'misses' | 'joined'
 
 /** How long after the load's timeout another thread may take over the lease. */
 const overdueMs: Millis = 500
 /** The longest time that calls wait for the loaded value to be stored. */
-const keepMsMax: Millis = 200
+const storeWaitMsMax: Millis = 200
 const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
 
-export class KeyLoad<T> implements OpenLoad {
+export class KeyLoad<T> implements LoadInFlight {
   readonly ended: Promise<Outcome<T>>
   private readonly context: LoadContext<T>
   private readonly request: LoadRequest<T>
   private readonly controller = new AbortController()
-  private answerFirst: ((how: FirstAnswer) => void) | undefined
+  private onClassified: ((how: CallKind) => void) | undefined
   /** The number of waiting calls. */
   private calls = 0
   private isBackground: boolean
   private lease: Lease | undefined
   private previous: Entry | undefined
   /** The decoded value of `previous`, once the loader has accessed it. */
-  private shown: { readonly value: unknown } | undefined
+  private decodedPrevious: { readonly value: unknown } | undefined
   private hasFailedBefore = false
   /**
    * True if the value is being refreshed before it expires. The tier then has the same value, which must not
@@ -54,11 +54,11 @@ export class KeyLoad<T> implements OpenLoad {
   private isEarly = false
 
   /** Without the callback, the load is a background refresh. */
-  constructor(context: LoadContext<T>, request: LoadRequest<T>, answerFirst?: (how: FirstAnswer) => void) {
+  constructor(context: LoadContext<T>, request: LoadRequest<T>, onClassified?: (how: CallKind) => void) {
     this.context = context
     this.request = request
-    this.answerFirst = answerFirst
-    this.isBackground = answerFirst === undefined
+    this.onClassified = onClassified
+    this.isBackground = onClassified === undefined
     const { loads } = context.tables
     loads.add(this)
     this.ended = this.run()
@@ -135,7 +135,7 @@ export class KeyLoad<T> implements OpenLoad {
     const { request, controller } = this
     const { leases } = tables
     if (request.options.mode === 'bypass') {
-      this.answered('misses')
+      this.classify('misses')
       return this.load()
     }
     for (;;) {
@@ -145,7 +145,7 @@ export class KeyLoad<T> implements OpenLoad {
       const lease = taken instanceof Promise ? await taken : taken
       this.lease = lease
       if (lease === undefined || lease.isOwn) return this.lead(lease)
-      this.answered('joined')
+      this.classify('joined')
       await leases.wait(lease, controller.signal)
       controller.signal.throwIfAborted()
       const entry = await entries.read(request.key)
@@ -155,9 +155,9 @@ export class KeyLoad<T> implements OpenLoad {
     }
   }
 
-  private answered(how: FirstAnswer): void {
-    this.answerFirst?.(how)
-    this.answerFirst = undefined
+  private classify(how: CallKind): void {
+    this.onClassified?.(how)
+    this.onClassified = undefined
   }
 
   /**
@@ -172,13 +172,13 @@ export class KeyLoad<T> implements OpenLoad {
     try {
       const known = await this.findKnown()
       if (known !== undefined) {
-        this.answered(known.type === 'failed' ? 'misses' : 'hits')
+        this.classify(known.type === 'failed' ? 'misses' : 'hits')
         release()
         return known
       }
-      this.answered('misses')
+      this.classify('misses')
       const outcome = await this.load()
-      if (lease !== undefined) await this.keepAndRelease(lease, outcome, release)
+      if (lease !== undefined) await this.storeAndRelease(lease, outcome, release)
       return outcome
     } catch (error) {
       release()
@@ -190,10 +190,10 @@ export class KeyLoad<T> implements OpenLoad {
    * Stores the outcome, which is usually immediate. If the store is slow, this thread's calls return first,
    * and the lease makes other calls wait for the write.
    */
-  private async keepAndRelease(lease: Lease, outcome: Outcome<T>, release: () => void): Promise<void> {
+  private async storeAndRelease(lease: Lease, outcome: Outcome<T>, release: () => void): Promise<void> {
     const { context, request, hasFailedBefore } = this
-    const kept = keepOutcome(context, request, lease, outcome, hasFailedBefore).then(release, release)
-    await within(kept, { ms: keepMsMax })
+    const kept = storeOutcome(context, request, lease, outcome, hasFailedBefore).then(release, release)
+    await within(kept, { ms: storeWaitMsMax })
   }
 
   /**
@@ -201,11 +201,11 @@ export class KeyLoad<T> implements OpenLoad {
    * one got the lease, or a load may have just failed.
    */
   private async findKnown(): Promise<Outcome<T> | undefined> {
-    const { entries, tables, wholes } = this.context
+    const { entries, tables, scopeSlots } = this.context
     const { key, text, newerThan, options } = this.request
     const { invalidations } = tables
     const entry = await entries.read(key)
-    const state = entry?.stateAt(cacheWall(), invalidations, wholes) ?? 'gone'
+    const state = entry?.stateAt(cacheWall(), invalidations, scopeSlots) ?? 'gone'
     if (entry !== undefined && state === 'fresh' && entry.createdAt > newerThan)
       return { type: 'entry', entry, isFound: true }
     if (state !== 'gone') this.previous = entry
@@ -213,13 +213,13 @@ export class KeyLoad<T> implements OpenLoad {
     const outcome = await entries.readOutcome(text)
     if (outcome?.isFailure !== true) return undefined
     this.hasFailedBefore = true
-    const isRecent = outcome.stateAt(cacheWall(), invalidations, wholes) === 'fresh'
+    const isRecent = outcome.stateAt(cacheWall(), invalidations, scopeSlots) === 'fresh'
     return isRecent && options.mode !== 'load' ? outcomeOf(outcome) : undefined
   }
 
   private async load(): Promise<Outcome<T>> {
     const { name, counts, tables } = this.context
-    const { number, begunAt } = { number: tables.invalidations.last, begunAt: now() }
+    const { number, begunAt: startedAt } = { number: tables.invalidations.last, begunAt: now() }
     let kept: KeepOptions = {}
     const keep = (options: KeepOptions) => {
       checkOptions(options, keepShape, 'keep')
@@ -231,15 +231,15 @@ export class KeyLoad<T> implements OpenLoad {
       const value = await this.callLoader(keep, () => {
         isInTier = true
       })
-      outcome = this.valueLoaded(value, kept, number, now() - begunAt)
+      outcome = this.valueLoaded(value, kept, number, now() - startedAt)
     } catch (error) {
       outcome = { type: 'failed', error }
     }
     // A value that came from the tier need not be written back to it.
     if (isInTier) return outcome.type === 'entry' ? { ...outcome, forTier: undefined } : outcome
-    const ms = now() - begunAt
+    const ms = now() - startedAt
     counts.countLoad(ms, outcome.type === 'failed' ? outcome : undefined)
-    loadEnded(name, this.request.shown, ms, outcome.type === 'failed' ? outcome.error : undefined)
+    loadEnded(name, this.request.loaderKey, ms, outcome.type === 'failed' ? outcome.error : undefined)
     return outcome
   }
 
@@ -247,12 +247,12 @@ export class KeyLoad<T> implements OpenLoad {
   private callLoader(keep: Load<T>['keep'], foundInTier: () => void): Promise<T> {
     const { previous, request, controller, context, isEarly } = this
     const show = () => {
-      this.shown ??= { value: previous?.value }
-      return this.shown.value as T | undefined
+      this.decodedPrevious ??= { value: previous?.value }
+      return this.decodedPrevious.value as T | undefined
     }
     const { signal } = controller
     const { timeout } = context.settings
-    const { shown: key, text, loader, options } = request
+    const { loaderKey: key, text, loader, options } = request
     const { mode = 'normal' } = options
     const tier = mode === 'bypass' ? undefined : context.tier()
     const newerThan = mode === 'load' ? Number.POSITIVE_INFINITY : isEarly ? (previous?.expiresAt ?? 0) : 0
@@ -267,7 +267,7 @@ export class KeyLoad<T> implements OpenLoad {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       const timer = setTimeout(() => {
-        const reason = `the loader of ${JSON.stringify(key.slice(0, shownMax))} took longer than ${timeout} ms`
+        const reason = `the loader of ${JSON.stringify(key.slice(0, keyExcerptMax))} took longer than ${timeout} ms`
         this.cancel(new RingspunError('loader-timeout', reason, { timeout }))
       }, timeout)
       signal.addEventListener('abort', () => reject(signal.reason), { once: true })
@@ -286,7 +286,7 @@ export class KeyLoad<T> implements OpenLoad {
 
   private valueLoaded(value: T, kept: KeepOptions, number: number, loadMs: Millis): Outcome<T> {
     if (value === undefined) {
-      const reason = `the loader returned no value for ${JSON.stringify(this.request.shown.slice(0, shownMax))}`
+      const reason = `the loader returned no value for ${JSON.stringify(this.request.loaderKey.slice(0, keyExcerptMax))}`
       throw new RingspunError('loader-empty', reason)
     }
     const { settings, valueBytesMax } = this.context
@@ -304,7 +304,7 @@ export class KeyLoad<T> implements OpenLoad {
       kind,
       createdAt: cacheWall(),
       loadMs,
-      ttl: spread(ttl, settings.jitter),
+      ttl: withJitter(ttl, settings.jitter),
       stale,
       grace,
       number,
@@ -322,15 +322,15 @@ export class KeyLoad<T> implements OpenLoad {
    * does not repeat them.
    */
   private slotsOfPrevious(value: T): readonly number[] {
-    return this.shown?.value === value ? (this.previous?.slots ?? []) : []
+    return this.decodedPrevious?.value === value ? (this.previous?.slots ?? []) : []
   }
 }
 
-const shownMax = 60
+const keyExcerptMax = 60
 /** The longest delay that a timer supports. */
 const timerMsMax: Millis = 0x7fff_ffff
 
-function spread(ttl: Millis, jitter: number): Millis {
+function withJitter(ttl: Millis, jitter: number): Millis {
   return ttl === Number.POSITIVE_INFINITY ? ttl : ttl * (1 - jitter * Math.random())
 }
 

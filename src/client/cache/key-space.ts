@@ -69,7 +69,7 @@ export class KeySpace {
 }
 
 /** Returns a key in the form that loaders receive. */
-export function shownKey(key: KeyInput): string {
+export function loaderKeyOf(key: KeyInput): string {
   return typeof key === 'string' ? key : Buffer.from(key).toString('latin1')
 }
 

@@ -41,7 +41,7 @@ export class LoadBatch<T> {
    * Returns a callback that reports that one key has been served, or that its loader is about to be called.
    * Only its first call has an effect.
    */
-  decider(): () => void {
+  decisionCallback(): () => void {
     let isDecided = false
     return () => {
       if (isDecided) return
@@ -94,7 +94,7 @@ function inOrder<T>(loaded: LoadedMany<T>, keys: readonly string[]): readonly (T
   if (isPlainObject(loaded))
     return keys.map((key) => (Object.hasOwn(loaded, key) ? (loaded[key] as T) : undefined))
   const got = Array.isArray(loaded) ? `an array of ${loaded.length}` : describe(loaded)
-  const reason = `the loader returned ${got} for ${keys.length} keys: return a Map or a plain object by key`
+  const reason = `the loader returned ${got} for ${keys.length} keys: return a Map or a plain object indexed by key`
   throw new RingspunError('loader-empty', reason)
 }
 

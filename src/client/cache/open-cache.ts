@@ -13,7 +13,7 @@ import type { Cache, CacheOptions, Tier, UntypedCache } from './api.js'
 import { cacheProperties } from './bucket-properties.js'
 import { type CacheCluster, ClusterCache } from './cache.js'
 import { DecodedValues } from './decoded-values.js'
-import { Entries, KeptNumbers } from './entries.js'
+import { Entries, PersistedInvalidations } from './entries.js'
 import { KeySpace } from './key-space.js'
 import { cacheShape } from './options.js'
 import { CacheCounts } from './outcome.js'
@@ -57,9 +57,9 @@ function openAt<T>(
   const memory = options.memory === undefined ? {} : { memory: options.memory }
   const values = cluster.storedBucket<Uint8Array>(bucket, { ...single, ...memory, durability })
   const outcomes = cluster.storedBucket<Uint8Array>(outcomesBucket, single)
-  settings.take({ ...options, keep } as CacheOptions<never>)
+  settings.apply({ ...options, keep } as CacheOptions<never>)
   const tier = options.tier && tierOf(core, name, options.tier)
-  let known: KeptNumbers | undefined
+  let known: PersistedInvalidations | undefined
   const numbers = () => {
     if (known === undefined && settings.keep === 'restart') known = numbersOf(core, name, values)
     return known
@@ -86,7 +86,7 @@ function openAt<T>(
       const reason = `another thread has opened the cache ${name} with a tier, which cannot be passed between threads: give this thread its own tier with cluster.cache('${name}', { tier })`
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     },
-    wholes: [wholeSlot(`${name}\0`)],
+    scopeSlots: [wholeSlot(`${name}\0`)],
     keys: new KeySpace(name, core.secret),
     loads: new Map(),
     numbers,
@@ -111,16 +111,20 @@ function keepOfBucket(cluster: CacheCluster, bucket: string): 'process' | 'resta
 /**
  * The persisted invalidation numbers of each cache in this thread, shared by all objects that use the cache.
  */
-const numbersOfAll = new WeakMap<CacheTables, Map<string, KeptNumbers>>()
+const numbersOfAll = new WeakMap<CacheTables, Map<string, PersistedInvalidations>>()
 
-function numbersOf({ caches }: ClusterCore, name: string, bucket: ClusterBucket<Uint8Array>): KeptNumbers {
+function numbersOf(
+  { caches }: ClusterCore,
+  name: string,
+  bucket: ClusterBucket<Uint8Array>,
+): PersistedInvalidations {
   const { invalidations } = caches
-  const all = numbersOfAll.get(caches) ?? new Map<string, KeptNumbers>()
+  const all = numbersOfAll.get(caches) ?? new Map<string, PersistedInvalidations>()
   numbersOfAll.set(caches, all)
   const known = all.get(name)
   if (known !== undefined) return known
   const invalidateAll = () => void invalidations.raise([wholeSlot(`${name}\0`)], 'gone', cacheWall())
-  const numbers = new KeptNumbers(bucket, invalidations, invalidateAll)
+  const numbers = new PersistedInvalidations(bucket, invalidations, invalidateAll)
   all.set(name, numbers)
   return numbers
 }

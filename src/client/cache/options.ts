@@ -44,7 +44,7 @@ export const cacheShape: Shape<CacheOptions<never>> = {
   keep: oneOf('process', 'restart'),
   codec: oneOf('auto', 'bytes'),
   tier: such(
-    'an object with a function get',
+    'an object with a get method',
     (tier) => typeof (tier as CacheOptions<never>['tier'])?.get === 'function',
   ),
   values: oneOf('own', 'shared'),

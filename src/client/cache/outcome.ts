@@ -34,7 +34,7 @@ export interface LoadContext<T> {
    */
   tier(): TierLink<T> | undefined
   /** The invalidation slots of the cache and of the namespaces that contain the key. */
-  readonly wholes: readonly number[]
+  readonly scopeSlots: readonly number[]
   readonly keys: KeySpace
   /** Returns the invalidation slots for these tag names. */
   slotsOf(names: readonly string[]): readonly number[]
@@ -42,7 +42,7 @@ export interface LoadContext<T> {
 
 export interface LoadRequest<T> extends StoredKey {
   /** The key as the loader receives it. */
-  readonly shown: string
+  readonly loaderKey: string
   readonly loader: Loader<T>
   readonly options: CacheGetOptions
   /** A fresh entry only satisfies the load if it was created after this time. */
@@ -78,7 +78,7 @@ export function outcomeOf<T>(entry: Entry): Outcome<T> {
  * Stores the value, or otherwise publishes the outcome for waiting threads. `hasFailedBefore` is true if an
  * earlier load has stored its error.
  */
-export async function keepOutcome<T>(
+export async function storeOutcome<T>(
   context: LoadContext<T>,
   { key, text }: LoadRequest<T>,
   lease: Lease,
@@ -90,7 +90,7 @@ export async function keepOutcome<T>(
   if (outcome.type === 'entry' && (await tables.beginStoring(lease, 2 * writeMsMax))) {
     const removed = hasFailedBefore ? entries.removeOutcome(text) : undefined
     const written = entries.write(key, outcome.entry)
-    await Promise.all([written, removed, keepInTier(context, text, outcome)])
+    await Promise.all([written, removed, storeInTier(context, text, outcome)])
     // The outcome has a different key, so it usually goes to a different node.
     if (!(await written) && (await leases.isAwaited(lease))) await entries.writeOutcome(text, outcome.entry)
     return
@@ -111,13 +111,13 @@ export async function keepOutcome<T>(
  * Writes a loaded value to the tier. The tier does not know the invalidation numbers, so it must not be left
  * with a value that was invalidated during the load.
  */
-async function keepInTier<T>(
+async function storeInTier<T>(
   context: LoadContext<T>,
   text: string,
   { entry, forTier }: Extract<Outcome<T>, { type: 'entry' }>,
 ): Promise<void> {
   const tier = context.tier()
-  const isVoid = () => entry.isVoid(context.tables.invalidations, context.wholes)
+  const isVoid = () => entry.isVoid(context.tables.invalidations, context.scopeSlots)
   if (tier === undefined || forTier === undefined || isVoid()) return
   await tier.keep(text, forTier)
   if (isVoid()) await tier.removeVoid(text)

@@ -19,7 +19,7 @@ export class CacheSettings {
   }
 
   /** Applies the given options for all threads. They must already have been validated. */
-  take(options: CacheOptions<never>): void {
+  apply(options: CacheOptions<never>): void {
     for (const field of timeFields) {
       const value = options[field]
       if (value !== undefined) this.table.set(this.row, field, value)

@@ -13,7 +13,7 @@ import { cacheWall } from '../../runtime/threads/clock.js'
 import { type Lease, Leases } from '../../runtime/threads/leases.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
 
-export interface OpenLoad {
+export interface LoadInFlight {
   /** Fails the load with this error. */
   cancel(reason: RingspunError): void
 }
@@ -24,7 +24,7 @@ export class CacheTables {
   readonly invalidations: Invalidations
   readonly counters: Counters
   readonly thread: NodeId
-  readonly loads = new Set<OpenLoad>()
+  readonly loads = new Set<LoadInFlight>()
   readonly options: CacheOptionsTable
   /**
    * The keys on which updates have conflicted, by lease key, each with the time until which updates queue for
@@ -35,8 +35,8 @@ export class CacheTables {
   readonly tiers = new Map<string, { close(): Promise<void> }>()
   private readonly relay: ClientRelay | undefined
   /** The tables that `forHandle` has returned, until they are released. They all share this set. */
-  private readonly ofHandles = new Set<CacheTables>()
-  private areNodesEnding = false
+  private readonly handleTables = new Set<CacheTables>()
+  private isStoringStopped = false
 
   constructor(
     shared: Pick<SharedState, 'leases' | 'invalidations' | 'cacheOptions'>,
@@ -62,8 +62,8 @@ export class CacheTables {
    * current leases, so a `delete` or `set` there could not stop a load in this thread from being stored. From
    * here on, no load is stored.
    */
-  nodesEnd(): void {
-    this.areNodesEnding = true
+  stopStoring(): void {
+    this.isStoringStopped = true
   }
 
   /**
@@ -71,7 +71,7 @@ export class CacheTables {
    * immediately.
    */
   async beginStoring(lease: Lease, msMax: Millis): Promise<boolean> {
-    return (await this.leases.beginStoring(lease, msMax)) && !this.areNodesEnding
+    return (await this.leases.beginStoring(lease, msMax)) && !this.isStoringStopped
   }
 
   /**
@@ -80,13 +80,13 @@ export class CacheTables {
    */
   retire(): void {
     this.leases.close()
-    for (const { tiers } of [this, ...this.ofHandles]) for (const tier of tiers.values()) void tier.close()
+    for (const { tiers } of [this, ...this.handleTables]) for (const tier of tiers.values()) void tier.close()
   }
 
   /** Returns a view of these tables for one of this thread's handles, with its own loads and tiers. */
   forHandle(): CacheTables {
     const own: CacheTables = Object.create(this, { loads: { value: new Set() }, tiers: { value: new Map() } })
-    this.ofHandles.add(own)
+    this.handleTables.add(own)
     return own
   }
 
@@ -108,7 +108,7 @@ export class CacheTables {
 
   /** Cancels the loads of these tables with this error. Resolves when their tiers have written everything. */
   async release(reason: RingspunError): Promise<void> {
-    this.ofHandles.delete(this)
+    this.handleTables.delete(this)
     for (const load of [...this.loads]) load.cancel(reason)
     await Promise.all(Array.from(this.tiers.values(), (tier) => tier.close()))
   }

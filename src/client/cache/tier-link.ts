@@ -168,7 +168,7 @@ export class TierLink<T> {
   /** Invalidates the entries with these tags, or all entries if `tags` is undefined. */
   async invalidate(tags: readonly string[] | undefined, how: How): Promise<void> {
     if (this.tier.invalidate === undefined) {
-      const reason = `the tier of the cache ${this.cache} has no function invalidate, and would return old values`
+      const reason = `the tier of the cache ${this.cache} has no invalidate method, so it would keep returning old values`
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     }
     for (const [key, write] of this.behind) {

@@ -17,7 +17,7 @@ import { resolverFlags } from '../runtime/threads/thread-flags.js'
 export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing'>
 
 /** The line that the holder writes to its standard output. */
-export type Report =
+export type StartupReport =
   | { readonly state: 'open' }
   | {
       readonly state: 'failed'
@@ -28,7 +28,7 @@ export type Report =
 
 const logBytesMax = 1024 * 1024
 /** The longest excerpt of the log in an error message. */
-const shownBytesMax = 400
+const excerptBytesMax = 400
 /** How much of the end of the log is searched for the error that caused a crash. */
 const crashBytesMax = 4_000
 
@@ -36,12 +36,12 @@ const crashBytesMax = 4_000
  * Resolves to true when the holder has opened the directory, and rejects with the holder's error if it
  * cannot. Resolves to false if the holder exits without a report, for example because it was killed.
  */
-export async function beginHolder(folder: string, dir: string, options: HolderOptions): Promise<boolean> {
+export async function spawnHolder(folder: string, dir: string, options: HolderOptions): Promise<boolean> {
   const program = fileURLToPath(findProgram(holderProgram))
   const output = await start(logOf(folder), [...resolverFlags(), program, dir, JSON.stringify(options)])
   const line = await firstLine(output)
   output.destroy()
-  const report = line === '' ? undefined : (JSON.parse(line) as Report)
+  const report = line === '' ? undefined : (JSON.parse(line) as StartupReport)
   if (report?.state !== 'failed') return report !== undefined
   const { code, reason, details } = report
   if (code !== undefined && isErrorCode(code)) throw new RingspunError(code, reason, details)
@@ -49,7 +49,7 @@ export async function beginHolder(folder: string, dir: string, options: HolderOp
 }
 
 /** Returns the error for a failed startup. `reason` defaults to the last error in the holder's log. */
-export function holderFailed(folder: string, reason: string = lastWords(logOf(folder))): RingspunError {
+export function holderFailed(folder: string, reason: string = lastError(logOf(folder))): RingspunError {
   const text = `the holder process exited during startup: ${reason}`
   return new RingspunError('holder-failed', text, { log: logOf(folder) })
 }
@@ -67,11 +67,11 @@ function openLog(path: string): number {
  * Returns the last line of the log that names an error, or else the end of the log. After a crash, the very
  * end is only a stack trace.
  */
-function lastWords(log: string): string {
+function lastError(log: string): string {
   const tail = readFileSync(log, 'utf8').trimEnd().slice(-crashBytesMax)
   const error = tail.match(/^\w*Error\b.*: .*$/gm)?.at(-1)
   return (
-    error?.slice(0, shownBytesMax) ?? (tail === '' ? 'it produced no output' : tail.slice(-shownBytesMax))
+    error?.slice(0, excerptBytesMax) ?? (tail === '' ? 'it produced no output' : tail.slice(-excerptBytesMax))
   )
 }
 
