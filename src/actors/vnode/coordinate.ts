@@ -1,9 +1,11 @@
-// The coordinator's second part of a put: it stores its own copy, sends the new version to the other replicas and collects their
-// answers. The first part, which makes the version, is in put.ts.
+// The second half of coordinating a put: the coordinator stores its own copy, sends the new version to the
+// other replicas, and collects their acknowledgements. put.ts holds the first half, which creates the
+// version.
 //
-// Each of the n primaries has one slot in the tally. A slot is filled by its primary, or by a fallback that keeps a hint for it
-// (Dynamo 4.6): from the beginning, or when the node that was asked drops out. Slots are counted, not answers, so an answer that
-// comes twice, or a primary's after its fallback's, counts once.
+// Each of the n primaries has one slot in the tally. A slot is filled either by its primary or by a fallback
+// that stores a hint for it (Dynamo 4.6). The fallback is used from the start, or once the node that was
+// asked drops out. The tally counts slots rather than responses, so a duplicate acknowledgement, or a
+// primary's after its fallback's, counts only once.
 
 import { copyBytes } from '../../base/bytes.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
@@ -42,7 +44,7 @@ import { type Asked, addPending, type PendingPut } from './pending.js'
 import { isAmong, type VnodeState } from './state.js'
 import { isInTerm, notePutAnswered, notePutBegun, refuseAsOther } from './term.js'
 
-/** Between two looks for puts whose deadline has passed. */
+/** The interval between checks for puts whose deadline has passed. */
 const sweepMs: Millis = 100
 
 /** All vnodes of a node sweep at the same instants, so that their timers wake the thread only once. */
@@ -52,15 +54,17 @@ function untilSweep({ now }: Turn): Millis {
 
 export interface NewVersion {
   readonly object: StoredObject
-  /** For the client: what it has seen after this put. */
+  /** The context for the client, which covers what it has seen after this put. */
   readonly context: Context
   /** The stored object before this put, as far as the coordinator knows. */
   readonly local: StoredObject | undefined
-  /** Of an operation (core/crdt/operation.ts). */
+  /** The result of a CRDT operation (core/crdt/operation.ts). */
   readonly result?: Uint8Array | undefined
   /** The primaries, then the nodes that can be fallbacks. */
   readonly list: readonly NodeId[]
-  /** Set when `object` is the stored version, which w replicas must have before this answer leaves. */
+  /**
+   * Set if `object` is the version already stored. This response is sent once w replicas have that version.
+   */
   readonly answer?: PutAnswered | PutFailed
 }
 
@@ -100,14 +104,16 @@ export function coordinate(
   }
   const request = addPending(state, pending)
   notePutBegun(state, pending)
-  // dw replicas write through, at least one (Dynamo 6.1): the coordinator first, then the others in the order of the list.
+  // At least one replica, and otherwise dw, write through to the log (Dynamo 6.1): the coordinator first,
+  // then the others in list order.
   let writers = message.level === 'memory' ? 0 : Math.max(1, message.dw)
   const ownSlot = list.indexOf(self.node)
   if (ownSlot >= 0 && ownSlot < n) {
     writers--
     storeOwnCopy(state, request, pending, ownSlot, object, turn)
   } else if (isAmong(state.preference, n, self.node)) {
-    // Another node has taken over this one's slot. Until all nodes know the new ring, some still read here.
+    // Another node has taken over this node's slot, but some nodes still read here until all of them know the
+    // new ring.
     turn.put(self.partition, message.key, message.hash, object, 'memory')
   }
   sendToOthers(state, request, pending, writers, turn)
@@ -118,7 +124,10 @@ export function coordinate(
   }
 }
 
-/** The stored version may go out again. Its bytes lie in the object buffer, where the next write can replace them. */
+/**
+ * Copies the stored version's bytes if that version is being resent. They point into the object buffer, where
+ * the next write could overwrite them.
+ */
 function withOwnBytes({ object, local }: NewVersion, hash: number): StoredObject {
   if (object !== local) return object
   const { clock, siblings } = object
@@ -136,8 +145,9 @@ function holdsOtherValue(local: StoredObject, message: Put, wall: Millis): boole
 }
 
 /**
- * True when the stored value comes from the same put, which its gateway had sent to the replicas directly (gateway/direct-put.ts).
- * The context of the put then has the value's stamp, but not its dot. A context that comes from a read has both.
+ * Whether the stored value comes from this same put, which its gateway first sent to the replicas directly
+ * (gateway/direct-put.ts). In that case the put's context has the value's timestamp but not its dot, whereas
+ * a context from a read has both.
  */
 function isFromDirectPut(local: StoredObject, { conflicts, context }: Put): boolean {
   const [only] = local.siblings
@@ -145,7 +155,10 @@ function isFromDirectPut(local: StoredObject, { conflicts, context }: Put): bool
   return only.stamp === context.stamp && !seen(context.clock, only.dot)
 }
 
-/** Fills all slots but the own one. The first `durable` nodes write through. */
+/**
+ * Sends the version for every slot except this node's own. The first `durable` nodes write through to their
+ * logs.
+ */
 function sendToOthers(
   state: VnodeState,
   request: RequestId,
@@ -160,7 +173,7 @@ function sendToOthers(
     const counts = message.pw === 0 || node === primary
     return counts && writers-- > 0 ? message.level : 'memory'
   }
-  // Healthy nodes are asked first: they are the ones to write through.
+  // Healthy nodes are asked first, so that they are the ones that write through.
   const late: [number, NodeId][] = []
   const primaries = list.slice(0, tally.n)
   for (const primary of message.exact ? inLogOrder(primaries) : primaries) {
@@ -192,7 +205,8 @@ function storeOwnCopy(
 ): void {
   const { self } = state
   const { key, hash, dw, level } = pending.envelope.message as Put
-  // With dw 0 the answer does not wait for the disk: the version goes into the log now, and the next fsync covers it.
+  // With dw = 0 the response does not wait for the disk. The version is written to the log right away, and
+  // the next fsync covers it.
   turn.put(self.partition, key, hash, object, dw === 0 && level === 'disk' ? 'os' : level)
   forwardToReceivers(state, { key, hash, object: pending.encoded, level: dw === 0 ? 'memory' : level }, turn)
   pending.asked.push({ node: self.node, slot, generation: 0 })
@@ -204,7 +218,10 @@ function storeOwnCopy(
   turn.sendDurable(level, self, done, failed, request)
 }
 
-/** The primary if it is healthy, else a fallback, else the primary if it takes writes at all. */
+/**
+ * Selects the node for a slot: the primary if it is healthy, otherwise a fallback, and otherwise the primary
+ * if it accepts writes at all.
+ */
 function nodeFor(state: VnodeState, pending: PendingPut, primary: NodeId): NodeId | undefined {
   if (isHealthy(state, primary) || (pending.tally.pw > 0 && takesWrites(state, primary))) return primary
   return fallbackFor(state, pending) ?? (takesWrites(state, primary) ? primary : undefined)
@@ -212,7 +229,7 @@ function nodeFor(state: VnodeState, pending: PendingPut, primary: NodeId): NodeI
 
 function fallbackFor(state: VnodeState, pending: PendingPut): NodeId | undefined {
   const { list, tally, asked, envelope } = pending
-  // A coordinator that is a fallback itself keeps one hint, for the primary that the gateway named.
+  // A coordinator that is itself a fallback stores only one hint, for the primary that the gateway named.
   const isFallback = (envelope.message as Put).fallbackFor !== 0
   const taken = asked.map(({ node }) => node)
   return nextFallback(state, list, tally.n, isFallback ? [...taken, state.self.node] : taken)
@@ -243,7 +260,7 @@ function sendVersion(
   }
 }
 
-/** A node that was asked has stored the version. */
+/** Handles a node's acknowledgement that it has stored the version. */
 export function versionStored(
   state: VnodeState,
   { request, from }: Envelope,
@@ -260,7 +277,8 @@ export function versionStored(
 function countCopy(pending: PendingPut, { node, slot }: Asked, level: Level, astray = false): void {
   const atHome = node === pending.list[slot] && !astray
   if (astray) notePrimaryLost(pending.tally, slot)
-  // With pw only primaries count as durable: a read of the primaries would not find the write in a hint.
+  // With pw, only primaries count as durable, because a read of the primaries would not find a write that is
+  // in a hint.
   const isDurable = level === pending.level && (pending.tally.pw === 0 || atHome)
   noteStored(pending.tally, slot, pending.level === 'memory' || isDurable, atHome)
 }
@@ -281,11 +299,11 @@ export function versionRefused(
   answerPut(state, request, pending, turn)
 }
 
-/** Finds fallbacks for nodes that were asked, and have died or become slow. */
+/** Finds fallbacks for nodes that were sent a version and have since died or become slow. */
 export function replicasChanged(state: VnodeState, turn: Turn): void {
   for (const [request, pending] of state.pending) {
     if (pending.type !== 'put') continue
-    // The loop also meets the fallbacks that it appends. They are healthy.
+    // The loop also visits the fallbacks that it appends, but those are healthy.
     for (const asked of pending.asked) {
       const { node } = asked
       if (node === 0 || node === state.self.node) continue
@@ -296,7 +314,10 @@ export function replicasChanged(state: VnodeState, turn: Turn): void {
   }
 }
 
-/** A node that was asked will not answer (`isLost`), or not soon: a fallback gets its slot, if one is left. */
+/**
+ * Gives a slot to a fallback, if one is left, because the node that was asked will respond late or (if
+ * `isLost`) never.
+ */
 function replaceNode(
   state: VnodeState,
   request: RequestId,
@@ -316,7 +337,7 @@ function replaceNode(
   if (isDone || isReplaced) return
   pending.writers &= ~bit
   const node = fallbackFor(state, pending)
-  // With pw the put still waits for a primary that is only slow.
+  // With pw, the put keeps waiting for a primary that is merely slow.
   if (isPrimary && node !== undefined && tally.pw === 0) notePrimaryLost(tally, slot)
   if (node !== undefined) {
     sendVersion(state, request, pending, slot, node, wantsDurable ? pending.level : 'memory', turn)
@@ -326,11 +347,15 @@ function replaceNode(
   }
 }
 
-/** No fallback is left: the coordinator keeps the hint itself, beside its own copy. It does not count for the quorum. */
+/**
+ * Stores the hint on the coordinator itself, next to its own copy, when no fallback is left. This hint does
+ * not count toward the quorum.
+ */
 function keepHint(state: VnodeState, pending: PendingPut, slot: number, turn: Turn): void {
   const { key, hash } = pending.envelope.message as Put
   const owner = pending.list[slot] as NodeId
-  // A version that may not travel any more is in the store, or was replaced there: anti-entropy brings what the primary lacks.
+  // The version may no longer be sent. It is in the store or was superseded there, so anti-entropy will
+  // update the primary.
   if (turn.now > pending.travelEnd) {
     return turn.send(singleAddress('anti-entropy', state.self.node), { type: 'writes-missed', owner })
   }
@@ -343,13 +368,14 @@ function keepHint(state: VnodeState, pending: PendingPut, slot: number, turn: Tu
     level: 'memory',
     neededForQuorum: false,
   } as const
-  // The answer finds no pending request, and is ignored.
+  // The response matches no pending request and is ignored.
   turn.send(singleAddress('hinted-handoff', state.self.node), hint, nextRequest(state), pending.travelEnd)
 }
 
 /**
- * A fallback has no room for the hint. When the put cannot reach its quorum without it, the fallback is asked once more, and keeps
- * it if its node has any room at all. False when the hint is not needed, or was refused again.
+ * Retries a hint that a fallback refused for lack of space, if the put cannot reach its quorum without it. On
+ * the retry, the fallback stores the hint if its node has any space at all. Returns false if the hint is not
+ * needed or has already been retried.
  */
 function insistOnHint(
   state: VnodeState,
@@ -369,7 +395,10 @@ function insistOnHint(
   return true
 }
 
-/** When nodes that should write through have dropped out, asks replicas that have the version in memory to do so. */
+/**
+ * Replaces write-through nodes that have dropped out, by asking replicas that have the version only in memory
+ * to log it.
+ */
 function replaceWriters(state: VnodeState, request: RequestId, pending: PendingPut, turn: Turn): void {
   const { tally, level } = pending
   if (level === 'memory' || tally.dw === 0) return
@@ -386,7 +415,10 @@ function replaceWriters(state: VnodeState, request: RequestId, pending: PendingP
   }
 }
 
-/** Answers as soon as the outcome is certain. The request ends when no answer can change the tally any more. */
+/**
+ * Responds as soon as the outcome is certain. The request stays pending until no further response can change
+ * the tally.
+ */
 function answerPut(state: VnodeState, request: RequestId, pending: PendingPut, turn: Turn): void {
   const { tally } = pending
   replaceWriters(state, request, pending, turn)
@@ -418,7 +450,7 @@ function answerOf({ tally, context, level, existed, previous, result }: PendingP
   return { type: 'put-answered', context, stored, durable, level, existed, previous, result }
 }
 
-/** The codes of a put that had no effect, by those of one that may have had some. */
+/** Maps each indeterminate error code to its counterpart for a put that certainly had no effect. */
 const withoutEffect = {
   'quorum-lost': 'unavailable',
   'coordinator-lost': 'decider-changed',
@@ -456,7 +488,7 @@ export function putSweepDue(state: VnodeState, turn: Turn): void {
     }
     if (!pending.answered) failPut(state, pending, 'deadline', turn)
     state.pending.delete(request)
-    // A node that lives and has not answered may have missed the write.
+    // A live node that has not responded may have missed the write.
     const { n, stored, failed } = pending.tally
     for (let slot = 0; slot < n; slot++) {
       if ((((stored | failed) >>> slot) & 1) === 0) keepHint(state, pending, slot, turn)

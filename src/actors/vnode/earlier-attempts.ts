@@ -1,5 +1,5 @@
-// When a coordinator is silent, the gateway retries the put on another one. This file tells the new
-// coordinator what an earlier attempt has done on its replica: the value may be stored, or a later put may
+// When a coordinator is unresponsive, the gateway retries the put on another one. This file determines what
+// an earlier attempt has done on the new coordinator's replica: the value may be stored, or a later put may
 // have replaced it. In both cases nothing is written again. Otherwise the coordinator creates a new version,
 // which replaces the versions of earlier attempts.
 
@@ -13,7 +13,10 @@ import { join } from '../../core/versions/vector.js'
 import { contextAfter } from '../../core/versions/write.js'
 import type { Turn } from '../actor.js'
 
-/** The client's context after the put, when an earlier attempt has done it here; undefined when this attempt must. */
+/**
+ * Returns the client's context after the put if an earlier attempt has already applied it here, or undefined
+ * if this attempt must apply it.
+ */
 export function contextOfEarlier(
   message: Put,
   local: StoredObject | undefined,
@@ -31,7 +34,10 @@ export function contextOfEarlier(
   return coversRetry(local.clock, number) ? context : undefined
 }
 
-/** The context of the put, extended by the earlier attempts: the new version replaces whatever they have stored. */
+/**
+ * Returns the put's context extended by the earlier attempts, so that the new version supersedes whatever
+ * they stored.
+ */
 export function withEarlier({ context, attempt }: Put, time: number): Context | undefined {
   if (attempt === undefined || isFirstAttempt(attempt.number)) return context
   return {
@@ -41,9 +47,9 @@ export function withEarlier({ context, attempt }: Put, time: number): Context | 
 }
 
 /**
- * The stamp that the gateway gave to a last-write-wins put, for an attempt that is late or not the first. Another coordinator may
- * have stored the put, and a later put may have replaced it, without this replica's knowledge: a new stamp would bring it back.
- * Undefined for any other put.
+ * Returns the timestamp that the gateway gave a last-write-wins put, if this attempt is late or is a retry.
+ * Without this replica's knowledge, another coordinator may have stored the put and a later put may have
+ * replaced it, so a fresh timestamp would resurrect it. Returns undefined for any other put.
  */
 export function originalStamp({ attempt, conflicts }: Put, turn: Turn): Timestamp | undefined {
   if (attempt === undefined || conflicts === 'siblings') return undefined
@@ -51,9 +57,12 @@ export function originalStamp({ attempt, conflicts }: Put, turn: Turn): Timestam
   return isFirstAttempt(number) && turn.now < begunAt + coordinatorSilentMs ? undefined : stamp
 }
 
-/** True when the stored value was written after this put had begun. The two were concurrent, and the later one stays. */
+/**
+ * Whether the stored value was written after this put started. The two writes were concurrent, and the later
+ * one wins.
+ */
 function isOvertaken(message: Put, latest: Sibling, turn: Turn): boolean {
   const stamp = originalStamp(message, turn)
-  // A stamp in the future means that the clock was set back, not that the write is later.
+  // A timestamp in the future means that the clock moved backwards, not that the write is later.
   return stamp !== undefined && latest.stamp > stamp && timestampMillis(latest.stamp) <= turn.wall
 }

@@ -1,5 +1,6 @@
-// A replica answers a read: with its object, and with whether it may lack something. A damaged copy is an error, never "not found":
-// a reader that took it for absent would lose the value with its next put.
+// Serves reads on a replica. The response contains the object, and says whether the replica may be missing
+// writes. A corrupt copy is reported as an error, never as "not found", because a reader that took the key to
+// be absent would lose the value with its next put.
 
 import { copyBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -39,7 +40,10 @@ export function fetch(state: VnodeState, envelope: Envelope, message: Fetch, tur
   )
 }
 
-/** Without an object its number of copies is unknown: any successor may have it. */
+/**
+ * Returns the node that has taken over this object, if any. Without an object the replica count is unknown,
+ * so any successor may have it.
+ */
 function successorForObject(
   state: VnodeState,
   object: StoredObject | typeof unreadable | undefined,
@@ -53,11 +57,12 @@ function successorForObject(
   return undefined
 }
 
-// Pages of the partition, for a listing or for a peer that copies it. The host reads the rows, which may be on disk; the vnode
-// answers when they come.
+// Serves pages of the partition, for a listing or for a peer that is copying it. The dispatcher reads the
+// rows, which may be on disk, and the vnode responds when they arrive.
 
 export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchPage, turn: Turn): void {
-  // After a transfer the successor answers. A giver that stays a replica, at a later position, has no successor here.
+  // After a transfer, the successor responds. A source that remains a replica at a later position has no
+  // successor here.
   const successor = successorFor(state, state.ring?.change?.copies ?? state.ring?.copies ?? 0)
   if (successor !== undefined && !isFromSuccessor(successor, envelope))
     return relay(state, envelope, successor, turn)
@@ -108,7 +113,7 @@ export function answerPage(
     requester as Address<'gateway'>,
     { type: 'page-fetched', rows, keys, count, next, sum, complete: state.complete },
     asked.request,
-    // The rows were read after the request came: they may travel as long.
+    // The rows were read after the request arrived, so they may stay in flight until its deadline.
     asked.deadline,
   )
 }

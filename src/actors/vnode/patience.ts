@@ -1,19 +1,19 @@
-// How long a vnode waits for an answer that has to be read from a disk, such as a page or a listing. With a
-// fixed timeout, a slow machine would discard every page just before it arrives. So the timeout follows the
-// latency of the answers, including those that arrive after their request was given up.
+// An adaptive timeout for responses that have to be read from disk, such as pages and listings. With a fixed
+// timeout, a slow machine would discard every page just before it arrived. The timeout therefore follows the
+// latency of the responses, including those that arrive after their request was abandoned.
 //
-// A timeout alone does not lengthen it: if the message was lost, a longer wait would only delay the retry.
+// A timeout alone does not increase it: if the message was lost, waiting longer would only delay the retry.
 
 import type { Millis, RequestId } from '../../base/units.js'
 
-/** The timeout of an answer that needs no disk, and the shortest timeout of any other. */
+/** The timeout for a response that needs no disk access, and the minimum timeout for any other. */
 export const answerMs: Millis = 10_000
 const timeoutMsMax: Millis = 320_000
 const abandonedMax = 64
 
 export interface Patience {
   timeoutMs: Millis
-  /** When each of the last requests that timed out was sent. */
+  /** The send times of the most recent requests that timed out. */
   abandoned: Map<RequestId, Millis> | undefined
 }
 
@@ -34,7 +34,7 @@ export function noteTimeout(patience: Patience, request: RequestId, askedAt: Mil
   if (abandoned.size > abandonedMax) abandoned.delete(oldest)
 }
 
-/** Call it for an answer that no open request waits for. */
+/** Records the latency of a response that matches no pending request. */
 export function noteLateAnswer(patience: Patience, request: RequestId, now: Millis): void {
   const askedAt = patience.abandoned?.get(request)
   if (askedAt === undefined) return

@@ -1,17 +1,20 @@
-// What a walk over the peers of a partition remembers between two messages (peer-walk.ts).
+// The state of a walk over the peers of a partition (peer-walk.ts).
 
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
 
-/** A peer that the walk has still to ask. */
+/** A peer that the walk has yet to copy from. */
 export interface WalkedPeer {
   readonly node: NodeId
-  /** For the sync with it (protocol/sync). */
+  /** The minimum replica count of the objects to sync with this peer (protocol/sync). */
   readonly copiesMin: number
-  /** The walk waits for it only for some seconds when it is down. */
+  /** Whether the walk gives up on this peer after a few seconds if it is down. */
   isOptional: boolean
 }
 
-/** How far the full listing of a failed sync got. It holds only for this generation of this peer. */
+/**
+ * The progress of a failed sync's full listing. It is valid only for this peer, and only until the peer
+ * restarts.
+ */
 export interface InterruptedSync {
   readonly peer: NodeId
   readonly generation: number
@@ -20,18 +23,24 @@ export interface InterruptedSync {
 }
 
 export interface PeerWalk {
-  /** The current peer is copied page by page; false: it is compared by a sync. */
+  /** True if the current peer is copied page by page, false if it is synced. */
   copiesPages: boolean
-  /** This node's index in the preference list. It holds objects with more copies than that. */
+  /**
+   * This node's index in the preference list. It holds the objects whose replica count is greater than this
+   * index.
+   */
   readonly place: number
-  /** The current one first. Empty when the walk is over. */
+  /** The remaining peers, starting with the current one. Empty when the walk is over. */
   readonly peers: WalkedPeer[]
-  /** False: the walk goes on without nodes that are full, or that the supervisor has given up. */
+  /** If false, the walk skips nodes that are full or that the supervisor has marked as failed. */
   readonly waitsForFailed: boolean
   /** The current page holds keys greater than `after`. `next` is the `after` of the page that follows. */
   after: string
   next: string | undefined
-  /** The open request to the current peer, 0 for none, when it was sent, and in which life of the peer. */
+  /**
+   * The pending request to the current peer (0 for none), when it was sent, and the peer's start count at
+   * that time.
+   */
   request: RequestId
   askedAt: Millis
   generation: number
@@ -39,14 +48,14 @@ export interface PeerWalk {
   pageDeadline: Millis
   /** The next sync continues from here instead of starting again. */
   interrupted: InterruptedSync | undefined
-  /** Rows of the current page that are not stored yet. */
+  /** The number of rows of the current page that are not stored yet. */
   outstanding: number
   readonly begunAt: Millis
-  /** No request leaves before that. */
+  /** No request is sent before this time. */
   retryAt: Millis
-  /** Tries at the current page, or sync, that met a damaged object. */
+  /** The number of attempts at the current page or sync that hit a corrupt object. */
   corruptTries: number
-  /** Copied so far, page by page. */
+  /** The objects and bytes copied so far in pages. */
   objects: number
   bytes: number
 }

@@ -1,9 +1,9 @@
-// Copies a partition from its peers, one after the other. A vnode that holds nothing yet copies the first peer page by page. From
-// each of the others it needs only what differs: a sync finds that by hash trees (Dynamo 4.7). Every object enters the store
-// through `replicate`, which merges it.
+// Copies a partition from its peers, one peer at a time. A vnode that holds nothing yet copies the first peer
+// page by page. From every other peer it needs only the differences, which a sync finds with hash trees
+// (Dynamo 4.7). Every object enters the store through `replicate`, which merges it.
 //
-// A vnode has one walk at a time: it catches up (catch-up.ts), or it receives the partition (handoff/receiver.ts). The walk is
-// over when `peers` is empty.
+// A vnode runs one walk at a time, either to catch up (catch-up.ts) or to receive the partition
+// (handoff/receiver.ts). The walk is over when `peers` is empty.
 
 import type { ErrorCode } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -21,11 +21,14 @@ import type { PeerWalk, WalkedPeer } from './peer-walk-state.js'
 import { addPending } from './pending.js'
 import { noteUnheard, type VnodeState } from './state.js'
 
-/** Pause after a peer has failed to answer, or when none is up. */
+/** The delay before retrying after a peer has failed to respond, or while no peer is up. */
 const retryMs: Millis = 250
-/** A disk error may pass within seconds. After so many tries the damaged object is left to the other peers. */
+/**
+ * A disk error may clear within seconds. After this many attempts, the corrupt object is left for the other
+ * peers to supply.
+ */
 const corruptTriesMax = 20
-/** For so long the walk waits for an optional peer that is down. */
+/** How long the walk waits for an optional peer that is down. */
 const optionalMs: Millis = 10_000
 
 export function startWalk(
@@ -52,30 +55,33 @@ export function startWalk(
   }
 }
 
-/** Drops the open request. Answers that are still to come are ignored. */
+/** Abandons the pending request, so that late responses are ignored. */
 export function closeRequest(state: VnodeState, walk: PeerWalk): void {
   state.pending.delete(walk.request)
   walk.request = 0
   walk.outstanding = 0
 }
 
-/** Asks the next peer, unless a request is open or the pause is not over. */
+/** Sends the next request, unless one is pending or the retry delay has not elapsed. */
 export function continueWalk(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   if (walk.request !== 0) {
-    // A sync always ends with `synced`, and rows that are being stored with an answer each. A page may be lost.
+    // A sync always ends with `synced`, and each row being stored gets a response. Only a page can be lost.
     const isLost = walk.copiesPages && walk.outstanding === 0 && turn.now >= walk.pageDeadline
     if (!isLost) return
     noteTimeout(state.patience, walk.request, walk.askedAt)
     closeRequest(state, walk)
   }
-  // Timers of earlier requests come here too. If each of them asked, their number would grow.
+  // Timers of earlier requests also end up here. If each of them sent a request, the timers would multiply.
   if (turn.now < walk.retryAt) return
   const peer = nextPeer(state, walk, turn)
   if (peer !== undefined) askPeer(state, walk, peer, turn)
   else if (walk.peers.length > 0) turn.after(retryMs, state.self, { type: 'catch-up-due' })
 }
 
-/** The first peer that is up, moved to the front. Peers for which the walk does not wait any longer are removed. */
+/**
+ * Returns the first peer that is up, and moves it to the front. Peers that the walk no longer waits for are
+ * removed.
+ */
 function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | undefined {
   const { peers } = walk
   const [current] = peers
@@ -92,7 +98,7 @@ function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | u
   if (at < 0) return undefined
   const [peer] = peers.splice(at, 1) as [WalkedPeer]
   peers.unshift(peer)
-  // Pages of one peer do not continue those of another.
+  // Paging cannot be resumed on a different peer.
   if (peer !== current) walk.after = ''
   return peer
 }
@@ -131,7 +137,10 @@ function askPeer(state: VnodeState, walk: PeerWalk, { node, copiesMin }: WalkedP
   turn.after(timeoutMs, state.self, { type: 'catch-up-due' })
 }
 
-/** Sends each row of the page to this vnode itself. The next page follows when all are stored. */
+/**
+ * Stores a page by sending each row to this vnode itself. The next page is requested once all rows are
+ * stored.
+ */
 export function storePage(
   state: VnodeState,
   envelope: Envelope,
@@ -139,12 +148,13 @@ export function storePage(
   message: PageFetched,
   turn: Turn,
 ): void {
-  // The same page may come twice.
+  // The same page may arrive twice.
   if (state.ring === undefined || walk.outstanding > 0) return
   noteLatency(state.patience, turn.now - walk.askedAt)
   walk.next = message.next
   for (const { key, object } of message.rows) {
-    // The peer may be an earlier replica: it also holds objects with fewer copies, which this node does not get.
+    // A peer earlier in the preference list also holds objects with fewer replicas, which do not belong on
+    // this node.
     if (modeOf(object).copies <= walk.place) continue
     walk.outstanding++
     walk.objects++
@@ -160,7 +170,10 @@ export function rowStored(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   if (walk.outstanding === 0) endPage(state, walk, turn)
 }
 
-/** Asks for the page again, unless the row would fail each time: then other peers may have a good copy. */
+/**
+ * Requests the page again, unless the row would fail every time. In that case the row is skipped, since other
+ * peers may have a good copy.
+ */
 export function rowRefused(state: VnodeState, walk: PeerWalk, code: ErrorCode, turn: Turn): void {
   const isCorrupt = code === 'unreadable'
   const isHopeless = code === 'value-too-large' || (isCorrupt && walk.corruptTries >= corruptTriesMax)
@@ -187,10 +200,10 @@ function endPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   if (walk.peers.length > 0) continueWalk(state, walk, turn)
 }
 
-/** The sync with the current peer has ended. */
+/** Handles the end of the sync with the current peer. */
 export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure }: Synced, turn: Turn): void {
   if (failure !== undefined) return retryPeer(state, walk, turn)
-  // An object that the peer cannot read may be the only copy, and readable later.
+  // An object that the peer cannot read may be the only copy, and may become readable later.
   if (report.unread > 0 && walk.corruptTries < corruptTriesMax) {
     walk.corruptTries++
     return retryPeer(state, walk, turn)
@@ -208,8 +221,8 @@ export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 }
 
 /**
- * A peer that died, or began a new life, has lost the request. A slow one has not: to ask it again at each change of its state
- * would make it slower still.
+ * Retries the request if the peer has died or restarted, and so has lost it. A slow peer still has the
+ * request, and resending it on every state change would slow the peer further.
  */
 export function walkPeersChanged(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   const [peer] = walk.peers

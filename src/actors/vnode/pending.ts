@@ -1,7 +1,7 @@
 // The pending requests of a vnode, by number. answers.ts says what an answer to each of them does.
 //
-// Requests of which one at most can be open have no entry: their number is in the state of the sync, the transfer or the role that
-// waits for the answer.
+// Requests of which one at most can be open have no entry: their number is in the state of the sync, the
+// transfer or the role that waits for the answer.
 
 import type { NumberMap } from '../../base/number-map.js'
 import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'
@@ -19,54 +19,56 @@ import type { PeerWalk } from './peer-walk-state.js'
 import type { SyncObject, SyncRun } from './sync/state.js'
 
 /**
- * A put that this vnode coordinates. It ends when all slots are filled or lost, or at its deadline. Slots are indexes of `list`, and
- * bits of the tally.
+ * A put that this vnode coordinates. It ends when all slots are filled or lost, or at its deadline. Slots are
+ * indexes of `list`, and bits of the tally.
  */
 export interface PendingPut {
   readonly type: 'put'
   readonly envelope: Envelope
-  /** The preference list when the put began: the primaries, then the nodes that can be fallbacks. */
+  /** The preference list when the put started: the primaries, followed by the possible fallbacks. */
   readonly list: readonly NodeId[]
   readonly tally: WriteTally
   /** The nodes that were asked to store the version, in order. The last one for a slot fills it. */
   readonly asked: Asked[]
-  /** Slots, as bits, whose node is to write through. */
+  /** A bitmask of the slots whose nodes must write through to the log. */
   writers: number
-  /** Slots, as bits, whose fallback was told that the put needs the hint for its quorum. */
+  /** A bitmask of the slots whose fallbacks were told that the put needs the hint for its quorum. */
   insisted: number
-  /** The new version, and until when it may travel. */
+  /** The new version, and the deadline for messages that carry it. */
   readonly encoded: Uint8Array
   readonly travelEnd: Millis
   readonly level: Level
-  /** For the answer. */
+  /** This field and the next three go into the response. */
   readonly context: Context
   readonly existed: boolean
   readonly previous: Uint8Array | undefined
   readonly result: Uint8Array | undefined
-  /** Set when the put writes no new version: the answer that rests on the stored one. */
+  /** The response, if the put writes no new version and is answered from the stored one. */
   readonly answer: PutAnswered | PutFailed | undefined
-  /** Requests whose answers rest on the same version. */
+  /** Other requests whose responses depend on the same version. */
   readonly followers: { readonly envelope: Envelope; readonly answer: PutAnswered | PutFailed }[]
-  /** Of the term in which the put was decided (term.ts); 0 for a put without a decider. */
+  /** The start of the term in which the put was decided (term.ts), or 0 for a put without a decider. */
   readonly term: Timestamp
   answered: boolean
 }
 
 export interface Asked {
-  /** 0: the node was asked again, and stands further back. */
+  /** Set to 0 if the node was asked again, and so has a later entry in the list. */
   node: NodeId
   readonly slot: number
-  /** The life in which the node was asked. In a later life it has lost the request. */
+  /** The node's start count when it was asked. If it has restarted since, it has lost the request. */
   readonly generation: number
 }
 
-/** A walk's request to its current peer. The rows of a page are stored under the same number. */
+/** A walk's request to its current peer. The rows of a page are stored under the same request ID. */
 interface PendingWalk {
   readonly type: 'peer-walk'
   readonly walk: PeerWalk
 }
 
-/** A leftover that was sent to a replica. Its signature tells later whether it is still the stored version. */
+/**
+ * A leftover that was sent to a replica. Its signature later shows whether it is still the stored version.
+ */
 export interface PendingLeftover extends Signature {
   readonly type: 'leftover'
   readonly run: LeftoverRun
@@ -74,13 +76,15 @@ export interface PendingLeftover extends Signature {
   readonly hash: number
 }
 
-/** A write that the giver of a transfer sent to the receiver too. */
+/** A write that the source of a transfer has forwarded to the receiver. */
 export interface ForwardedWrite {
   readonly type: 'forwarded-write'
   readonly transfer: Transfer
 }
 
-/** A request that was sent on to the node that has taken over. Any answer to it goes back to the requester. */
+/**
+ * A request that was relayed to the node that has taken over. Any response is passed back to the requester.
+ */
 export interface RelayedRequest {
   readonly type: 'relayed'
   readonly envelope: Envelope
@@ -88,13 +92,16 @@ export interface RelayedRequest {
   readonly until: Millis
 }
 
-/** A page of rows that the host reads: to answer `fetch-page`, to return leftovers, or to delete them. */
+/**
+ * A page of rows that the dispatcher is reading, in order to serve `fetch-page`, hand back leftovers, or
+ * clear the partition.
+ */
 type PendingRows =
   | { readonly type: 'page'; readonly envelope: Envelope<FetchPage> }
   | { readonly type: 'leftover-page'; readonly run: LeftoverRun }
   | { readonly type: 'cleared-page'; readonly walk: PageWalk }
 
-/** A listing that the host reads: to answer `fetch-listing`, or for a sync of this vnode. */
+/** A listing that the dispatcher is reading, either to serve `fetch-listing` or for this vnode's own sync. */
 type PendingListing =
   | { readonly type: 'listing'; readonly envelope: Envelope<FetchListing> }
   | { readonly type: 'own-listing'; readonly run: SyncRun }
@@ -109,7 +116,7 @@ export type Pending =
   | PendingRows
   | PendingListing
 
-/** Enters a request into the table; answers its number. */
+/** Adds a request to the table and returns its ID. */
 export function addPending(
   state: { lastRequest: RequestId; readonly pending: NumberMap<Pending> },
   pending: Pending,

@@ -1,8 +1,8 @@
-// The coordinator's first part of a put, Dynamo 4.5: it checks the put and makes the new version. coordinate.ts sends that to the
-// replicas.
+// The first half of coordinating a put (Dynamo 4.5): validate the put and create the new version.
+// coordinate.ts then sends that version to the replicas.
 //
-// Invariant: a put that is refused has written nothing on any node. Once the coordinator has stored its own copy, the put ends ok
-// or indeterminate. So every check comes before that.
+// Invariant: a refused put has written nothing on any node. Once the coordinator has stored its own copy, the
+// put can only succeed or be indeterminate, so every check comes before that point.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import { crc32 } from '../../base/crc.js'
@@ -43,7 +43,7 @@ export function put(state: VnodeState, envelope: Envelope, message: Put, turn: T
     replicas.includes(state.self.node) || isAmong(state.preference, message.n, state.self.node)
   if (hasDecider(message) && !decides(state, envelope, message, isPrimary, turn)) return
   if (!isPrimary && message.fallbackFor === 0) return forwardPut(state, envelope, replicas, turn)
-  // The gateway chose this node as a fallback by another ring.
+  // The gateway used a different ring when it chose this node as a fallback.
   if (isPrimary && message.fallbackFor !== 0) {
     return turn.forward({ ...envelope, message: { ...message, fallbackFor: 0 } }, state.self)
   }
@@ -56,7 +56,7 @@ export function put(state: VnodeState, envelope: Envelope, message: Put, turn: T
   if (!isPrimary && isOperation(message, local)) {
     return refuse(envelope, 'unavailable', { needed: message.w, reached: 0, of: replicas.length }, turn)
   }
-  // A node with a full disk answers reads, as long as they need no write.
+  // A node with a full disk still serves reads that need no write.
   const writesNothing = isRead(message) && restsOnDisk(state, message, local, turn)
   const refusal = writesNothing ? undefined : refusalBeforeWrite(state, message, list, local, turn)
   if (refusal !== undefined) return refuse(envelope, refusal.code, refusal.details, turn)
@@ -85,7 +85,7 @@ interface Stored {
 
 function writeVersion(state: VnodeState, envelope: Envelope, message: Put, stored: Stored, turn: Turn): void {
   const { local, list, isPrimary } = stored
-  // An earlier attempt has done the work here: the stored object is sent to the replicas as it is.
+  // An earlier attempt has already applied the put here, so send the stored object to the replicas unchanged.
   const earlier = contextOfEarlier(message, local, turn)
   if (local !== undefined && earlier !== undefined) {
     return coordinate(state, envelope, message, { local, object: local, context: earlier, list }, turn)
@@ -119,8 +119,9 @@ function writeVersion(state: VnodeState, envelope: Envelope, message: Put, store
 }
 
 /**
- * The preference list for a put that this node coordinates. While the ring changes, a node that has taken over from this one
- * stands in its position. And when only the next ring has this node among the primaries, the gateway has heard of that ring first.
+ * Returns the preference list for a put that this node coordinates. During a ring change, a node that has
+ * taken over from this one replaces it in the list. If this node is a primary only in the next ring, the
+ * gateway has learned of that ring first, so its list is used.
  */
 function listFor(state: VnodeState, { n, fallbackFor }: Put): readonly NodeId[] {
   const { ring, preference, transfers, self } = state
@@ -134,7 +135,10 @@ function listFor(state: VnodeState, { n, fallbackFor }: Put): readonly NodeId[] 
     : preference.map((node) => (node === self.node ? successor : node))
 }
 
-/** The own copy, or the hint of a fallback, merged with the object that the gateway read from the replicas. */
+/**
+ * Returns this node's copy (or its hint, on a fallback), merged with the object that the gateway read from
+ * the replicas.
+ */
 function storedObject(
   message: Put,
   isPrimary: boolean,
@@ -146,7 +150,7 @@ function storedObject(
   if (local === unreadable || read === undefined) return local
   try {
     const seen = decodeObject(read, message.hash)
-    // Values from before a bucket was exact may have another mode.
+    // Values written before the bucket became exact may have a different mode.
     return merge(local, seen, message.exact ? message.conflicts : conflictsOf(seen, local))
   } catch (error) {
     onlyMalformed(error)
@@ -154,7 +158,10 @@ function storedObject(
   }
 }
 
-/** The gateway has an old ring. Dynamo 4.5: the request goes to the first of the top N nodes. */
+/**
+ * Forwards a put that the gateway routed with an outdated ring. As in Dynamo 4.5, it goes to the first of the
+ * top N nodes.
+ */
 function forwardPut(state: VnodeState, envelope: Envelope, replicas: readonly NodeId[], turn: Turn): void {
   const first = replicas.find((node) => takesWrites(state, node))
   if (first === undefined) return refuse(envelope, 'unavailable', { needed: 1, reached: 0 }, turn)
@@ -204,7 +211,7 @@ function refusalBeforeWrite(
       return { code: 'context-invalid', details: { reason: 'names a write that was never made' } }
     }
   }
-  // This replica has seen a later attempt at the same put, by another coordinator.
+  // This replica has seen a later attempt at the same put from another coordinator.
   const number = message.attempt?.number
   if (number !== undefined && local?.clock.some(({ actor }) => actor === number)) {
     return { code: 'coordinator-lost', details: { node: state.self.node } }
@@ -212,9 +219,10 @@ function refusalBeforeWrite(
   return undefined
 }
 
-/** A dot that was never issued before. */
+/** Returns a dot that has never been issued before. */
 function nextDot(state: VnodeState, message: Put, local: StoredObject | undefined): Dot {
-  // A copy in memory alone may have been evicted while other replicas hold versions that were counted in it.
+  // A memory-only copy may have been evicted while other replicas still hold versions that were counted in
+  // it.
   if (message.level === 'memory') {
     if (message.conflicts === 'siblings') return nextDotOfCopy(state, message.key, local)
     if (local === undefined) return firstDot(state)
@@ -223,15 +231,19 @@ function nextDot(state: VnodeState, message: Put, local: StoredObject | undefine
   return { actor: state.actor, counter: state.counter }
 }
 
-/** For a fallback. Its hint has the versions that it made, until the hint is delivered and deleted. */
+/**
+ * Returns the next dot on a fallback. Its hint holds the versions that it has created only until the hint is
+ * delivered and deleted.
+ */
 function nextDotOfHint(state: VnodeState, message: Put, local: StoredObject | undefined): Dot {
   return nextDotOfCopy(state, hintKey(message.fallbackFor, message.key), local)
 }
 
 /**
- * A dot for a copy that this vnode may lose while other nodes hold its versions. A clock entry stands for all events of its actor
- * up to a counter, so an actor may count on only while it holds all of them. As long as the copy has the actor's last event, the
- * vnode counts on. Otherwise it begins a new actor.
+ * Returns a dot for a copy that this vnode may lose while other nodes still hold its versions. A clock entry
+ * stands for all events of its actor up to a counter, so an actor may keep counting only while it holds all
+ * of them. The vnode continues the count if the copy contains the actor's last event, and otherwise starts a
+ * new actor.
  */
 function nextDotOfCopy(state: VnodeState, key: Key, local: StoredObject | undefined): Dot {
   const { lastDots } = state
@@ -247,15 +259,18 @@ function nextDotOfCopy(state: VnodeState, key: Key, local: StoredObject | undefi
   return dot
 }
 
-/** A dot that is forgotten costs one more entry in the clock of its object. */
+/** Evicting a dot costs only one more entry in its object's clock. */
 const lastDotsMax = 1000
 
-/** Of a new actor. */
+/** Returns the first dot of a new actor. */
 function firstDot(state: VnodeState): Dot {
   return { actor: newActor(state), counter: 1 }
 }
 
-/** The object with the new version, whose stamp is later than all that it replaces, and the client's context after it. */
+/**
+ * Returns the object with the new version, and the client's context after the put. The version's timestamp is
+ * later than those of all the versions it replaces.
+ */
 function newVersion(
   state: VnodeState,
   message: Put,
@@ -277,11 +292,11 @@ function newVersion(
   const touched = message.change === 'touch' ? live[0] : undefined
   const keptExpiry = message.keepExpiry ? (live[0]?.expires ?? 0) : message.expires
   const codec = touched === undefined ? message.encoding : codecOf(touched.encoding)
-  // A touch replaces the value that is stored here, without a context of the client.
+  // A touch replaces the value stored here, and has no context from the client.
   const context =
     touched !== undefined && local !== undefined ? contextOf(local) : withEarlier(message, seconds)
   let dot = event
-  // A last-write-wins version is named by its stamp.
+  // A last-write-wins version is identified by its timestamp.
   if (conflicts === 'siblings') {
     const { actor, counter, line } = inLine(state.lineEnds, event, local, context)
     dot = createDot(actor, counter, line, attempt?.number)
@@ -298,11 +313,12 @@ function newVersion(
   return { object, context: contextAfter(object, context, dot, clockEntriesMax) }
 }
 
-// The coordinator's part of an operation on a counter, a map, a set or text: it applies the operation to what the key holds.
-// Everything else is as with a put that depends on the stored value.
+// Operations on counters, maps, sets and strings. The coordinator applies the operation to the key's current
+// value. Everything else works as for any put that depends on the stored value.
 //
-// Invariant: an event of a node is later than all its earlier ones on the key, and has seen them (core/crdt/typed-value.ts). A replica that
-// is complete holds all acknowledged events of its node. So only such a replica operates: not a fallback, whose hints come and go.
+// Invariant: each event of a node is later than all its earlier events on the key, and has seen them
+// (core/crdt/typed-value.ts). A complete replica holds all acknowledged events of its node, so only a
+// complete replica may apply operations. A fallback may not, because its hints are transient.
 
 export interface Refusal {
   readonly code: ErrorCode
@@ -360,12 +376,13 @@ function refusalOf({ refused, count }: Refused): Refusal {
   return { code: refusalCodes[refused], details: { refused, number: count.toString() } }
 }
 
-// The coordinator's part of a merge: an object that another host has made comes in here, and is merged with the stored one. coordinate.ts
-// then sends the result to the replicas, as it does with a new version.
+// Merging an object that was created on another host. The coordinator merges it with the stored object, and
+// coordinate.ts sends the result to the replicas like any new version.
 //
-// Invariant: a merge makes no event. So the same object may be merged again, by any coordinators and in any order, with the same result.
+// Invariant: a merge creates no event. The same object can therefore be merged again, by any coordinators and
+// in any order, with the same result.
 
-/** `local`: the own copy, or the hint of a fallback. */
+/** Merges the incoming object with `local`, which is this node's copy or, on a fallback, its hint. */
 function mergedVersion(
   state: VnodeState,
   { value, hash }: Put,
@@ -381,7 +398,7 @@ function mergedVersion(
   }
   const object = mergeWith(state, local, incoming)
   const bytes = encodeObject(object, hash).length
-  // Replicas take objects of this size (replicate.ts).
+  // This is the size that replicas accept (replicate.ts).
   const limit = Math.max(turn.objectBytesMax, turn.mergedBytesMax)
   if (bytes > limit) return { code: 'value-too-large', details: { bytes, limit } }
   return { object, context: contextOf(incoming) }

@@ -1,6 +1,8 @@
-// A vnode's part in reaping: it votes on one version of an object, and deletes that version when the reaper says so.
+// The vnode's role in reaping: it votes on one version of an object, and deletes that version when the reaper
+// tells it to.
 //
-// Invariant: a vote leaves when what it says is on disk. Otherwise a power cut could bring back a version that the vote denied.
+// Invariant: a vote is sent only once the state that it reports is on disk. Otherwise a power failure could
+// bring back a version that the vote reported as gone.
 
 import { type Signature, sign } from '../../core/merkle/tree.js'
 import type { Address } from '../../core/protocol/address.js'
@@ -19,7 +21,7 @@ export function requestReapVote(
   turn: Turn,
 ): void {
   const { key, hash, stamp } = message
-  // Later writes of this vnode must win against the tombstone, also where it is not deleted yet.
+  // This vnode's later writes must win against the tombstone, even on replicas that have not purged it yet.
   state.lastStamp = Math.max(state.lastStamp, stamp)
   const reaper = envelope.from as Address<'reaper'>
   const other: ReapVoted = { type: 'reap-voted', verdict: 'other' }
@@ -33,7 +35,7 @@ export function requestReapVote(
   turn.sendDurable('disk', reaper, vote, other, envelope.request)
 }
 
-/** The partition is not being moved or copied, and this node holds all that it should. */
+/** Whether the partition is not being moved or copied, and this node holds everything that it should. */
 function isCertain(state: VnodeState, epoch: number): boolean {
   const { ring, catchingUp, receiving, transfers, clearing, complete } = state
   if (ring === undefined || ring.epoch !== epoch || ring.change !== undefined) return false
@@ -47,7 +49,7 @@ function isVersion(found: Uint8Array, { hash, high, low }: Reap | RequestReapVot
   return own.high === high && own.low === low && hasValidChecksum(found, hash)
 }
 
-/** An object that was written since the vote stays. */
+/** Deletes the version that was voted on. An object that has been written since the vote is kept. */
 export function reap(state: VnodeState, message: Reap, turn: Turn): void {
   const { key, hash } = message
   const found = turn.getEncoded(key, hash)

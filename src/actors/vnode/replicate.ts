@@ -1,5 +1,5 @@
-// The way of a copy into the store: puts, read repair, syncs, hints, transfers and bulk load all send `replicate`. It merges the object
-// that comes with the stored one. It is idempotent, so each sender may repeat it.
+// Stores a copy on a replica. Puts, read repair, syncs, hints, transfers and bulk loads all send `replicate`,
+// which merges the incoming object with the stored one. It is idempotent, so any sender may retry it.
 
 import { assert } from '../../base/assert.js'
 import { onlyMalformed } from '../../base/bytes.js'
@@ -29,7 +29,7 @@ import { forwardToReceivers, isFromSuccessor, relay, successorFor } from './hand
 import { isAmong, newActor, type VnodeState } from './state.js'
 
 export function replicate(state: VnodeState, envelope: Envelope, message: Replicate, turn: Turn): void {
-  // A direct put had no coordinator to check its ring and its size.
+  // A direct put has no coordinator to check its ring and its size.
   if (isDirect(envelope)) {
     const code = isSettled(state, message)
       ? message.object.length > turn.objectBytesMax && 'value-too-large'
@@ -42,7 +42,8 @@ export function replicate(state: VnodeState, envelope: Envelope, message: Replic
   const successor =
     state.transfers.length === 0 ? undefined : successorFor(state, modeOf(message.object).copies)
   if (successor !== undefined && !isFromSuccessor(successor, envelope)) {
-    // The successor's answer goes to the sender. This node stores the object too, and answers itself under no number.
+    // The sender gets the successor's response. This node stores the object too, and acknowledges to itself
+    // without a request ID.
     relay(state, envelope, successor, turn)
     const own = { ...envelope, from: state.self, request: 0 }
     storeCopy(state.self.partition, message.key, own, message, turn)
@@ -52,17 +53,21 @@ export function replicate(state: VnodeState, envelope: Envelope, message: Replic
   const outcome = storeCopy(self.partition, message.key, envelope, message, turn, isUnsure)
   if (outcome !== 'refused') forwardToReceivers(state, message, turn)
   if (outcome !== 'replaced') return
-  // The damaged object may have held versions that this vnode has counted: it must not count on under the same name.
+  // The corrupt object may have held versions that this vnode has counted, so it must not keep counting under
+  // the same actor ID.
   state.actor = newActor(state)
   catchUpAfterCorruption(state, turn)
 }
 
-/** True for a put that a gateway sends to the replicas itself. Its read repairs have no request number. */
+/**
+ * Whether this is a put that a gateway sent to the replicas itself. A gateway's read repairs have no request
+ * ID.
+ */
 function isDirect({ from, request }: Envelope): boolean {
   return from.kind === 'gateway' && request !== 0
 }
 
-/** True when this node is a replica of the object, and no ring change is under way. */
+/** Whether this node is a replica of the object and no ring change is in progress. */
 function isSettled({ ring, transfers, preference, self }: VnodeState, { object }: Replicate): boolean {
   return (
     ring?.change === undefined &&
@@ -71,7 +76,7 @@ function isSettled({ ring, transfers, preference, self }: VnodeState, { object }
   )
 }
 
-/** An object, or a hint, which is stored under a key of its own. */
+/** An object to store. It may also be a hint, which is stored under a special key. */
 interface Copy {
   readonly hash: number
   readonly object: Uint8Array
@@ -79,8 +84,8 @@ interface Copy {
 }
 
 /**
- * Merges the copy with the object stored under `key`, and answers. 'replaced': the stored object was damaged, and the copy is now in
- * its place.
+ * Merges the copy with the object stored under `key`, and responds to the sender. Returns 'replaced' if the
+ * stored object was corrupt and the copy has overwritten it.
  */
 export function storeCopy(
   partition: Partition,
@@ -105,15 +110,17 @@ export function storeCopy(
     return refuse(envelope, 'unreadable', turn)
   }
   const found = turn.get(key, copy.hash)
-  // A damaged object is replaced (a damaged hint is not: `storeHint`). Siblings that it alone had here are on other
-  // replicas: the clock of the copy does not cover them, so catching up brings them back.
+  // A corrupt object is overwritten (unlike a corrupt hint, see `storeHint`). Any siblings that are lost with
+  // it still exist on other replicas, and since the copy's clock does not cover them, catching up restores
+  // them.
   const local = found === unreadable ? undefined : found
   let merged = merge(local, incoming, conflictsOf(incoming, local))
-  // A gateway has no copy of its own to see that from.
+  // A gateway has no copy of its own, so it must be told if a later version exists.
   const isForGateway = isDirect(envelope)
   const overtaken = isForGateway && local !== undefined && isLater(local, incoming)
-  // A put replaces operations that it has not seen (core/versions/merge.ts). A coordinator gives it a later stamp than theirs, for which this
-  // replica keeps them. Hints have no coordinator.
+  // A put supersedes operations that it has not seen (core/versions/merge.ts). This replica keeps those
+  // operations so that a coordinator can give the put a later timestamp than theirs. That does not apply to
+  // hints, which have no coordinator.
   const isHint = envelope.message.type === 'store-hint'
   if (overtaken && !isHint && merged === incoming) merged = local
   if (merged !== local && encodeObject(merged, copy.hash).length > bytesMax) {
@@ -135,7 +142,10 @@ function refuse(envelope: Envelope, code: ErrorCode, turn: Turn): 'refused' {
   return 'refused'
 }
 
-/** The common case, without decoding: a last-write-wins value replaces an older one, or is the first. False when it is not that. */
+/**
+ * The fast path, which avoids decoding: a last-write-wins value replaces an older one or is the key's first.
+ * Returns false in any other case.
+ */
 function replaceLatest(
   partition: Partition,
   key: Key,
@@ -169,12 +179,16 @@ function acknowledge({ from, request }: Envelope, message: Replicated, turn: Tur
   turn.sendDurable(message.level, from as Address<'vnode'>, message, notStored, request)
 }
 
-// The `n` of a bucket was raised: its stored objects get the new number of copies, and anti-entropy then finds that the new replicas
-// lack them. The versions stay the same; merging keeps the greater number (versions/merge).
+// Raising the replica count. After a bucket's `n` has been increased, its stored objects get the new count,
+// and anti-entropy then finds that the new replicas are missing them. The versions do not change, and merging
+// keeps the greater count (versions/merge).
 
-/** An object that is skipped comes again: anti-entropy sends `raise-copies` until none is left. */
+/**
+ * Updates one object's replica count. Skipping an object is safe, because anti-entropy sends `raise-copies`
+ * until none is left.
+ */
 export function raiseCopies(state: VnodeState, { key, hash, copies }: RaiseCopies, turn: Turn): void {
-  // A receiver would not get the change: only writes are forwarded.
+  // A transfer's receiver would miss the change, because only writes are forwarded.
   if (turn.overloaded || state.transfers.length > 0) return
   const found = turn.get(key, hash)
   if (found === undefined || found === unreadable) return

@@ -1,7 +1,8 @@
-// What a vnode remembers between two messages. Its objects are in the buffer and the store of the node: the turn reads them.
+// The state of a vnode. Its objects are not part of it: they live in the node's buffer and store, and are
+// read through the turn.
 //
-// Invariant: no dot (actor, counter) of a partition is issued twice. `counter` only grows, and each life of the node has a new
-// incarnation as its `actor`.
+// Invariant: no dot (actor, counter) of a partition is issued twice. `counter` only grows, and each
+// incarnation of the node uses its own incarnation number as `actor`.
 
 import type { NumberMap } from '../../base/number-map.js'
 import type { Incarnation, Key, Millis, NodeId, RequestId } from '../../base/units.js'
@@ -19,84 +20,92 @@ import type { SyncRun, SyncWanted } from './sync/state.js'
 
 export interface VnodeState {
   readonly self: Address<'vnode'>
-  /** Names this vnode in dots: the node's incarnation, or a name derived from it after a damaged object was overwritten. */
+  /**
+   * This vnode's actor ID in dots: the node's incarnation number, or an ID derived from it after a corrupt
+   * object was overwritten.
+   */
   actor: Incarnation
-  /** The last one issued. */
+  /** The last counter issued. */
   counter: number
   lastStamp: Timestamp
   ring: Ring | undefined
   /** The preference list of the partition. */
   preference: readonly NodeId[]
-  /** By node number. */
+  /** Indexed by node ID. */
   nodes: readonly (NodeView | undefined)[]
   /**
-   * False while this node may lack acknowledged writes: until it has caught up with its peers or received the partition, and after it
-   * has dropped the partition. Its answers say so, and do not count toward r.
+   * False while this node may be missing acknowledged writes: until it has caught up or received the
+   * partition, and after it has dropped the partition. Its responses report this, and do not count toward r.
    */
   complete: boolean
   /**
-   * True while this node may lack writes that it had logged, as after the loss of its store. Exact buckets rest on such writes, and do not count
-   * it as a replica then. `unheard`: peers that were given up before they could tell what they have.
+   * True while this node may be missing writes that it had logged, for example after losing its store. Exact
+   * buckets depend on such writes, and do not count the node as a replica in this state. `unsyncedPeers`
+   * lists the peers that were given up on before they could supply their data.
    */
   lacksLogged: boolean
   unheard: readonly NodeId[]
-  /** Set while this replica takes the writes that it lacks from its peers (catch-up.ts). */
+  /** Set while this replica fetches its missing writes from its peers (catch-up.ts). */
   catchingUp: PeerWalk | undefined
   lastRequest: RequestId
   readonly pending: NumberMap<Pending>
-  /** A timer is set that ends puts after their deadline. */
+  /** Whether the timer that expires overdue puts is set. */
   sweepsPuts: boolean
-  /** A timer is set that drops relayed requests without an answer. */
+  /** Whether the timer that drops unanswered relayed requests is set. */
   sweepsRelayed: boolean
-  /** The sync that is under way, and those that wait for its end. */
+  /** The running sync, and the syncs queued behind it. */
   run: SyncRun | undefined
   readonly syncsWaiting: SyncWanted[]
   /** How long this vnode waits for a page or a listing. */
   readonly patience: Patience
   receiving: Receiving | undefined
-  /** This node has taken over a position in the current ring change. */
+  /** Whether this node has taken over a position in the current ring change. */
   hasReceived: boolean
   readonly transfers: Transfer[]
   /**
-   * A receiver that had taken over has died, and the ring may name it or this node. Until that is known, copies here are none of a
-   * primary's. `mayHoldMore`: than the receiver, since then.
+   * Set if a receiver died after taking over, so that the ring may name either it or this node. Until that is
+   * known, copies stored here do not count as a primary's. `mayHoldMore` means that this node may since have
+   * accepted writes that the receiver does not have.
    */
   isUnsure: boolean
   mayHoldMore: boolean
   leftovers: LeftoverRun | undefined
-  /** The read of the next page to be deleted, 0 when the partition is not being cleared. */
+  /** The request ID for the next page to delete, or 0 if the partition is not being cleared. */
   clearing: RequestId
   /**
-   * The last dot in each copy that this vnode may lose while other nodes hold its versions: in hints, and in objects with siblings
-   * that are in memory alone. By the key of the copy.
+   * The last dot, by key, of each copy that this vnode may lose while other nodes hold its versions. Such
+   * copies are hints and memory-only objects with siblings.
    */
   readonly lastDots: Map<Key, Dot>
   /** The last event of each line that this vnode has issued (core/versions/read.ts). */
   readonly lineEnds: LineEnds
-  /** In which this node decides about the partition. */
+  /** This node's term as the partition's decider. */
   readonly term: Term
 }
 
-/** The walk that is under way. Catching up and receiving exclude each other. */
+/** Returns the walk in progress, if any. Catching up and receiving are mutually exclusive. */
 export function walkOf({ receiving, catchingUp }: VnodeState): PeerWalk | undefined {
   return receiving === undefined ? catchingUp : receiving.walk
 }
 
-/** True for one of the first n nodes of a preference list. */
+/** Whether the node is one of the first n in the preference list. */
 export function isAmong(list: readonly NodeId[], n: number, node: NodeId): boolean {
   const at = list.indexOf(node)
   return at >= 0 && at < n
 }
 
-/** True when this vnode answers reads by itself and in full. Then other threads may read its objects in shared memory. */
+/**
+ * Whether this vnode serves complete reads by itself. Only then may other threads read its objects from
+ * shared memory.
+ */
 export function isServing(state: VnodeState): boolean {
   const { complete, receiving, clearing, transfers } = state
   if (!complete || receiving !== undefined || clearing !== 0) return false
-  // After the ring change no reader comes here for objects that were taken over.
+  // Once the ring change is over, no reader comes here for the objects that were taken over.
   return transfers.length === 0 || !transfers.some(({ stage, isOver }) => stage === 'taken-over' && !isOver)
 }
 
-/** This node has heard all that its peers have. Peers in `unheard` it has not. */
+/** Records that this node has fetched everything from its peers, except from those in `unsyncedPeers`. */
 export function noteComplete(state: VnodeState): void {
   state.complete = true
   if (state.unheard.length === 0) state.lacksLogged = false
@@ -106,40 +115,52 @@ export function noteUnheard(state: VnodeState, peers: readonly NodeId[]): void {
   state.unheard = [...new Set([...state.unheard, ...peers])]
 }
 
-/** The replicas of this node and a peer are equal, or the peer has left. */
+/** Records that the peer's replica equals this node's, or that the peer has left. */
 export function noteHeard(state: VnodeState, peer: NodeId): void {
   if (!state.unheard.includes(peer)) return
   state.unheard = state.unheard.filter((node) => node !== peer)
   if (state.complete) noteComplete(state)
 }
 
-/** An actor that has never issued a dot. The odd factor gives each counter of a life another actor. */
+/**
+ * Returns an actor ID that has never issued a dot. The odd multiplier maps each counter of an incarnation to
+ * a different ID.
+ */
 export function newActor(state: VnodeState): Incarnation {
   state.counter++
   const actor = BigInt.asUintN(53, BigInt(state.actor) + BigInt(state.counter) * 0x1b_873f_9d3a_c5a7n)
   return Math.max(1, Number(actor))
 }
 
-/** True when this node lacks objects that it should hold. A node that is no replica of the partition lacks none. */
+/**
+ * Whether this node is missing objects that it should hold. That is never the case for a node that is not a
+ * replica of the partition.
+ */
 export function isCatchingUp(state: VnodeState, copies: number): boolean {
   if (state.complete) return false
   return state.receiving !== undefined || state.preference.slice(0, copies).includes(state.self.node)
 }
 
-// What a vnode remembers of its term as the decider of the partition (term.ts).
+// The state of a vnode's term as the partition's decider (term.ts).
 
 export interface Term {
-  /** The word as this node left it; undefined: it does not decide. */
+  /** The ownership word as this node last wrote it, or undefined if this node is not the decider. */
   word: DeciderWord | undefined
-  /** The stamp with which the node took the word. What a gateway has read earlier does not count. */
+  /**
+   * The timestamp with which the node took the word. Reads that a gateway made earlier are not valid in this
+   * term.
+   */
   since: Timestamp
-  /** Until then, copies that were decided in earlier terms may be under way. */
+  /** Until this time, copies decided in earlier terms may still be in flight. */
   strayUntil: Millis
-  /** When this node was first asked although it is no primary any more; 0: not in this term. */
+  /**
+   * When this node first got a request after ceasing to be a primary, or 0 if that has not happened in this
+   * term.
+   */
   leavesSince: Millis
-  /** The latest put of each key of an exact bucket, until it is answered. */
+  /** The latest put of each key in an exact bucket, while it is pending. */
   readonly open: Map<Key, PendingPut>
-  /** Keys whose latest version may be on too few disks, because its put has failed. */
+  /** Keys whose latest version may be on too few disks, because its put failed. */
   readonly doubted: Set<Key>
 }
 

@@ -1,9 +1,11 @@
-// The term of a decider: the time in which this node decides about the partition. It begins when the node takes the partition's
-// word (actors/deciders.ts), and ends when another node takes it. The node gets no message of that. It compares the word before
-// each version that it makes, and before each answer.
+// Manages a decider's term, the period in which this node is the partition's leader. The term starts when the
+// node takes the partition's ownership word by compare-and-swap (actors/deciders.ts), and ends when another
+// node takes it. The node is not notified of that, so it checks the word before it creates each version and
+// before each response.
 //
-// Invariants: every version of a term has a later stamp than all versions of earlier terms. A new life has no term, whatever the word
-// says, because it may lack what the last life has decided.
+// Invariants: every version of a term has a later timestamp than all versions of earlier terms. A restarted
+// node must start a new term, even if the ownership word still names it: it may have lost writes that its
+// previous incarnation decided.
 
 import type { Millis } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
@@ -16,12 +18,15 @@ import { type DeciderWord, deciderWord, nodeIn, noneYet, stampIn } from '../deci
 import type { PendingPut } from './pending.js'
 import type { Term, VnodeState } from './state.js'
 
-/** A node that is no primary any more keeps the word for so long while puts that it has decided are open. */
+/** How long a node that is no longer a primary keeps the word while puts that it has decided are pending. */
 const leaveMs: Millis = 300
-/** With more doubted keys than this, a new term begins. */
+/** With more keys in doubt than this, the node starts a new term. */
 const doubtedMax = 1_000
 
-/** True when this node decides the put now. Otherwise the put has no effect, and the gateway begins again. */
+/**
+ * Whether this node may decide the put now. If not, the put is refused without effect and the gateway
+ * retries.
+ */
 export function decides(
   state: VnodeState,
   envelope: Envelope,
@@ -46,14 +51,15 @@ function isOwnWord({ term }: VnodeState, word: DeciderWord): boolean {
   return word === term.word
 }
 
-/** The gateway has read the replicas since this node took the word. */
+/** Whether the gateway read the replicas after this node took the word. */
 function isReadInTerm({ term }: VnodeState, { priorRead }: Put): boolean {
   return priorRead !== undefined && priorRead.travelEnd !== 0 && priorRead.term >= term.since
 }
 
 /**
- * Takes the word from a node that does not decide, as the gateway has found. If that node has decided since, it keeps the word. A wrong
- * choice costs only time: puts of the other node that are open end as `coordinator-lost`.
+ * Takes the word from a node that the gateway has found to be inactive. If that node has made a decision
+ * since then, it keeps the word. A wrong takeover costs only time: the other node's pending puts fail with
+ * `coordinator-lost`.
  */
 function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn: Turn): void {
   const { self, term } = state
@@ -97,7 +103,7 @@ export function raiseWord(
   return deadline === 0 || turn.readClock() <= deadline
 }
 
-/** Lets gateways answer gets from shared memory, if no exact write of this term is open or in doubt. */
+/** Lets gateways answer gets from shared memory, if no exact write of this term is pending or in doubt. */
 export function publishIfSettled({ self, term }: VnodeState, turn: Turn): void {
   if (term.word !== undefined && isSettled(term)) turn.deciders.publishSettled(self.partition, term.word)
 }
@@ -106,18 +112,24 @@ function isSettled({ open, doubted }: Term): boolean {
   return open.size === 0 && doubted.size === 0
 }
 
-/** True while the term that began with `since` lasts. An answer is true only then. 0: the put needed no decider. */
+/**
+ * Whether the term that started at `since` is still current. A response is valid only in that case. A `since`
+ * of 0 means that the put needed no decider.
+ */
 export function isInTerm({ self, term }: VnodeState, since: Timestamp, turn: Turn): boolean {
   return since === 0 || (term.since === since && turn.deciders.read(self.partition) === term.word)
 }
 
-/** An answer that rests on the version of this put waits for it (conditional-puts.ts). */
+/**
+ * Registers a pending exact put, so that responses that depend on its version can wait for it
+ * (conditional-puts.ts).
+ */
 export function notePutBegun({ term }: VnodeState, put: PendingPut): void {
   const { key, exact } = put.envelope.message as Put
   if (exact && put.term === term.since) term.open.set(key, put)
 }
 
-/** `isKept`: w replicas have the version on disk. */
+/** Records the outcome of a put. `isKept` means that w replicas have the version on disk. */
 export function notePutAnswered(state: VnodeState, put: PendingPut, isKept: boolean, turn: Turn): void {
   const { key } = put.envelope.message as Put
   const { term } = state
@@ -125,17 +137,23 @@ export function notePutAnswered(state: VnodeState, put: PendingPut, isKept: bool
   term.open.delete(key)
   if (isKept) term.doubted.delete(key)
   else term.doubted.add(key)
-  // In the next term, all versions are doubted.
+  // A new term treats all existing versions as in doubt, so it needs no list of them.
   if (term.doubted.size > doubtedMax) giveUpWord(state, turn)
   publishIfSettled(state, turn)
 }
 
-/** This node is no primary any more. It ends its term as soon as no put is open that it has decided, or a little later. */
+/**
+ * Ends the term of a node that is no longer a primary, once none of its decided puts is pending or a short
+ * grace period has passed.
+ */
 function leaveWhenIdle(state: VnodeState, turn: Turn): void {
   if (mayLeave(state, turn)) giveUpWord(state, turn)
 }
 
-/** False for a moment while puts are open that this node has decided: without the word they would end as `coordinator-lost`. */
+/**
+ * Whether the node may release the word. It waits briefly for its pending decided puts, which would otherwise
+ * fail with `coordinator-lost`.
+ */
 export function mayLeave(state: VnodeState, turn: Turn): boolean {
   const { term } = state
   if (term.leavesSince === 0) term.leavesSince = turn.now
@@ -147,7 +165,10 @@ function hasOpenDecisions({ pending }: VnodeState): boolean {
   return false
 }
 
-/** Before this node forgets its copies: it must not decide without them. */
+/**
+ * Releases the ownership word. Call it before the node deletes its copies, because it must not decide without
+ * them.
+ */
 export function giveUpWord({ self, term }: VnodeState, turn: Turn): void {
   const word = turn.deciders.read(self.partition)
   if (nodeIn(word) === self.node) turn.deciders.replace(self.partition, word, deciderWord(stampIn(word), 0))

@@ -1,5 +1,6 @@
-// The vnode: the actor that holds one partition on one node. This file has its first state and one switch over all messages. Each
-// handler has the name of its message; answers.ts takes the answers to this vnode's requests.
+// The vnode: the actor that holds one partition on one node. This file has its first state and one switch
+// over all messages. Each handler has the name of its message; answers.ts takes the answers to this vnode's
+// requests.
 
 import { unreachable } from '../../base/assert.js'
 import { NumberMap } from '../../base/number-map.js'
@@ -49,7 +50,7 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
       self: self as Address<'vnode'>,
       actor: turn.incarnation,
       counter: 0,
-      // Stamps are whole numbers; a floor that a wall clock gave need not be one.
+      // Timestamps are integers, but a floor derived from a wall clock may not be.
       lastStamp: Math.ceil(turn.stampFloor),
       ring: undefined,
       preference: [],
@@ -137,7 +138,7 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
   },
 }
 
-/** Messages by which two replicas compare their objects. */
+/** Dispatches the messages with which two replicas compare their objects. */
 function receiveSync(
   state: VnodeState,
   envelope: Envelope,
@@ -166,7 +167,7 @@ function receiveSync(
   }
 }
 
-/** Messages by which a position of the preference list passes to another node. */
+/** Dispatches the messages that transfer a position in the preference list to another node. */
 function receiveHandoff(state: VnodeState, envelope: Envelope, message: HandoffMessage, turn: Turn): void {
   switch (message.type) {
     case 'start-transfer':
@@ -191,8 +192,8 @@ function receiveHandoff(state: VnodeState, envelope: Envelope, message: HandoffM
   return unreachable(message)
 }
 
-// Every host tells its vnodes of a new ring, and of nodes whose state has changed. Requests to a node that died are lost, and each
-// part of the vnode that waits for one goes on without it.
+// Ring and node changes. Every dispatcher notifies its vnodes of a new ring and of changed node states.
+// Requests to a dead node are lost, so each part of the vnode that was waiting for one continues without it.
 
 export function ringChanged(state: VnodeState, message: RingChanged, turn: Turn): void {
   const { ring } = message

@@ -1,4 +1,5 @@
-// Applies an operation to what a key holds. The node that coordinates it calls this, and then replicates the result as any value.
+// Applies an operation to a key's current value. The coordinator calls this, and then replicates the result
+// like any other value.
 
 import { Reader } from '../../base/bytes.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -34,21 +35,21 @@ import {
 
 /** The latest version of a key. */
 export interface Present {
-  /** Undefined for a value that a put has written, and for a tombstone. */
+  /** Undefined for a plain value written by a put, and for a tombstone. */
   readonly type: DataType | undefined
   readonly codec: number
   readonly value: Uint8Array
   readonly expires: Millis
   readonly state: 'live' | 'deleted' | 'expired'
-  /** What a value that replaces it has as its origin. */
+  /** The origin to give a value that replaces this one. */
   readonly origin: Origin
 }
 
-/** The event of an operation, and what the coordinator knows beside it. */
+/** The event of an operation, plus the other inputs that the coordinator supplies. */
 export interface Writing {
   readonly node: NodeId
   readonly stamp: Timestamp
-  /** When a value that this operation creates expires, 0 for never. */
+  /** When a value created by this operation expires, or 0 for never. */
   readonly expires: Millis
   readonly isExact: boolean
   readonly random: () => number
@@ -56,7 +57,7 @@ export interface Writing {
 
 export interface Refused {
   readonly refused: Refusal
-  /** The number of things that have changed, or the number as it is. */
+  /** The number of elements changed, or the current value of the number. */
   readonly count: bigint
 }
 
@@ -66,7 +67,7 @@ export interface Made {
   readonly codec: number
   readonly value: Uint8Array
   readonly expires: Millis
-  /** Undefined for a change of the expiry alone. */
+  /** The operation's encoded result. Undefined if only the expiry changed. */
   readonly result: Uint8Array | undefined
 }
 
@@ -106,7 +107,7 @@ export function apply(present: Present | undefined, operation: Operation, writin
   const cut = cutAt(bytes, namesChanged(operation, bytes))
   const { draft } = cut
   const isMap = type === dataTypes.map
-  // A number that changes takes a few bytes more at most.
+  // Changing a number adds at most a few bytes, so it is exempt from the size limit.
   const mayGrow = draft.size > 0 && numberActions.includes(operation.action)
   const change = isMap
     ? changeMap(draft, operation, event)
@@ -127,7 +128,7 @@ function replace(type: DataType, operation: Operation, writing: Writing): Made {
 
 const numberActions: readonly Action[] = ['add-to-field', 'add-decimal-to-field']
 
-/** Without the head, which grows with the nodes that write. */
+/** Returns the size of the items, excluding the head, which grows with the number of writing nodes. */
 function itemBytes(value: Uint8Array | undefined): number {
   if (value === undefined) return 0
   const reader = new Reader(value)
@@ -135,7 +136,7 @@ function itemBytes(value: Uint8Array | undefined): number {
   return reader.rest
 }
 
-/** The names of a map or set whose items an operation looks at. */
+/** Returns the names in a map or set whose items the operation reads. */
 function namesChanged({ action, parts }: Operation, bytes: Uint8Array | undefined): readonly string[] {
   if (action === 'take-members') return bytes === undefined ? [] : namesOf(bytes)
   if (action === 'delete-fields' || typeOf[action] === dataTypes.set) return parts.map(textOfPart)
@@ -143,24 +144,24 @@ function namesChanged({ action, parts }: Operation, bytes: Uint8Array | undefine
   return [textOfPart(parts[0])]
 }
 
-/** A value whose items are encoded, or few. */
+/** A value whose items are either still encoded in `bytes`, or few enough to be in `items`. */
 interface Begun extends TypedValue {
   readonly bytes?: Uint8Array
 }
 
-/** The value that the operation changes: that of the key, or a new one. */
+/** Returns the value that the operation starts from: the key's current value, or a new one. */
 function begin(present: Present | undefined, type: DataType, isExact: boolean): Begun | Refused {
   const empty = { origin: noOrigin, isExact, expires: 0, expirySet: 0, seen: [], items: [] }
   if (present === undefined) return empty
   const { state, origin, codec, value, expires } = present
-  // A set or map that was emptied counts as deleted. It goes on, so that it remembers what was removed.
+  // An emptied set or map counts as deleted, but it is reused so that it remembers its removals.
   if (present.type === type && state !== 'expired')
     return { ...readHead(new Reader(value)), isExact, items: [], bytes: value }
   if (state !== 'live') return { ...empty, origin }
   if (present.type !== undefined || type !== dataTypes.counter) return { refused: 'wrong-type', count: 0n }
   const number = integerOf(codec, value)
   if (number === undefined) return { refused: 'not-a-number', count: 0n }
-  // All coordinators that begin with this value make the same item of it.
+  // Every coordinator that starts from this value derives the same item from it.
   const { stamp } = origin
   const first: Item = {
     name: '',
@@ -176,7 +177,7 @@ function begin(present: Present | undefined, type: DataType, isExact: boolean): 
   return { origin, isExact, expires, expirySet, seen: [{ node: 0, stamp }], items: [first] }
 }
 
-/** `expires`: of a new value. */
+/** Applies a string operation. `expires` is used only if the operation creates the value. */
 function applyToText(present: Present | undefined, operation: Operation, expires: Millis): Made | Refused {
   const before = present?.state === 'live' ? textIn(present) : { codec: codecs.bytes, value: undefined }
   if (before === undefined) return { refused: 'wrong-type', count: 0n }
@@ -187,7 +188,9 @@ function applyToText(present: Present | undefined, operation: Operation, expires
   return { type: undefined, codec: before.codec, value: after, expires: until, result }
 }
 
-/** The text that Redis clients see; undefined for a map, a set, and plain data. */
+/**
+ * Returns the value as the string that Redis clients see, or undefined for a map, a set or structured data.
+ */
 function textIn({ type, codec, value }: Present): { codec: number; value: Uint8Array } | undefined {
   const number =
     type === dataTypes.counter
@@ -199,7 +202,7 @@ function textIn({ type, codec, value }: Present): { codec: number; value: Uint8A
   return type === undefined && codec !== codecs.messagePack ? { codec, value } : undefined
 }
 
-/** The same value with another expiry. */
+/** Returns the same value with a different expiry. */
 export function withExpiry(
   bytes: Uint8Array,
   expires: Millis,
@@ -210,12 +213,12 @@ export function withExpiry(
   return encodeTyped({ ...value, seen, expires, expirySet: stamp })
 }
 
-// Operations on text and bytes: their result is a value as a put writes it, and the last write stays. A counter is taken as its decimal
-// text.
+// Operations on strings and bytes. Their result is a plain value, as a put would write it, and the last write
+// wins. A counter is treated as its decimal string.
 
 const nothing = new Uint8Array(0)
 
-/** `present`: undefined for an absent key. */
+/** Applies a string operation to `present`, which is undefined for an absent key. */
 export function changeText(
   present: Uint8Array | undefined,
   { action, amount, parts, valueBytesMax }: Operation,
@@ -243,23 +246,23 @@ export function changeText(
   return { count: BigInt(after.length), after }
 }
 
-// Takes the items of a few names out of an encoded map or set, and puts others in their place. The rest is copied as it is, so a change
-// of a large value costs little more than its bytes.
+// Splicing an encoded map or set: the items of a few names are extracted and replaced. The rest is copied
+// without decoding, so changing a large value costs little more than copying its bytes.
 //
-// Invariant: the result has the bytes that `encodeTyped` makes of the whole value.
+// Invariant: the result is byte-identical to what `encodeTyped` produces for the whole value.
 
 export interface Cut {
-  /** In the order of items. */
+  /** The extracted names, in item order. */
   readonly names: readonly string[]
-  /** What stands before each name, and behind the last. */
+  /** The untouched bytes before each name, and after the last one. */
   readonly runs: readonly Run[]
-  /** The items of the names. */
+  /** The items of the extracted names. */
   readonly draft: Draft
 }
 
 const emptyRun: Run = { bytes: new Uint8Array(0), count: 0 }
 
-/** `bytes`: undefined for a value without items. */
+/** Extracts the items of the wanted names. `bytes` is undefined for a value without items. */
 function cutAt(bytes: Uint8Array | undefined, wanted: readonly string[]): Cut {
   const names = [...new Set(wanted)].sort()
   const draft: Draft = new Map()
@@ -288,7 +291,7 @@ function cutAt(bytes: Uint8Array | undefined, wanted: readonly string[]): Cut {
   return { names, runs, draft }
 }
 
-/** Compares the name of the next item with this one, and leaves the reader where it is. */
+/** Compares the next item's name with `name`, without advancing the reader. */
 function compareNext(reader: Reader, name: string): number {
   const { at } = reader
   const length = reader.varint()
@@ -303,7 +306,7 @@ function compareNext(reader: Reader, name: string): number {
   return length - name.length
 }
 
-/** The value with the items that the draft has now. */
+/** Encodes the value with the draft's current items spliced in. */
 function joined(head: Head, { names, runs, draft }: Cut): Uint8Array {
   const all: (Run | readonly Item[])[] = []
   for (let at = 0; at < runs.length; at++) {

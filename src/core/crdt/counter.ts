@@ -1,8 +1,10 @@
-// Numbers that many writers change at once: a counter, or a field of a map. Each node keeps the sum of what it has added, in one item.
-// Only that node changes it, so sums never conflict, and the number is their total.
+// The counter CRDT, used for counters and for numeric map fields. Each node keeps the sum of its own
+// additions in one item. Only that node changes the item, so sums never conflict, and the counter's value is
+// their total.
 //
-// An addition with a name gets an item of its own. When a client repeats it through another node, both items have that name, and
-// the number counts it once. Later the node that holds the item adds it to its sum: after `onceMs`, or when it has more than `onceMax`.
+// An addition with an idempotency ID gets its own item. If a client retries it through another node, both
+// items carry the same ID and are counted once. The node that holds the item later folds it into its sum,
+// after `onceMs` or once it has more than `onceMax` such items.
 
 import type { Millis } from '../../base/units.js'
 import { fits, integerOf } from './numbers.js'
@@ -11,11 +13,11 @@ import { compareItems, type Item, kinds, type Seen } from './typed-value.js'
 
 export const onceMs: Millis = 600_000
 export const onceMax = 64
-/** Units of a stamp in a millisecond (core/versions/timestamp.ts). */
+/** Timestamp units per millisecond (core/versions/timestamp.ts). */
 const perMilli = 2048
 const nothing = new Uint8Array(0)
 
-/** The field's value that was written last, if it has one. `items`: those of one name. */
+/** Returns the field's most recently written value, if any. All `items` must have the same name. */
 export function latestValue(items: readonly Item[]): Item | undefined {
   let latest: Item | undefined
   for (const item of items) {
@@ -30,7 +32,7 @@ export function latestValue(items: readonly Item[]): Item | undefined {
   return latest
 }
 
-/** The total of the items of one name; undefined when the field holds something else. */
+/** Returns the total of one name's items, or undefined if the field does not hold an integer. */
 export function numberIn(items: readonly Item[]): bigint | undefined {
   const value = latestValue(items)
   let total = value === undefined ? 0n : integerOf(value.value[0] as number, value.value.subarray(1))
@@ -39,7 +41,7 @@ export function numberIn(items: readonly Item[]): bigint | undefined {
   for (const item of items) {
     if (!isAdded(item, value)) continue
     if (item.kind === kinds.once) {
-      // Items of one name stand together.
+      // Items with the same ID are adjacent.
       if (item.part === counted) continue
       counted = item.part
     }
@@ -48,7 +50,7 @@ export function numberIn(items: readonly Item[]): bigint | undefined {
   return BigInt.asIntN(64, total)
 }
 
-/** True for an amount that counts. Others were added to a value that has been replaced since. */
+/** Whether the item's amount counts. Amounts added to a value that has since been replaced do not. */
 function isAdded({ kind, base }: Item, value: Item | undefined): boolean {
   return (kind === kinds.sum || kind === kinds.once) && base === (value?.stamp ?? 0)
 }
@@ -60,11 +62,11 @@ export interface Added {
 
 export interface NotAdded {
   readonly refused: Refusal
-  /** The number as it is. */
+  /** The current, unchanged value. */
   readonly number: bigint
 }
 
-/** Adds the amount of an operation to the number that `items`, those of one name, make. */
+/** Adds the operation's amount to the number represented by `items`, which must all have the same name. */
 export function add(
   items: readonly Item[],
   name: string,
@@ -87,7 +89,7 @@ export function add(
   const own = kept.find(({ kind, node }) => kind === kinds.sum && node === event.node)
   const sum = (own?.amount ?? 0n) + (id === '' ? amount : 0n)
   const all = kept.filter((item) => item !== own)
-  // Nearly every counter.
+  // The fast path, which nearly every counter takes.
   if (id === '' && !all.some(({ kind }) => kind === kinds.once)) {
     all.push({ ...fresh, kind: kinds.sum, part: '', amount: BigInt.asIntN(64, sum) })
     return { items: all.length === 1 ? all : all.sort(compareItems), number: next }
@@ -101,8 +103,8 @@ export function add(
 }
 
 /**
- * Adds the named additions of this node that are old to its sum. One that another node holds too stays, or goes without being added:
- * the node with the lower number counts it.
+ * Folds this node's old idempotent additions into its sum. If another node holds the same addition, the node
+ * with the lower ID counts it: that node keeps its item, and the other drops its item without adding it.
  */
 function foldNamed(
   items: readonly Item[],

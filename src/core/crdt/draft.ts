@@ -1,4 +1,4 @@
-// The items of the names that an operation changes. A name without items is absent.
+// A draft holds the items of the names that an operation is changing. A name without items is absent.
 
 import { latin1Slice } from '../../base/bytes.js'
 import type { Refusal } from './operation.js'
@@ -16,7 +16,7 @@ export function memberItem(name: string, part: string, event: Seen): Item {
   return { name, kind: kinds.member, part, ...event, value: nothing, amount: 0n, base: 0 }
 }
 
-/** What an operation has changed in a draft, or why it has changed nothing. */
+/** The result of applying an operation to a draft, or the reason why nothing changed. */
 export interface Change {
   readonly refused?: Refusal
   readonly count: bigint
@@ -27,7 +27,7 @@ export function counted(count: number): Change {
   return count === 0 ? { refused: 'unchanged', count: 0n } : { count: BigInt(count) }
 }
 
-/** A name or member in an operation, one character a byte. */
+/** Decodes a name or member of an operation as Latin-1, one character per byte. */
 export function textOfPart(part: Uint8Array | undefined): string {
   if (part === undefined) return ''
   return latin1Slice(Buffer.from(part.buffer, part.byteOffset, part.length), 0, part.length)

@@ -1,8 +1,12 @@
-// The giver of a transfer, Dynamo 4.9 (protocol/handoff shows the messages). Until the receiver takes over, the giver serves as
-// before and forwards every write to it. From then on nodes with the new ring speak to the receiver alone. So the giver still
-// stores what it gets from nodes with the old ring, but relays each request to the receiver, and answers what that answers.
+// The source (giver) side of a partition transfer (Dynamo 4.9). protocol/handoff shows the messages.
 //
-// Invariant: when `taken-over` leaves, the receiver has every write that this node has acknowledged for the position.
+// Until the receiver takes over, the source serves requests as before and forwards every write to the
+// receiver. Afterwards, nodes with the new ring contact only the receiver. The source therefore still stores
+// what it gets from nodes with the old ring, but relays each request to the receiver and returns the
+// receiver's response.
+//
+// Invariant: when `taken-over` is sent, the receiver has every write that this node has acknowledged for the
+// position.
 
 import type { Millis, NodeId } from '../../../base/units.js'
 import { type Address, vnodeAddress } from '../../../core/protocol/address.js'
@@ -19,10 +23,10 @@ import { giveUpWord, mayLeave } from '../term.js'
 import { clearPartition } from './receiver.js'
 import type { Transfer } from './state.js'
 
-/** A forwarded write without an answer by then counts as lost. */
+/** A forwarded write that is not acknowledged within this time counts as lost. */
 const confirmMs: Millis = 5_000
 const relaySweepMs: Millis = 2 * confirmMs
-/** Until a partition is deleted after all, when puts that this node has decided were open. */
+/** The delay before retrying to drop a partition while puts that this node has decided are still pending. */
 const dropRetryMs: Millis = 50
 
 export function forwardWrites(
@@ -32,8 +36,8 @@ export function forwardWrites(
   turn: Turn,
 ): void {
   const { node } = envelope.from
-  // Silence makes the receiver ask again. A giver that catches up has not everything yet. One that does not know of this transfer
-  // would go on serving after it.
+  // Not responding makes the receiver retry. A source that is catching up does not have all the data yet, and
+  // one that does not know of this transfer would keep serving after it.
   if (!state.complete || !takesWrites(state, node) || state.ring === undefined) return
   const planned = transfersOf(state.ring, state.self.partition).find(({ place }) => place === message.place)
   if (planned?.giver !== state.self.node || planned.receiver !== node) return
@@ -58,13 +62,13 @@ export function forwardWrites(
   turn.send(envelope.from as Address<'vnode'>, { type: 'forwarding-started' }, envelope.request)
 }
 
-/** True when the request is a repetition: the transfer must keep its count of forwarded writes. */
+/** Whether the request is a duplicate, in which case the transfer must keep its count of forwarded writes. */
 function isForwarding(state: VnodeState, transfer: Transfer | undefined, place: number): boolean {
   if (transfer === undefined || transfer.stage !== 'forwarding' || transfer.place !== place) return false
   return transfer.generation === generationOf(state, transfer.receiver)
 }
 
-/** Called for each write that this node stores. The receivers store it at the same level. */
+/** Forwards a write that this node has stored to the receivers, which store it at the same level. */
 export function forwardToReceivers(
   state: VnodeState,
   { key, hash, object, level }: Omit<Replicate, 'type'>,
@@ -80,7 +84,7 @@ export function forwardToReceivers(
   }
 }
 
-/** The receiver has stored a forwarded write, or refused it. */
+/** Handles the receiver's acknowledgement or refusal of a forwarded write. */
 export function forwardAnswered(
   state: VnodeState,
   { request }: Envelope,
@@ -96,7 +100,8 @@ export function forwardAnswered(
 
 export function takeOver(state: VnodeState, envelope: Envelope, turn: Turn): void {
   const transfer = state.transfers.find(({ receiver }) => receiver === envelope.from.node)
-  // The transfer began in an earlier life of this node. Or the request was refused already, and the answer was lost.
+  // Either the transfer started in an earlier incarnation of this node, or this request was already refused
+  // and the response was lost.
   if (transfer === undefined || transfer.refused === envelope.request) {
     turn.send(envelope.from as Address<'vnode'>, { type: 'take-over-refused' }, envelope.request)
     return
@@ -110,7 +115,7 @@ export function takeOver(state: VnodeState, envelope: Envelope, turn: Turn): voi
   answerTakeOver(state, transfer, turn)
 }
 
-/** Answers `take-over` as soon as no forwarded write is open. */
+/** Responds to `take-over` as soon as no forwarded write is outstanding. */
 function answerTakeOver({ lacksLogged }: VnodeState, transfer: Transfer, turn: Turn): void {
   const { takeOver: asked } = transfer
   if (asked === undefined || transfer.outstanding > 0) return
@@ -129,18 +134,21 @@ function isFor({ place, until }: Transfer, copies: number): boolean {
   return copies > place && copies <= until
 }
 
-/** The node that has taken over objects with so many copies from this one, if any. */
+/** Returns the node, if any, that has taken over from this one for objects with this replica count. */
 export function successorFor(state: VnodeState, copies: number): NodeId | undefined {
   const transfer = state.transfers.find((each) => each.stage === 'taken-over' && isFor(each, copies))
   return transfer !== undefined && takesWrites(state, transfer.receiver) ? transfer.receiver : undefined
 }
 
-/** True when the envelope comes from the successor's vnode. Its hinted handoff, on the same node, is a requester like any other. */
+/**
+ * Whether the envelope comes from the successor's vnode. The hinted handoff actor on that same node is
+ * treated like any other requester.
+ */
 export function isFromSuccessor(successor: NodeId, { from }: Envelope): boolean {
   return from.kind === 'vnode' && from.node === successor
 }
 
-/** Sends the request to the successor. `answerRelayed` passes the answer back. */
+/** Relays the request to the successor. `relayResponse` passes the response back. */
 export function relay(state: VnodeState, envelope: Envelope, successor: NodeId, turn: Turn): void {
   const until = envelope.deadline === 0 ? turn.now + confirmMs : envelope.deadline
   const request = addPending(state, { type: 'relayed', envelope, until })
@@ -161,7 +169,7 @@ export function answerRelayed(
   turn.send(asked.from as Address<'gateway'>, message as never as Message as never, asked.request, deadline)
 }
 
-/** Drops requests that the successor did not answer. Their requesters have given up. */
+/** Drops relayed requests to which the successor never responded. Their requesters have already given up. */
 export function relaySweepDue(state: VnodeState, turn: Turn): void {
   state.sweepsRelayed = false
   for (const [request, pending] of state.pending) {
@@ -173,8 +181,9 @@ export function relaySweepDue(state: VnodeState, turn: Turn): void {
 }
 
 /**
- * A receiver that begins a new life has forgotten the transfer, and this node serves on. If it had taken over, it may have acknowledged
- * writes that this node refused, or was never sent; and the ring may still name it. Answers whether that is so.
+ * Cancels the transfers whose receivers have restarted and so forgotten them. This node then continues to
+ * serve. Returns true if such a receiver had already taken over: it may have acknowledged writes that this
+ * node refused or never got, and the ring may still name it.
  */
 export function receiversChanged(state: VnodeState): boolean {
   let wasTakenOver = false
@@ -183,7 +192,7 @@ export function receiversChanged(state: VnodeState): boolean {
     const { receiver, stage, isOver } = transfer
     const generation = generationOf(state, receiver)
     const isDown = stage === 'taken-over' && !takesWrites(state, receiver)
-    // By the ring the receiver is the replica now, whatever life it is in.
+    // The ring has made the receiver the replica, regardless of its incarnation.
     if (stage === 'taken-over' && isOver) transfer.generation = generation
     if (generation === transfer.generation && (isOver || !isDown)) continue
     wasTakenOver ||= stage === 'taken-over'
@@ -197,8 +206,8 @@ export function receiversChanged(state: VnodeState): boolean {
 }
 
 /**
- * The ring change has ended for this partition. Only nodes that have not heard of it still send requests here. This node answers
- * by itself for objects of which the new ring makes it a replica.
+ * Updates the transfers once the ring change has ended for this partition. Only nodes with the old ring still
+ * send requests here. This node serves by itself any objects of which the new ring makes it a replica.
  */
 export function transfersMoved(state: VnodeState): void {
   const own = state.preference.indexOf(state.self.node)
@@ -210,19 +219,23 @@ export function transfersMoved(state: VnodeState): void {
   }
 }
 
-/** All nodes know the new ring. A node that is no replica by it deletes the partition. */
+/**
+ * Deletes the partition if this node is no longer one of its replicas. By this time, all nodes know the new
+ * ring.
+ */
 export function dropPartition(state: VnodeState, message: DropPartition, turn: Turn): void {
   for (let at = state.transfers.length - 1; at >= 0; at--) {
     if (state.transfers[at]?.isOver) removeTransfer(state, at)
   }
-  // The message was sent before the next ring change, by which this node receives the partition again.
+  // The message predates the next ring change, in which this node receives the partition again.
   if (state.receiving !== undefined || state.hasReceived) return
   if (state.preference.slice(0, message.copies).includes(state.self.node)) return
   if (!mayLeave(state, turn)) return turn.after(dropRetryMs, state.self, message)
   giveUpWord(state, turn)
   state.complete = false
   state.lacksLogged = true
-  // Anti-entropy has the objects returned to a replica, and then deleted (leftovers.ts).
+  // If this node may hold extra writes, anti-entropy has the objects handed back to a replica before they are
+  // deleted (leftovers.ts).
   if (!state.mayHoldMore) clearPartition(state, turn)
   state.mayHoldMore = false
 }
@@ -232,7 +245,7 @@ function removeTransfer(state: VnodeState, at: number): void {
   if (transfer !== undefined && transfer.outstanding > 0) dropForwarded(state, transfer)
 }
 
-/** Answers that are still to come are ignored. */
+/** Abandons the transfer's forwarded writes, so that late responses are ignored. */
 function dropForwarded(state: VnodeState, transfer: Transfer): void {
   for (const [request, pending] of state.pending) {
     if (pending.type === 'forwarded-write' && pending.transfer === transfer) state.pending.delete(request)

@@ -1,5 +1,6 @@
-// Returns leftovers: objects of a partition of which this node was a replica once. It was down when `drop-partition` came. A leftover
-// may be the only copy of an acknowledged write. So each one goes to a replica, and is deleted when that has stored it.
+// Hands back leftovers: objects of a partition that this node used to replicate, and still holds because it
+// was down when `drop-partition` was sent. A leftover may be the only copy of an acknowledged write, so each
+// one is sent to a replica and is deleted only after that replica has stored it.
 
 import { limits } from '../../../base/limits.js'
 import type { Key, Millis, NodeId } from '../../../base/units.js'
@@ -18,7 +19,10 @@ import { isAmong, type VnodeState } from '../state.js'
 import { giveUpWord } from '../term.js'
 import type { LeftoverRun } from './state.js'
 
-/** A run that has not ended by then has lost a message, and the next one starts from the beginning. */
+/**
+ * A run that has not finished within this time has lost a message, and the next run starts from the
+ * beginning.
+ */
 const answerMs: Millis = 20_000
 
 export function returnLeftovers(state: VnodeState, turn: Turn): void {
@@ -51,7 +55,7 @@ export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRea
     return
   }
   for (const { key, object } of message.rows) {
-    // This node is a replica of objects with so many copies.
+    // This node is still a replica of objects with this replica count.
     if (place >= 0 && place < modeOf(object).copies) continue
     const hash = hashOf(ring as NonNullable<typeof ring>, key)
     const signature: Signature = { high: 0, low: 0 }
@@ -88,7 +92,7 @@ function goOn(state: VnodeState, run: LeftoverRun, turn: Turn): void {
     )
 }
 
-/** A replica has stored the object, or refused it. */
+/** Handles a replica's acknowledgement or refusal of a leftover. */
 export function leftoverAnswered(
   state: VnodeState,
   { request }: Envelope,

@@ -1,11 +1,14 @@
-// The receiver of a transfer, Dynamo 4.9: this node takes over one position of the partition's preference list from its giver
-// (protocol/handoff shows the messages). When either node dies, the transfer starts again from the beginning.
+// The receiver side of a partition transfer (Dynamo 4.9). This node takes over one position in the
+// partition's preference list from the source (giver). protocol/handoff shows the messages. If either node
+// dies, the transfer restarts from the beginning.
 //
-// Objects that an earlier time as a replica has left here are kept and merged: one of them may be the only copy of an acknowledged
-// write. None is older than a tombstone that was reaped meanwhile (actors/reaper).
+// Objects left over from an earlier period as a replica are kept and merged, because one of them may be the
+// only copy of an acknowledged write. None of them is older than a tombstone that has since been reaped
+// (actors/reaper).
 //
-// Invariant: `transfer-done` leaves only when this node holds all that the giver held, and on disk what the giver had there. When
-// the giver is gone for good, it holds all that any other replica holds.
+// Invariant: `transfer-done` is sent only when this node holds everything that the source held, and has on
+// disk what the source had on disk. If the source is permanently gone, this node holds everything that any
+// other replica holds.
 
 import type { ErrorCode } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
@@ -25,10 +28,13 @@ import { addPending } from '../pending.js'
 import { noteComplete, noteUnheard, type VnodeState } from '../state.js'
 import type { Receiving } from './state.js'
 
-/** Pause before a silent giver is asked again. It doubles each time, up to the maximum. */
+/** The delay before retrying an unresponsive source. It doubles with each retry, up to the maximum. */
 const retryMs: Millis = 100
 const retryMsMax: Millis = 1_600
-/** After so long a silence the transfer fails. The claimant starts other transfers first, then this one again. */
+/**
+ * The transfer fails if the source does not respond for this long. The claimant then starts other transfers
+ * before it retries this one.
+ */
 const patienceMs: Millis = 20_000
 
 export function startTransfer(
@@ -39,7 +45,7 @@ export function startTransfer(
 ): void {
   const { ring } = state
   const { place, giver } = message
-  // A partition that is being cleared would lose the new objects with the old ones.
+  // A partition that is being cleared would lose the new objects along with the old ones.
   const isBusy = state.catchingUp !== undefined || state.clearing !== 0
   if (ring?.change === undefined || isBusy) return reportFailure(state, place, 'recovering', turn)
   if (state.receiving !== undefined) dropWalk(state, state.receiving)
@@ -69,7 +75,10 @@ export function startTransfer(
   askGiver(state, receiving, turn)
 }
 
-/** Sends the request of this stage, or repeats it under the same number: a late answer to the first one is as good. */
+/**
+ * Sends the request for the current stage. A retry reuses the request ID, because a late response to the
+ * first request is just as good.
+ */
 function askGiver(state: VnodeState, receiving: Receiving, turn: Turn): void {
   const { giver, place, stage, pause } = receiving
   if (receiving.request === 0) receiving.request = nextRequest(state)
@@ -80,7 +89,10 @@ function askGiver(state: VnodeState, receiving: Receiving, turn: Turn): void {
   turn.after(pause, state.self, { type: 'transfer-retry-due' })
 }
 
-/** The giver stays silent until it has heard of the ring change and of this node. Or a message was lost. */
+/**
+ * Retries the request. Either a message was lost, or the source is not responding because it has yet to learn
+ * of the ring change or of this node.
+ */
 export function transferRetryDue(state: VnodeState, turn: Turn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.stage === 'copying') return
@@ -96,7 +108,7 @@ export function forwardingStarted(state: VnodeState, envelope: Envelope, turn: T
   copyObjects(state, receiving, !receiving.isHolder, turn)
 }
 
-/** Copies from the giver; without a giver, from all other replicas. */
+/** Copies from the source, or from all other replicas if there is no source. */
 function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boolean, turn: Turn): void {
   const { giver, place } = receiving
   const others = otherReplicas(state)
@@ -108,7 +120,7 @@ function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boole
     )
   const [first] = sources
   if (first === undefined) return abandon(state, receiving, 'unavailable', turn)
-  // After its pages the first peer is compared too: it was written to meanwhile.
+  // The first peer is also synced after its pages are copied, because it received writes in the meantime.
   if (copiesPages) sources.unshift(first)
   const peers: WalkedPeer[] = sources.map((node) => ({ node, copiesMin: place + 1, isOptional: false }))
   receiving.stage = 'copying'
@@ -119,7 +131,7 @@ function otherReplicas({ preference, ring, self }: VnodeState): NodeId[] {
   return preference.slice(0, ring?.change?.copies ?? 0).filter((node) => node !== self.node)
 }
 
-/** This node has all that its peers had: now the giver stops to serve. */
+/** Called when this node has everything that its peers had. It then asks the source to stop serving. */
 export function allCopied(state: VnodeState, receiving: Receiving, turn: Turn): void {
   dropWalk(state, receiving)
   if (receiving.giver === 0) return finish(state, receiving, turn)
@@ -133,12 +145,12 @@ export function allCopied(state: VnodeState, receiving: Receiving, turn: Turn): 
 export function takenOver(state: VnodeState, envelope: Envelope, { intact }: TakenOver, turn: Turn): void {
   const { receiving } = state
   if (receiving?.stage !== 'taking-over' || receiving.request !== envelope.request) return
-  // What the giver lacks, this node lacks.
+  // Whatever the source is missing, this node is missing too.
   if (!intact) noteUnheard(state, otherReplicas(state))
   finish(state, receiving, turn)
 }
 
-/** A forwarded write did not arrive here: another sync finds it. */
+/** Runs another sync, to find a forwarded write that did not arrive. */
 export function takeOverRefused(state: VnodeState, envelope: Envelope, turn: Turn): void {
   const { receiving } = state
   if (receiving?.stage !== 'taking-over' || receiving.request !== envelope.request) return
@@ -154,7 +166,7 @@ function finish(state: VnodeState, receiving: Receiving, turn: Turn): void {
   noteComplete(state)
   const done = { type: 'transfer-done', partition, place, objects, bytes } as const
   const failed = { type: 'transfer-failed', partition, place, code: 'storage-failed' } as const
-  // The giver deletes its objects later: what it had on disk must be on disk here.
+  // The source will delete its objects later, so whatever it had on disk must be on disk here.
   turn.sendDurable('disk', singleAddress('claimant', supervisorThread), done, failed, 0)
 }
 
@@ -174,7 +186,7 @@ function reportFailure(state: VnodeState, place: number, code: ErrorCode, turn: 
   turn.send(claimant, { type: 'transfer-failed', partition: state.self.partition, place, code })
 }
 
-/** After each page that the walk has copied. */
+/** Reports progress to the claimant after each copied page. */
 export function reportProgress(state: VnodeState, turn: Turn): void {
   const { receiving, self } = state
   if (receiving?.walk === undefined) return
@@ -191,7 +203,7 @@ export function reportProgress(state: VnodeState, turn: Turn): void {
   })
 }
 
-/** A giver that began a new life has forgotten the transfer. */
+/** Abandons the transfer if the source no longer accepts writes, or has restarted and so forgotten it. */
 export function giverChanged(state: VnodeState, turn: Turn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.giver === 0) return
@@ -200,7 +212,8 @@ export function giverChanged(state: VnodeState, turn: Turn): void {
   abandon(state, receiving, 'unavailable', turn)
 }
 
-// Deletes the partition on a node that is no replica of it any more: page by page, so that each turn stays short.
+// Deletes the partition from a node that no longer replicates it. This is done page by page, so that each
+// turn stays short.
 
 export function clearPartition(
   state: VnodeState,
@@ -215,7 +228,7 @@ export function clearPartition(
 export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, turn: Turn): void {
   if (state.ring === undefined) return
   for (const { key, object } of message.rows) {
-    // The host drops it, and its tree must change once.
+    // The dispatcher deletes cleared keys itself, and the hash tree must be updated only once.
     if (turn.isCleared(key)) continue
     turn.delete(state.self.partition, key, hashOf(state.ring, key), object)
   }

@@ -1,57 +1,65 @@
-// What the two sides of a transfer, and the return of leftovers, remember between two messages.
+// The state of both sides of a transfer, and of handing back leftovers.
 
 import type { Millis, NodeId, RequestId } from '../../../base/units.js'
 import type { Envelope } from '../../../core/protocol/envelope.js'
 import type { PageWalk } from '../../page-walk.js'
 import type { PeerWalk } from '../peer-walk-state.js'
 
-/** A transfer of which this node is the receiver (receiver.ts). */
+/** A transfer in which this node is the receiver (receiver.ts). */
 export interface Receiving {
   /** Index in the preference list. */
   readonly place: number
-  /** 0: the giver is gone for good, and all other replicas are asked. */
+  /** The source node, or 0 if it is permanently gone and all other replicas are used instead. */
   readonly giver: NodeId
   readonly generation: number
-  /** This node holds the partition already, for another position: it needs only what differs. */
+  /**
+   * Whether this node already holds the partition for another position, and so needs only the differences.
+   */
   readonly isHolder: boolean
   stage: 'starting' | 'copying' | 'taking-over'
-  /** With the stage 'copying'. */
+  /** Set during the 'copying' stage. */
   walk: PeerWalk | undefined
-  /** The open request to the giver, 0 for none, and when it was sent last. */
+  /** The pending request to the source (0 for none), and when it was last sent. */
   request: RequestId
   askedAt: Millis
-  /** When it was sent first, and the pause until it is sent again. */
+  /** When the request was first sent, and the delay until the next retry. */
   since: Millis
   pause: Millis
   objects: number
   bytes: number
 }
 
-/** A transfer of which this node is the giver (giver.ts): objects with more copies than `place`, and at most `until`. */
+/**
+ * A transfer in which this node is the source (giver.ts). It covers objects whose replica count is greater
+ * than `place` and at most `until`.
+ */
 export interface Transfer {
   readonly receiver: NodeId
   generation: number
   readonly place: number
   until: number
   stage: 'forwarding' | 'taken-over'
-  /** The ring change has ended. Only nodes that have not heard of it send requests here. */
+  /** Whether the ring change has ended. After that, only nodes with the old ring send requests here. */
   isOver: boolean
-  /** Forwarded writes without an answer, when the first of them was sent, and how many have failed. */
+  /**
+   * The number of unacknowledged forwarded writes, when the first of them was sent, and the number that have
+   * failed.
+   */
   outstanding: number
   oldest: Millis
   failed: number
-  /** The receiver's `take-over` that is not answered yet. */
+  /** The receiver's `take-over`, while it awaits a response. */
   takeOver: Envelope | undefined
-  /** The number of the last `take-over` that was refused, 0 for none. It may come twice. */
+  /** The request ID of the last refused `take-over`, or 0 for none. That request may arrive twice. */
   refused: RequestId
 }
 
-/** Returns what this node holds of a partition of which it is no replica (leftovers.ts). */
+/** A run that hands back this node's objects of a partition that it no longer replicates (leftovers.ts). */
 export interface LeftoverRun {
   readonly walk: PageWalk
   readonly endsAt: Millis
-  /** Of the ring. With another one the run ends. */
+  /** The epoch of the ring. The run ends if the ring changes. */
   readonly epoch: number
-  /** Objects that were sent to a replica and are not answered. */
+  /** The number of objects sent to a replica that are awaiting a response. */
   inFlight: number
 }

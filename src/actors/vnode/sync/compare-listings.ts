@@ -1,5 +1,6 @@
-// A sync lists the keys and signatures of both replicas in the leaves that differ, page by page in key order. Keys whose signatures
-// differ are exchanged. The own listing also corrects the own tree: a leaf must be the sum of its signatures.
+// The full listing step of a sync. Both replicas list their keys and signatures in the leaves that differ,
+// page by page in key order, and exchange the objects whose signatures differ. The local listing also
+// corrects the local hash tree, since each leaf must equal the sum of its signatures.
 
 import { copyBytes } from '../../../base/bytes.js'
 import type { ErrorCode } from '../../../base/errors.js'
@@ -20,10 +21,10 @@ import { listSameKeys, retryRecent, takeExplained } from './compare-recent.js'
 import { askSyncPeer, endSync, listOwn } from './run.js'
 import type { SyncObject, SyncRun } from './state.js'
 
-/** Further keys are counted in the report, but not named. */
+/** The maximum number of differing keys named in the report. Any others are only counted. */
 const keysMax = 20
 
-/** Requests the next page from the peer and from the own host. */
+/** Requests the next page from both the peer and the local dispatcher. */
 export function requestListings(state: VnodeState, run: SyncRun, turn: Turn): void {
   const { deep } = run.wanted.sync
   run.doneUpTo = run.after
@@ -71,7 +72,8 @@ function compareListings(state: VnodeState, run: SyncRun, turn: Turn): void {
       compareKey(state, run, own.keys[at] as Key, own, at, theirs, at, turn)
     return exchangeNext(state, run, turn)
   }
-  // The rest of the longer page comes again with the next one.
+  // Compare only up to the end of the shorter page. The rest of the longer one is listed again with the next
+  // page.
   const bound =
     own.next === undefined || (theirs.next !== undefined && theirs.next < own.next) ? theirs.next : own.next
   let ownIndex = 0
@@ -90,7 +92,7 @@ function compareListings(state: VnodeState, run: SyncRun, turn: Turn): void {
   }
   run.after = bound ?? ''
   if (bound === undefined && !run.isResumed) {
-    // The listing had all pages of these leaves.
+    // The listing has covered every page of these leaves.
     const { partition } = state.self
     const leaves = run.leaves.length === 0 ? undefined : run.leaves
     const { copiesMin, sums, listedSince: since } = run
@@ -104,7 +106,7 @@ function keyAt(listing: Listing, index: number, bound: string | undefined): Key 
   return key === undefined || (bound !== undefined && key > bound) ? undefined : key
 }
 
-/** The indexes are those of the key in the two listings, -1 where it is missing. */
+/** Compares one key. The indexes give its position in each listing, or -1 where it is missing. */
 function compareKey(
   state: VnodeState,
   run: SyncRun,
@@ -128,7 +130,7 @@ function compareKey(
     const sum = run.sums.get(at) ?? { high: 0, low: 0 }
     run.sums.set(at, { high: sum.high ^ ownHigh, low: sum.low ^ ownLow })
   }
-  // Each replica drops it by itself, one sooner than the other.
+  // Each replica deletes a cleared key by itself, though not at the same time.
   if (turn.isCleared(key)) return
   const isCorrupt = ownIndex >= 0 && own.damaged.includes(ownIndex)
   const isPeerCorrupt = theirIndex >= 0 && theirs.damaged.includes(theirIndex)
@@ -146,13 +148,14 @@ function compareKey(
   run.queue.push({ type: 'sync-object', key, hash, high, low, stage: pulls ? 'fetching' : 'pushing' })
 }
 
-// A sync exchanges the objects that differ. It fetches the peer's version and merges it into the own store. Then it pushes the result
-// to the peer, unless the peer has that version already. So an object travels once, or twice when both replicas have new writes.
+// Exchanging the objects that differ. The sync fetches the peer's version and merges it into the local store.
+// It then pushes the result to the peer, unless the peer already has that version. An object is thus sent
+// once, or twice if both replicas have new writes.
 
-/** On their way at once: values can be large. */
+/** The maximum number of objects in flight, which is small because values can be large. */
 const objectsMax = 16
 
-/** Sends the next keys; when none is left, lists the next page or ends the run. */
+/** Starts exchanging the next objects. Once none is left, lists the next page or ends the sync. */
 function exchangeNext(state: VnodeState, run: SyncRun, turn: Turn): void {
   run.askedAt = turn.now
   while (run.inFlight < objectsMax && run.queue.length > 0) {
@@ -177,7 +180,7 @@ function exchangeNext(state: VnodeState, run: SyncRun, turn: Turn): void {
   turn.after(0, state.self, { type: 'sync-due' })
 }
 
-/** The peer's version has come: it is merged into the store, then the result goes to the peer. */
+/** Merges the peer's version into the store. The result is pushed to the peer afterwards. */
 export function objectFetched(
   state: VnodeState,
   envelope: Envelope,
@@ -206,7 +209,7 @@ export function objectNotFetched(
   const { run } = state
   if (run === undefined) return
   if (code !== 'unreadable') return endSync(state, run, code, turn)
-  // The peer's copy is damaged: the own one replaces it.
+  // The peer's copy is corrupt, so replace it with the local one.
   run.counts.unread++
   push(state, synced, 0, 0, request, turn)
 }
@@ -224,7 +227,7 @@ function push(
   turn.send(state.self, { type: 'push-object', key, hash, high, low }, request)
 }
 
-/** Stored here, or by the peer. */
+/** Continues after the object has been stored, either locally or by the peer. */
 export function objectStored(state: VnodeState, request: RequestId, synced: SyncObject, turn: Turn): void {
   const { run } = state
   if (run === undefined) return
@@ -232,11 +235,12 @@ export function objectStored(state: VnodeState, request: RequestId, synced: Sync
   else objectDone(state, run, request, turn)
 }
 
-/** Not stored: the sync fails, and its requester asks again. */
+/** Handles an object that could not be stored. The sync usually fails, and its requester retries. */
 export function objectRefused(state: VnodeState, request: RequestId, code: ErrorCode, turn: Turn): void {
   const { run } = state
   if (run === undefined) return
-  // The next sync sends an object that was damaged on its way. One that is too large stays too large.
+  // The next sync resends an object that was corrupted in transit, and an object that is too large would fail
+  // again anyway.
   if (code === 'unreadable' || code === 'value-too-large') objectDone(state, run, request, turn)
   else endSync(state, run, code, turn)
 }

@@ -1,6 +1,6 @@
 // Resolves the leaves that differ without reading the partition. Replicas mostly differ in recent writes, so
-// both list the keys that either of them has written recently in those leaves. Each also reports the remainder
-// of every leaf: its hash without the listed keys.
+// both list the keys that either of them has written recently in those leaves. Each also reports the
+// remainder of every leaf: its hash without the listed keys.
 //
 // Invariant: a leaf counts as explained only if both remainders are equal. The replicas then differ in the
 // listed keys alone, even while those keys are being written. All other leaves are listed in full.
@@ -14,7 +14,9 @@ import type { VnodeState } from '../state.js'
 import { askSyncPeer, listOwn, pause } from './run.js'
 import type { SyncRun } from './state.js'
 
-/** A write in flight to another key of a leaf also makes the remainders differ. The next try lists that key. */
+/**
+ * A write in flight to another key of a leaf also makes the remainders differ. The next try lists that key.
+ */
 const triesMax = 3
 
 /** Sends this replica's recent keys to the peer, which adds its own. */
@@ -28,7 +30,7 @@ export function requestRecent(state: VnodeState, run: SyncRun, turn: Turn): void
   askSyncPeer(state, run, { type: 'fetch-listing', copiesMin, leaves, after: '', deep: false, keys }, turn)
 }
 
-/** The peer has answered: this replica lists the same keys, in the same order. */
+/** Lists the same keys locally, in the same order, once the peer has responded. */
 export function listSameKeys(state: VnodeState, run: SyncRun, theirs: Listing, turn: Turn): void {
   run.askedAt = turn.now
   listOwn(state, run, theirs.keys, turn)
@@ -46,7 +48,10 @@ export function takeExplained(ring: Ring, run: SyncRun, own: Listing, theirs: Li
   return own.keys.flatMap((key, at) => (explained.has(leafOfKey(key)) ? [at] : []))
 }
 
-/** Schedules another try if writes may have disturbed this one. False: the leaves must be listed in full. */
+/**
+ * Schedules another attempt if writes may have disturbed this one. Returns false if the leaves must be listed
+ * in full.
+ */
 export function retryRecent(state: VnodeState, run: SyncRun, turn: Turn): boolean {
   const isWritten = turn.tree(state.self.partition, run.copiesMin).changedAt >= run.begunAt
   if (!isWritten || run.recentTries >= triesMax) return false

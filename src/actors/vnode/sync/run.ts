@@ -33,7 +33,7 @@ export function askSyncPeer(state: VnodeState, run: SyncRun, message: VnodeMessa
   turn.send(vnodeAddress(run.peer, state.self.partition), message, run.request, deadlineOf(state, run))
 }
 
-/** Asks this node's host for the next page of the listing, or for these keys alone. */
+/** Asks the local dispatcher for the next page of the listing, or for just the given keys. */
 export function listOwn(state: VnodeState, run: SyncRun, keys: readonly Key[] | undefined, turn: Turn): void {
   run.ownRequest = addPending(state, { type: 'own-listing', run })
   turn.list({
@@ -50,7 +50,7 @@ export function listOwn(state: VnodeState, run: SyncRun, keys: readonly Key[] | 
   })
 }
 
-/** Gives writes in flight the time to arrive. */
+/** Gives writes in flight time to arrive. */
 export function pause(state: VnodeState, run: SyncRun, turn: Turn): void {
   run.stage = 'pausing'
   run.resumesAt = turn.now + pauseMs
@@ -63,7 +63,7 @@ export function walkBehind(state: VnodeState, { requester, request }: SyncWanted
   return pending?.type === 'peer-walk' ? pending.walk : undefined
 }
 
-/** Lets the next sync of the walk continue behind the keys that this one has exchanged. */
+/** Lets the walk's next sync resume after the keys that this one has exchanged. */
 function saveProgress(state: VnodeState, run: SyncRun): void {
   const walk = walkBehind(state, run.wanted)
   const { peer, generation, leaves, doneUpTo: after } = run
@@ -72,13 +72,13 @@ function saveProgress(state: VnodeState, run: SyncRun): void {
     walk.interrupted = { peer, generation, leaves, after }
 }
 
-/** One timer at a time: when it comes and the peer was asked since, it is set again. */
+/** Sets the sync's single timer. If another request has been sent by the time it fires, it is set again. */
 export function setTimer(state: VnodeState, run: SyncRun, turn: Turn): void {
   run.timerAt = deadlineOf(state, run)
   turn.after(run.timerAt - turn.now, state.self, { type: 'sync-due' })
 }
 
-/** Ends a sync whose deadline has passed. Answers that still arrive show that it needed more time. */
+/** Ends a sync whose deadline has passed. Responses that arrive later show that the timeout was too short. */
 export function giveUp(state: VnodeState, run: SyncRun, turn: Turn): void {
   const requests = needsDisk(run) ? [run.request, run.ownRequest] : []
   for (const [request, { type }] of state.pending) if (type === 'sync-object') requests.push(request)
@@ -90,7 +90,7 @@ export function endSync(state: VnodeState, run: SyncRun, failure: ErrorCode | un
   state.run = undefined
   if (failure !== undefined) saveProgress(state, run)
   state.pending.delete(run.ownRequest)
-  // All of them are of this run: a vnode has one at a time.
+  // They all belong to this run, because a vnode runs only one sync at a time.
   if (run.inFlight > 0) {
     for (const [request, { type }] of state.pending) if (type === 'sync-object') state.pending.delete(request)
   }
@@ -112,8 +112,8 @@ export function answerSync(
   )
 }
 
-// Answers a peer that syncs with this vnode: hashes come from the tree of the partition, and listings from the host, which may have to
-// read them.
+// Serving a peer that syncs with this vnode. Hashes come from the partition's hash tree. Listings come from
+// the dispatcher, which may have to read them from the store.
 
 export function fetchHashes(state: VnodeState, envelope: Envelope, message: FetchHashes, turn: Turn): void {
   const { level, parents, copiesMin } = message
@@ -124,7 +124,10 @@ export function fetchHashes(state: VnodeState, envelope: Envelope, message: Fetc
   )
 }
 
-/** The hashes of the children of these tree nodes, two words each; 0 for a node without objects. */
+/**
+ * Returns the hashes of the children of these tree nodes, two words each. A tree node without objects has the
+ * hash 0.
+ */
 export function hashesOf(
   state: VnodeState,
   copiesMin: number,

@@ -1,4 +1,4 @@
-// What a sync remembers between two messages.
+// The state of a sync between two replicas.
 
 import type { Key, Millis, NodeId, RequestId } from '../../../base/units.js'
 import type { Address } from '../../../core/protocol/address.js'
@@ -16,7 +16,7 @@ export interface SyncObject {
   readonly type: 'sync-object'
   readonly key: Key
   readonly hash: number
-  /** Signature of the peer's version; 0 and 0 when the peer has none. */
+  /** The signature of the peer's version. Both words are 0 if the peer has none. */
   readonly high: number
   readonly low: number
   stage: 'fetching' | 'storing' | 'pushing'
@@ -25,21 +25,21 @@ export interface SyncObject {
 export interface SyncRun {
   readonly wanted: SyncWanted
   readonly peer: NodeId
-  /** The peer's life in which the sync began. */
+  /** The peer's start count when the sync started. */
   readonly generation: number
-  /** The open request for hashes or a listing, 0 for none. */
+  /** The pending request for hashes or a listing, or 0 for none. */
   request: RequestId
   readonly begunAt: Millis
-  /** When the peer was asked last. */
+  /** When the last request was sent to the peer. */
   askedAt: Millis
-  /** When a silent peer is given up; 0 before the first request. */
+  /** When to give up on an unresponsive peer. It is 0 before the first request. */
   timerAt: Millis
   stage: 'comparing-trees' | 'pausing' | 'comparing-again' | 'listing' | 'exchanging'
   /** End of the pause. */
   resumesAt: Millis
-  /** Only objects with at least so many copies: both nodes hold those. */
+  /** The sync covers only objects with at least this replica count, which both nodes hold. */
   readonly copiesMin: number
-  /** Leaves that differ, and the tree nodes above those that were compared. */
+  /** The leaves that differ, and the parent nodes whose leaves were compared. */
   leaves: readonly number[]
   parents: readonly number[]
   /** The hashes of these leaves before the pause. */
@@ -51,20 +51,22 @@ export interface SyncRun {
   after: string
   /** All keys up to this one have been compared and exchanged. */
   doneUpTo: string
-  /** The run continues an interrupted one, so `sums` lacks the first pages. */
+  /** Whether the run resumes an interrupted one, in which case `sums` omits the first pages. */
   readonly isResumed: boolean
-  /** The read of the own listing, 0 for none. */
+  /** The request ID of the local listing, or 0 for none. */
   ownRequest: RequestId
   own: Listing | undefined
   theirs: Listing | undefined
-  /** When the listing began. Leaves that were written since are not the sum of the listed signatures. */
+  /**
+   * When the listing started. A leaf written since then no longer equals the sum of the listed signatures.
+   */
   listedSince: Millis
-  /** Of own signatures, by leaf and number of copies (`LeafSums`). */
+  /** The sums of the local signatures, by leaf and replica count (`LeafSums`). */
   readonly sums: Map<number, { high: number; low: number }>
-  /** Objects of the current page that differ, and how many of them are on their way. */
+  /** The differing objects of the current page, and how many of them are in flight. */
   readonly queue: SyncObject[]
   inFlight: number
-  /** For the report. */
+  /** The counts for the report. */
   readonly counts: { -readonly [count in Exclude<keyof SyncReport, 'keys'>]: number }
   readonly keys: Key[]
 }

@@ -1,10 +1,10 @@
-// A sync (Dynamo 4.7): this vnode compares its partition with a peer's by hash trees, from the root down to
-// the leaves that differ. A write in flight also makes leaves differ, so they are compared again after a
+// A sync (Dynamo 4.7): this vnode compares its partition with a peer's using hash trees, from the root down
+// to the leaves that differ. A write in flight also makes leaves differ, so they are compared again after a
 // pause. In the leaves that still differ, the recently written keys are compared first (compare-recent.ts).
 // Only the leaves that those keys do not explain are listed in full (compare-listings.ts).
 //
-// A vnode runs one sync at a time and queues the others. Every sync ends with an answer, even if its peer dies
-// or stops responding.
+// A vnode runs one sync at a time and queues the others. Every sync ends with a response, even if its peer
+// dies or stops responding.
 
 import type { NodeId } from '../../../base/units.js'
 import { depthOf, differing, fanOut, leavesOf } from '../../../core/merkle/tree.js'
@@ -35,7 +35,7 @@ import {
 } from './run.js'
 import type { SyncRun, SyncWanted } from './state.js'
 
-/** Further syncs are refused. */
+/** The maximum number of queued syncs. Any more are refused. */
 const waitingMax = 64
 
 export function sync(state: VnodeState, envelope: Envelope, message: Sync, turn: Turn): void {
@@ -94,7 +94,7 @@ function takeProgress(state: VnodeState, wanted: SyncWanted): InterruptedSync | 
   return interrupted.generation === generationOf(state, peer) ? interrupted : undefined
 }
 
-/** Both nodes hold objects with so many copies. */
+/** Returns the smallest replica count for which both nodes hold an object. */
 function sharedCopies(state: VnodeState, peer: NodeId): number {
   return Math.max(state.preference.indexOf(state.self.node), state.preference.indexOf(peer)) + 1
 }
@@ -133,7 +133,7 @@ export function hashesFetched(
     run.parents = parents
     return pause(state, run, turn)
   }
-  // A leaf that was equal at the first comparison lacks nothing that the peer had when the sync started.
+  // A leaf that was equal at the first comparison is missing nothing that the peer had when the sync started.
   const before = new Set(differingNodes(first.own, first.theirs, level, parents))
   const twice = found.filter((leaf) => before.has(leaf))
   run.leaves = run.wanted.sync.isRoutine ? unwrittenLeaves(twice, parents, first, { own, theirs }) : twice
@@ -164,7 +164,10 @@ function differingNodes(
   })
 }
 
-/** Of the leaves that differ, those that neither side has written during the pause. The next routine sync finds the others. */
+/**
+ * Filters the differing leaves down to those that neither side wrote during the pause. The next routine sync
+ * handles the others.
+ */
 function unwrittenLeaves(
   leaves: readonly number[],
   parents: readonly number[],
@@ -209,7 +212,7 @@ export function comparisonFailed(
   else noteLateAnswer(state.patience, envelope.request, turn.now)
 }
 
-/** A peer that died, or began a new life, does not answer any more. */
+/** Ends the sync if the peer has died or restarted, since it will not respond. */
 export function syncPeerChanged(state: VnodeState, turn: Turn): void {
   const { run } = state
   if (run === undefined) return
