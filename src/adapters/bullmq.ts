@@ -10,13 +10,13 @@ import { JobStore } from './bullmq-queue/store.js'
 import { Wire } from './bullmq-queue/wire.js'
 
 /**
- * The value for the `connection` option that BullMQ requires. ringspun ignores it. If it reaches BullMQ's Redis
- * backend by mistake, the constructor of the queue or worker throws instead of connecting to Redis.
+ * The value for the `connection` option that BullMQ requires. ringspun ignores it. If it reaches BullMQ's
+ * Redis backend by mistake, the constructor of the queue or worker throws instead of connecting to Redis.
  */
 export const connection: { readonly host?: never } = connectionThatRefusesRedis()
 
 export interface BullmqOptions {
-  /** The bucket that holds all queues. Default 'bullmq'. */
+  /** The bucket that holds all queues. Defaults to 'bullmq'. */
   readonly bucket?: string
 }
 

@@ -1,4 +1,4 @@
-// What all adapters have in common: they keep one value a key, so they need a bucket in which the last write wins.
+// Helpers that all adapters share. Adapters store one value per key, so they need a last-write-wins bucket.
 
 import { createHash } from 'node:crypto'
 import { RingspunError } from '../base/errors.js'
@@ -11,7 +11,10 @@ import { type AdapterBucket, awaitedBucket } from './awaited-bucket.js'
 /** A bucket, or a promise of one. Calls wait until the promise is settled. */
 export type BucketSource = Bucket<unknown> | PromiseLike<Bucket<unknown>>
 
-/** Throws `option-invalid` for a wrong bucket. If a promise delivers a wrong one, every call fails that way. */
+/**
+ * Throws `option-invalid` for an unsuitable bucket. If a promise resolves to one, every call fails with that
+ * error.
+ */
 export function checkedBucket<T>(source: BucketSource, adapter: string): AdapterBucket<T> {
   const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter)
   const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
@@ -29,29 +32,41 @@ function checkBucket<T>(bucket: Bucket<unknown>, adapter: string): Bucket<T> {
   return bucket as Bucket<T>
 }
 
-/** Keys that a framework makes of URLs and arguments may be longer than a bucket takes. 4 bytes a character at most. */
+/**
+ * Longer keys are hashed, because frameworks build keys from URLs and arguments that can exceed a bucket's
+ * key limit. A character takes at most 4 bytes.
+ */
 const keyCharactersMax = 8_192
 
 export function boundedKey(key: string): string {
   return key.length <= keyCharactersMax ? key : `sha256:${createHash('sha256').update(key).digest('hex')}`
 }
 
-/** In milliseconds: a thousand years. A bucket takes an expiry up to the year 9999. */
+/**
+ * A TTL of a thousand years or more counts as infinite. A bucket accepts expiry times only up to the year
+ * 9999.
+ */
 const endless: Millis = 1_000 * 366 * 86_400_000
 
-/** Libraries say that a value stays with no time, or with an endless one. The `ttl` of the bucket then holds. */
+/**
+ * Converts a library's TTL into put options. Libraries express "no expiry" as a missing or infinite TTL, and
+ * the bucket's own `ttl` then applies.
+ */
 export function lifetime(ttl: Millis | null | undefined): { readonly ttl?: Millis } {
   return !ttl || ttl >= endless ? {} : { ttl }
 }
 
-/** The expiry of what stays for so long, by the clock that the cluster follows. */
+/** Returns the expiry time `ms` from now, on the cluster's clock. */
 export function expiryAfter(ms: Millis): Millis {
   return Math.min(threadWall() + ms, expiresMax)
 }
 
 const warned = new Set<string>()
 
-/** For a cache that goes on without its bucket, because what it keeps can be had elsewhere. Each reason is said once. */
+/**
+ * Warns that a cache is continuing without its bucket, which is safe because its values can be recomputed.
+ * Each error code is reported once per adapter.
+ */
 export function warnOnce(adapter: string, error: unknown): undefined {
   const { message, remedy, code = '' } = error as Partial<RingspunError>
   if (warned.has(adapter + code)) return undefined

@@ -1,8 +1,9 @@
-// What the package exports as `ringspun/jetstream`: NATS JetStream as the home of buckets, for several hosts. This adapter alone imports its
-// library when it runs.
+// The `ringspun/jetstream` entry point, which uses NATS JetStream as the home for replicating buckets between
+// hosts. It is the only adapter that imports its library at run time.
 //
-// The home NAME is the stream `NAME-0` with a subject for each key (`NAME.0.k.KEY`), one for the beats of each host (`NAME.0.h.HOST`), and
-// one for the text that describes the home (`NAME.0.m`). 0 is the number of the part: a home has one.
+// The home NAME is the stream `NAME-0`. It has one subject per key (`NAME.0.k.KEY`), one per host for
+// heartbeats (`NAME.0.h.HOST`), and one for the home's descriptor (`NAME.0.m`). 0 is the part number, and a
+// home has only one part.
 
 import { Buffer } from 'node:buffer'
 import type { StreamConfig } from '@nats-io/jetstream'
@@ -43,7 +44,7 @@ export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
   readonly replicas?: number | undefined
 }
 
-/** Name and host become parts of subjects. */
+/** `name` and `host` are restricted because they become parts of subjects. */
 const shape: Shape<JetstreamOptions> = {
   name: shortName,
   host: shortName,
@@ -68,23 +69,26 @@ export function jetstream(options: JetstreamOptions): HomeSettings {
 }
 
 const answerMsMax: Millis = 5_000
-/** What NATS counts as a part of a message, beside the entry: the headers of `put`. */
+/** An allowance for the headers of `put`, which NATS counts toward the message size. */
 const headerBytesMax = 512
-/** The text of a home is there after the first try, or after the second when another host has just written it. */
+/**
+ * The descriptor normally exists after the first attempt, or after the second if another host has just
+ * written it.
+ */
 const joinTriesMax = 5
 const joinLookMs: Millis = 100
 
 class JetstreamHome implements Home {
   entryBytesMax = 0
   private readonly stream: string
-  /** What all subjects begin with. */
+  /** The common prefix of all subjects. */
   private readonly prefix: string
   private readonly host: string
-  /** What `join` has returned last. */
+  /** The descriptor that `join` last returned. */
   private text: string | undefined
-  /** Of puts. Undefined until a message was read: `join` mostly reads one. */
+  /** The headers for puts. Undefined until a message has been read, which `join` usually does. */
   private headers: Headers | undefined
-  /** When the stream was made, by its server. */
+  /** When the stream was created, according to its server. */
   private madeAt: string | undefined
   private readonly link: Link
   private readonly watches = new Set<StreamWatch>()
@@ -104,7 +108,8 @@ class JetstreamHome implements Home {
       this.learnLimits(session.connection, config)
       if (this.madeAt !== undefined && this.madeAt !== created) this.link.changes++
       this.madeAt = created
-      // A stream that was deleted is the same home again, before a new host makes another of it.
+      // Restore the descriptor in case the stream was deleted, before a new host turns it into a different
+      // home.
       if (this.text !== undefined) await this.store(session, `${this.prefix}m`, Buffer.from(this.text), 0)
     })
   }
@@ -168,7 +173,7 @@ class JetstreamHome implements Home {
   beat(text: string, expected: Revision): Promise<Revision | 'changed'> {
     return this.call(async (session) => {
       const answer = await this.store(session, `${this.prefix}h.${this.host}`, Buffer.from(text), expected)
-      // Another host may have made a deleted stream again.
+      // The stream may have been deleted, and recreated by another host.
       if (answer === 'changed') this.link.doubt(session)
       return answer
     })
@@ -205,7 +210,7 @@ class JetstreamHome implements Home {
     }
   }
 
-  /** Waits so long for a message, once the server answers. */
+  /** Polls for the subject's last message for up to `ms`, counted from the server's first response. */
   private async lastWithin(ms: Millis, subject: string): Promise<HomeEntry | undefined> {
     let found = await this.last(subject)
     for (const until = now() + ms; found === undefined && now() < until; found = await this.last(subject))
@@ -226,7 +231,7 @@ class JetstreamHome implements Home {
     try {
       return await work(session)
     } catch (error) {
-      // A stream that was deleted is made again.
+      // This recreates the stream if it was deleted.
       this.link.doubt(session)
       if ((error as Error).message !== notEnabled) throw error
       const reason = `no server answers for the stream ${this.stream}: it has no leader, or JetStream is not enabled`
@@ -234,7 +239,10 @@ class JetstreamHome implements Home {
     }
   }
 
-  /** Undefined for the text of the home, and for what other programs write. */
+  /**
+   * Converts a stream message. Returns undefined for the home's descriptor, and for messages from other
+   * programs.
+   */
   private newsOf({ subject, bytes, revision, at, pending }: StreamMessage): HomeNews | undefined {
     const { prefix } = this
     const id = subject.slice(prefix.length + 2)

@@ -1,5 +1,5 @@
-// What the package exports as `ringspun/keyv`: a bucket as the store of Keyv 5 or 6, and of all that uses Keyv, such as cache-manager
-// and cacheable.
+// The `ringspun/keyv` entry point, which makes a bucket the store of Keyv 5 or 6, and thus of libraries built
+// on Keyv, such as cache-manager and cacheable.
 
 import type { Millis } from '../base/units.js'
 import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'

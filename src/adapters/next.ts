@@ -1,5 +1,5 @@
-// What the package exports as `ringspun/next`: buckets behind the caches of Next.js: `cacheHandlers` for 'use cache', and `cacheHandler`
-// for rendered routes and fetched data.
+// The `ringspun/next` entry point, which backs the caches of Next.js with buckets: `cacheHandlers` for 'use
+// cache', and `cacheHandler` for rendered routes and fetched data.
 
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './awaited-bucket.js'
@@ -41,13 +41,13 @@ type StoredEntry = Omit<NextCacheEntry, 'value'> & { readonly value: Uint8Array 
 export function nextCacheHandler(of: BucketSource): NextCacheHandler {
   const bucket = checkedBucket<StoredEntry>(of, 'nextCacheHandler')
   const tags = new RevalidatedTags(checkedBucket(of, 'nextCacheHandler'))
-  /** Entries that Next.js is still making. A get waits for them. */
+  /** The entries that Next.js is still generating. A get waits for them. */
   const pendingSets = new Map<string, Promise<void>>()
 
   const store = async (key: string, pending: Promise<NextCacheEntry>) => {
     const { value, ...entry } = await pending
     const body = new Uint8Array(await new Response(value).arrayBuffer())
-    // Next.js makes an entry that expires at once anew for each request.
+    // Next.js regenerates an entry that expires immediately on every request, so it is not stored.
     if (entry.expire > 0) await replace(bucket, key, { ...entry, value: body }, entry.expire)
     else await bucket.delete(key)
   }
@@ -58,7 +58,7 @@ export function nextCacheHandler(of: BucketSource): NextCacheHandler {
     if (entry === undefined) return undefined
     const state = await tags.stateOf([...entry.tags, ...softTags], entry.timestamp)
     if (state === 'expired') return undefined
-    // A negative time has Next.js serve the entry once more while it makes a new one.
+    // A negative value makes Next.js serve the stale entry while it regenerates it.
     const revalidate = state === 'stale' ? -1 : entry.revalidate
     return { ...entry, revalidate, value: new Blob([entry.value as Uint8Array<ArrayBuffer>]).stream() }
   }
@@ -74,7 +74,7 @@ export function nextCacheHandler(of: BucketSource): NextCacheHandler {
       if (pendingSets.get(key) === done) pendingSets.delete(key)
     },
     refreshTags: async () => {},
-    // Next.js then passes these tags to `get`.
+    // Infinity makes Next.js pass these tags to `get` instead.
     getExpiration: async () => Number.POSITIVE_INFINITY,
     updateTags: (names, durations) => tags.revalidate(names, durations),
     expireTags: (...names) => tags.revalidate(names),
@@ -119,7 +119,10 @@ export function nextIncrementalCacheHandler(
   return class {
     private readonly build: string
     private readonly createdAt = nextTime()
-    /** When this request asked for which entry: what it then makes has seen no later revalidation. */
+    /**
+     * When this request first asked for each entry. An entry that it then generates reflects no later
+     * revalidation.
+     */
     private readonly askedAt = new Map<string, Millis>()
 
     constructor({ fs, serverDistDir }: Any = {}) {
@@ -145,7 +148,7 @@ export function nextIncrementalCacheHandler(
         begunAt: this.askedAt.get(storedKey) ?? this.createdAt,
         cacheControl,
         tags: [...tags, ...(data?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])],
-        // A bucket takes no Map.
+        // A bucket cannot store a Map.
         value: data?.segmentData ? { ...data, segmentData: [...data.segmentData] } : data,
       }
       await replace(bucket, storedKey, entry, cacheControl?.expire).catch((error) =>
@@ -159,7 +162,9 @@ export function nextIncrementalCacheHandler(
 
     resetRequestCache() {}
 
-    /** Routes belong to one build, because they name its scripts. Fetched data outlives it. */
+    /**
+     * Routes are keyed by build, because they refer to that build's scripts. Fetched data outlives builds.
+     */
     private keyOf(key: string, isFetched: boolean): string {
       return entryKey(isFetched || this.build === '' ? key : `${this.build}:${key}`)
     }
@@ -170,7 +175,10 @@ function entryKey(key: string): string {
   return boundedKey(`entry:${key}`)
 }
 
-/** Stores an entry. One that cannot be kept takes the earlier one with it, which Next.js would serve for as long as `expire` allows. */
+/**
+ * Stores an entry. If that fails, deletes the previous entry, which Next.js would otherwise serve until it
+ * expires.
+ */
 async function replace<T>(bucket: AdapterBucket<T>, key: string, entry: T, expire = 0): Promise<void> {
   try {
     await bucket.put(key, entry, lifetime(expire * 1000))
@@ -181,8 +189,10 @@ async function replace<T>(bucket: AdapterBucket<T>, key: string, entry: T, expir
 }
 
 /**
- * Next.js goes by ages: this entry has one at which it is served while a new one is made. Since Next.js 16.4, whose keys of routes begin
- * with `/route-cache/`, the lifetime comes with the entry. Before, a time of -1 said the same (in 16.3 it has visitors wait).
+ * Marks an entry as stale. Next.js judges staleness by age, so the entry is backdated to an age at which it
+ * is served while being regenerated. Since Next.js 16.4, whose route keys start with `/route-cache/`, the
+ * lifetime is part of the entry. Earlier versions use a time of -1 instead, although in 16.3 that makes
+ * visitors wait.
  */
 function asStale(entry: Any, key: string, { kind, revalidate }: Any): Any {
   const agedBy = (seconds: number) => Math.min(entry.lastModified, nextTime() - seconds * 1000 - 1)
@@ -193,7 +203,10 @@ function asStale(entry: Any, key: string, { kind, revalidate }: Any): Any {
 
 const builds = new Map<string, string>()
 
-/** The build that this server runs: the first that is seen, because the next one may be made while it runs. Without one in `next dev`. */
+/**
+ * Returns the ID of the build that this server runs, or '' in `next dev`. The first ID is cached, because the
+ * next build may be created while the server runs.
+ */
 function buildOf(fs: Any, serverDistDir: string): string {
   const known = builds.get(serverDistDir)
   if (known !== undefined) return known

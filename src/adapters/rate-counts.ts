@@ -1,7 +1,7 @@
-// Counts of requests, each with the end of its window, for the stores of rate limiters.
+// Request counts with fixed windows, for the rate limiter stores.
 //
-// Invariant: every hit counts once, from however many threads and processes they come: a count is a counter of the bucket, and expires
-// with its window.
+// Invariant: every hit counts exactly once, however many threads and processes add hits. Each count is a CRDT
+// counter in the bucket, and expires with its window.
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -11,7 +11,7 @@ import { type BucketSource, boundedKey, checkedBucket, expiryAfter } from './che
 
 export interface Count {
   readonly hits: number
-  /** When the window ends and the count is forgotten, in milliseconds since 1970. 0: never. */
+  /** When the window ends and the count expires, in milliseconds since 1970, or 0 for never. */
   readonly endsAt: Millis
 }
 
@@ -55,11 +55,12 @@ export class RateCounts {
     await this.bucket.clear(this.prefix === '' ? {} : { prefix: this.prefix })
   }
 
-  /** Adds hits. The first ones begin a window of `windowMs`; 0: one without an end. */
+  /** Adds hits. The first hit starts a window of `windowMs`, where 0 means a window that never ends. */
   async add(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
     const sum = await this.until(endsAt, (expiry) => this.bucket.counter(this.keyOf(key)).add(hits, expiry))
-    // The window may have begun earlier, with hits that were taken back. These hits count, whether or not its end can be read.
+    // The window may have started earlier, with hits that were later taken back. The new hits count even if
+    // its end cannot be read.
     const known = await this.get(key).catch(() => undefined)
     if (known === undefined) return { hits: sum, endsAt }
     return known.endsAt === 0 && endsAt !== 0
@@ -67,7 +68,7 @@ export class RateCounts {
       : { hits: sum, endsAt: known.endsAt }
   }
 
-  /** Has the window end after `windowMs` from now. */
+  /** Moves the end of the window to `windowMs` from now. */
   async extend(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
     await this.bucket.expire(this.keyOf(key), endsAt).catch(unlessRefused)
@@ -80,7 +81,7 @@ export class RateCounts {
     return this.get(key)
   }
 
-  /** Begins a window with this count. */
+  /** Starts a new window with this count. */
   async set(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
     await this.until(endsAt, (expiry) => this.bucket.put(this.keyOf(key), hits, expiry))
@@ -92,17 +93,17 @@ function endOf(windowMs: Millis): Millis {
   return windowMs > 0 ? expiryAfter(windowMs) : 0
 }
 
-/** Counts a request. A window without a length has ended by the next one. */
+/** Counts a request. A zero-length window is over before the next request, so nothing is stored. */
 export async function hit(counts: RateCounts, key: string, windowMs: Millis): Promise<Count> {
   return windowMs > 0 ? counts.add(key, 1, windowMs) : { hits: 1, endsAt: threadWall() }
 }
 
-/** The time until the end of a window; -1 for one without an end. */
+/** Returns the time until a window ends, or -1 if it never does. */
 export function msLeft({ endsAt }: Count): Millis {
   return endsAt === 0 ? -1 : Math.max(0, Math.ceil(endsAt - threadWall()))
 }
 
-/** There is no hit to take back, or no count any more. */
+/** Ignores a failed condition, which means that there is no hit to take back or that the count is gone. */
 function unlessRefused(error: unknown): void {
   if (!(error instanceof RingspunError && error.code === 'condition-failed')) throw error
 }

@@ -1,5 +1,6 @@
-// What the package exports as `ringspun/rate-limit`: a bucket as the store of express-rate-limit, @fastify/rate-limit and
-// rate-limiter-flexible. All threads and processes that use the bucket count together.
+// The `ringspun/rate-limit` entry point, which makes a bucket the store of express-rate-limit,
+// @fastify/rate-limit and rate-limiter-flexible. All threads and processes that use the bucket share the
+// counts.
 
 import type { Millis } from '../base/units.js'
 import type { BucketSource } from './checked-bucket.js'
@@ -84,7 +85,10 @@ type Any = any
 /** The callback through which `@fastify/rate-limit` receives a count. */
 export type Answer = (error: Error | null, result?: { current: number; ttl: Millis }) => void
 
-/** What @fastify/rate-limit tells its store of the limiter, or of a route with a limit of its own. */
+/**
+ * The settings that @fastify/rate-limit passes to its store, for the limiter or for a route with its own
+ * limit.
+ */
 interface Parameters {
   readonly continueExceeding?: boolean
   readonly exponentialBackoff?: boolean
@@ -105,7 +109,7 @@ class FastifyStore implements FastifyRateLimitStore {
   private readonly counts: RateCounts
   private readonly parameters: Parameters
   private readonly prefix: string
-  /** How many limits each route has, or the application without a route. */
+  /** The number of limits created so far for each route. Limits without a route count under ''. */
   private readonly children = new Map<string, number>()
 
   constructor(counts: RateCounts, parameters: Parameters, prefix: string) {
@@ -136,7 +140,10 @@ class FastifyStore implements FastifyRateLimitStore {
     reply(this.counts.takeBack(this.prefix + key), answer)
   }
 
-  /** Each limit counts apart. Processes with the same application make them in the same order, and so count together. */
+  /**
+   * Creates a store with separate counts for another limit. Processes that run the same application create
+   * their limits in the same order, and therefore share the counts.
+   */
   child(parameters: Parameters): FastifyStore {
     const { method = '', url = '' } = parameters.routeInfo ?? {}
     const name = String(method) + url
@@ -147,7 +154,10 @@ class FastifyStore implements FastifyRateLimitStore {
   }
 }
 
-/** Calls back outside of the promise, so that what the application throws is not taken for a failure of the store. */
+/**
+ * Calls back outside the promise chain, so that an exception from the application is not mistaken for a store
+ * failure.
+ */
 function reply(counted: Promise<Count | undefined>, answer: Answer): void {
   counted.then(
     (count = nothing) =>
@@ -217,7 +227,7 @@ class Batch implements RateLimiterBatch {
     return this
   }
 
-  /** `exec` gives the time that is left in any case. */
+  /** Does nothing, because `exec` always returns the remaining time. */
   pttl(): this {
     return this
   }
@@ -239,7 +249,7 @@ export function rateLimiterClient(bucket: BucketSource): RateLimiterClient {
   const counts = new RateCounts(bucket, 'rateLimiterClient')
   return {
     status: 'ready',
-    // The limiter defines `rlflxIncr` by a script.
+    // The limiter would define `rlflxIncr` as a Lua script, which is implemented directly below.
     defineCommand: () => {},
     rlflxIncr: async ([key = '', points, seconds]) => {
       const count = await counts.add(key, Number(points), Number(seconds) * 1_000)

@@ -1,8 +1,8 @@
-// What the package exports as `ringspun/redis`: Redis or Valkey as the tier behind a cache. So several hosts share what they have loaded, and
-// hear what the others change.
+// The `ringspun/redis` entry point, which uses Redis or Valkey as the tier behind a cache. Through it,
+// several hosts share their loaded values and receive each other's changes.
 //
-// Invariant: a loaded value is written only if its key has not changed since the load began. So a change is never overwritten by a value that
-// was read from the origin before it.
+// Invariant: a loaded value is written only if its key has not changed since the load started. A change is
+// therefore never overwritten by a value that was read from the origin before it.
 
 import { createHash, randomBytes } from 'node:crypto'
 import { RingspunError } from '../base/errors.js'
@@ -48,16 +48,22 @@ export function redisTier<T>(client: RedisClient, options: RedisTierOptions): Ti
   return new RedisTier(commandsOf(client), prefix, timeout)
 }
 
-/** After a command without an answer, loads go on without the tier for so long. */
+/** After a command times out, loads bypass the tier for this long. */
 const pauseMs: Millis = 1_000
-/** Redis keeps a value longer than its ttl: while a host loads the key again, it sees whether another one has changed it. */
+/**
+ * The maximum time for which Redis keeps a value beyond its TTL. That lets a host that is reloading the key
+ * detect whether another host has changed it.
+ */
 const spareMsMax: Millis = 30_000
-/** How long Redis keeps who removed a value. */
+/** How long Redis keeps the tombstone that records who deleted a value. */
 const removedMs: Millis = 600_000
-/** Loads that are under way. */
+/** The maximum number of loads in flight whose versions are remembered. */
 const foundMax = 10_000
 
-/** Writes a value if the key has the version that is expected: none, or the first bytes of the value. */
+/**
+ * A compare-and-set script. It writes a value only if the key has the expected version, which is the first
+ * bytes of its record, or empty if the key is absent.
+ */
 const setIfUnchanged = `
 if redis.call('GETRANGE', KEYS[1], 0, ${versionBytes - 1}) ~= ARGV[1] then return 0 end
 if ARGV[3] == '' then redis.call('SET', KEYS[1], ARGV[2]) else redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
@@ -68,11 +74,11 @@ class RedisTier<T> implements Tier<T> {
   private readonly prefix: Buffer
   private readonly timeout: Millis
   private readonly logKey: Buffer
-  /** Names this process. */
+  /** Identifies this process. */
   private writer: Buffer = randomBytes(8)
   private log: InvalidationLog
   private watcher: Watcher | undefined
-  /** The version that a load has found, by key. */
+  /** The version that each load in flight found in Redis, by key. */
   private readonly found = new Map<string, Buffer>()
   private pausedUntil: Millis = 0
 
@@ -80,12 +86,12 @@ class RedisTier<T> implements Tier<T> {
     this.redis = redis
     this.prefix = Buffer.from(redis.keyPrefix + prefix)
     this.timeout = timeout
-    // No key of a cache ends so: one that begins with NUL has another NUL.
+    // This cannot collide with a cache key, because a cache key that starts with NUL contains a second NUL.
     this.logKey = this.keyOf('\0invalidations')
     this.log = new InvalidationLog(redis, this.logKey, this.writer, () => {})
   }
 
-  /** A key of the cache has one character a byte. */
+  /** Returns the Redis key for a cache key, which is a binary string with one character per byte. */
   private keyOf(key: string): Buffer {
     return Buffer.concat([this.prefix, Buffer.from(key, 'latin1')])
   }
@@ -119,7 +125,7 @@ class RedisTier<T> implements Tier<T> {
     const redisKey = this.keyOf(key)
     if (!isLoaded) {
       await this.change(async () => {
-        // The value is newer than all invalidations until now.
+        // Update the epoch first, because the value is newer than all invalidations so far.
         await this.log.read()
         await this.redis.send(['SET'], redisKey, [record(), ...(keptMs === '' ? [] : ['PX', keptMs])])
       })
@@ -127,7 +133,7 @@ class RedisTier<T> implements Tier<T> {
     }
     const version = this.found.get(key)
     this.found.delete(key)
-    // Undefined: the load went on without the tier, which may have a newer value.
+    // Without a version, the load bypassed the tier, which may have a newer value.
     if (version === undefined) return
     const args = [version, record(), keptMs]
     await this.load(undefined, () => this.redis.send(['EVAL', setIfUnchanged, '1'], redisKey, args))
@@ -162,7 +168,10 @@ class RedisTier<T> implements Tier<T> {
     }
   }
 
-  /** For loads, which go on without the tier. They do not wait for a server that has just been silent. */
+  /**
+   * Runs a request for a load, which can proceed without the tier. It fails fast if the server has just timed
+   * out.
+   */
   private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
     if (now() < this.pausedUntil) throw new RingspunError('tier-failed', 'Redis timed out a moment ago')
     return this.ask(signal, work, () => {
@@ -170,12 +179,12 @@ class RedisTier<T> implements Tier<T> {
     })
   }
 
-  /** For changes by the application, which fail with the tier. */
+  /** Runs a request for a change by the application, which fails if the tier does. */
   private change(work: () => Promise<unknown>): Promise<unknown> {
     return this.ask(undefined, work)
   }
 
-  /** The work begins when changes are heard. The timeout covers that wait too. */
+  /** Runs `work` once the watcher is receiving changes. The timeout includes that wait. */
   private ask<R>(signal: AbortSignal | undefined, work: () => Promise<R>, onLate?: () => void): Promise<R> {
     const whenReady = async () => {
       await this.watcher?.ready()
@@ -185,7 +194,7 @@ class RedisTier<T> implements Tier<T> {
   }
 }
 
-/** How long Redis keeps a value, as text. Empty: for ever. */
+/** Returns the PX argument for a value, or '' if it never expires. */
 function keptMsOf(expiresAt: Millis | undefined): string {
   if (expiresAt === undefined) return ''
   const lifeMs = Math.max(1, Math.ceil(expiresAt - Date.now()))

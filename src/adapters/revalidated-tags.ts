@@ -1,30 +1,36 @@
-// When Next.js has revalidated which tag, for its two kinds of caches.
+// Records when Next.js revalidated each tag, for both of its caches.
 //
-// Invariant: what a tag has invalidated is never fresh again. Under pressure a bucket in memory may lose the marks of a tag sooner than
-// an old entry, so this thread keeps the marks that it has set itself. When they become too many, all entries count as expired that
-// are older than a forgotten one.
+// Invariant: an entry that a tag has invalidated never becomes fresh again. A memory-only bucket may evict a
+// tag's marks before an old entry, so this thread also keeps the marks that it has set. If it has to drop one
+// of them, all entries older than that mark count as expired.
 
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './awaited-bucket.js'
 
-/** Entries that were made before the instant `before` are stale: still served while a new one is made. From `expiresAt` on they are expired. */
+/**
+ * One revalidation. Entries created before `before` are stale, and are served while being regenerated. From
+ * `expiresAt` on, they are expired.
+ */
 interface Mark {
   readonly before: Millis
   readonly expiresAt: Millis
 }
 
-/** What buckets still hold from ringspun 0.1.0: instants. `expired` is later than `stale` for entries that are to expire in the future. */
+/**
+ * The format from ringspun 0.1.0, which buckets may still contain. Both fields are timestamps, and `expired`
+ * is later than `stale` if the entries expire in the future.
+ */
 interface TagTimes {
   readonly expired: Millis
   readonly stale: Millis
 }
 
-/** Revalidations of a tag that end at different times. One more, and the two oldest end together, at the earlier time. */
+/** The maximum number of marks per tag. Beyond it, the two oldest are merged, and take the earlier expiry. */
 const marksMax = 8
-/** Longer than Next.js keeps anything. */
+/** How long marks are stored, which is longer than Next.js keeps any entry. */
 const keptMs: Millis = 10 * 366 * 86_400_000
 
-/** The clock by which Next.js stamps its entries. */
+/** The clock that Next.js uses for the timestamps of its entries. */
 export function nextTime(): Millis {
   return performance.timeOrigin + performance.now()
 }
@@ -35,13 +41,16 @@ export class RevalidatedTags {
   private readonly own = new Map<string, readonly Mark[]>()
   private forgottenAt: Millis = 0
 
-  /** `tagsMax`: tags whose marks this thread keeps. */
+  /** `tagsMax` is the number of tags whose marks this thread keeps. */
   constructor(bucket: AdapterBucket<readonly Mark[] | TagTimes>, tagsMax = 100_000) {
     this.bucket = bucket
     this.tagsMax = tagsMax
   }
 
-  /** Without `durations` the tags expire now. With them they are stale now, and expire after so many seconds, if at all. */
+  /**
+   * Without `durations`, the tags expire immediately. With it, they become stale now, and expire after
+   * `durations.expire` seconds if that is given.
+   */
   async revalidate(tags: readonly string[], durations?: { readonly expire?: number }): Promise<void> {
     const before = nextTime()
     const expireMs = durations === undefined ? 0 : (durations.expire ?? Number.POSITIVE_INFINITY) * 1000
@@ -74,7 +83,9 @@ export class RevalidatedTags {
   }
 }
 
-/** Adds a mark, and leaves out those that it covers: they are for fewer entries, which expire no sooner. */
+/**
+ * Adds a mark, and drops the marks that it supersedes: those that cover fewer entries and expire no sooner.
+ */
 function withMark(marks: readonly Mark[], mark: Mark): readonly Mark[] {
   const kept = marks.filter(
     ({ before, expiresAt }) => before > mark.before || Math.max(expiresAt, mark.before) < mark.expiresAt,

@@ -1,4 +1,5 @@
-// What the package exports as `ringspun/session`: a bucket as the session store of express-session and @fastify/session.
+// The `ringspun/session` entry point, which makes a bucket the session store of express-session and
+// @fastify/session.
 
 import { EventEmitter } from 'node:events'
 import type { Millis } from '../base/units.js'
@@ -8,11 +9,14 @@ import { type BucketSource, checkedBucket } from './checked-bucket.js'
 
 export type { BucketSource }
 
-// Sessions of express-session that come from a store, with the methods and the cookie that its own store gives them. express-session keeps
-// its classes to itself and to stores that extend its own. These here are the same to an application, and `ringspun/session` needs no
-// express-session.
+// Equivalents of express-session's `Session` and `Cookie` classes, for sessions loaded from the store.
+// express-session provides its classes only to stores that extend its own. These behave the same for an
+// application, and spare `ringspun/session` a dependency on express-session.
 
-/** `expires` and `maxAge` are one value, and setting either also sets the time for which each use renews the session. */
+/**
+ * A session cookie. `expires` and `maxAge` are two views of one value, and setting either also sets the
+ * period by which each use renews the session.
+ */
 class StoredCookie {
   #expires: Date | null | false | undefined
   path = '/'
@@ -69,7 +73,7 @@ class StoredCookie {
   }
 }
 
-/** Calls the store of its request, as all sessions of express-session do. */
+/** A session. As in express-session, its methods call the store of its request. */
 class StoredSession {
   declare readonly req: Any
   declare readonly id: string
@@ -118,7 +122,7 @@ class StoredSession {
   }
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: requests and sessions have the types of the framework, which the application extends.
+// biome-ignore lint/suspicious/noExplicitAny: the application extends the framework's types.
 type Any = any
 
 /** The store interface that express-session and `@fastify/session` call. */
@@ -136,10 +140,13 @@ export interface SessionStore extends EventEmitter {
   load(id: string, callback: (error: Any, session?: Any) => Any): void
 }
 
-/** How long a session lives whose cookie ends with the browser, in a bucket without a `ttl`. */
+/** The idle timeout of a session whose cookie has no expiry date, if the bucket has no `ttl`. */
 const browserSessionMs: Millis = 86_400_000
 
-/** The cookie goes by `Date`, which is not the clock of the bucket while a test moves one of them. */
+/**
+ * Returns the session's expiry on the bucket's clock. The cookie uses `Date`, and the two differ when a test
+ * moves one of them.
+ */
 function expiryOf({ cookie }: Any, unusedMs: Millis): Millis {
   const ttl = cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : unusedMs
   return Math.min(threadWall() + (Number.isNaN(ttl) ? unusedMs : ttl), expiresMax)
@@ -163,8 +170,8 @@ export function sessionStore(of: BucketSource): SessionStore {
     const { value, expiresAt } = await bucket.get(id)
     if (value === undefined) return null
     const session = JSON.parse(value)
-    // @fastify/session does not say that a session was used. Half of the time spares most of these writes. The next use makes up for one
-    // that fails.
+    // @fastify/session does not call `touch`, so a read renews the session. Waiting until half the timeout
+    // has passed avoids most of these writes. If one fails, the next read retries.
     if (!session.cookie?.expires && expiresAt - threadWall() < unusedMs / 2)
       await bucket.expire(id, expiryOf(session, unusedMs)).catch(() => {})
     return session
@@ -186,7 +193,7 @@ export function sessionStore(of: BucketSource): SessionStore {
         write(id, session, (expiry) => bucket.put(id, JSON.stringify(session), expiry)),
         callback,
       ),
-    // The cookie is stored anew, too: it says until when the session lives, and a request may have changed it.
+    // Also store the cookie, because it holds the session's expiry and the request may have changed it.
     touch: (id, session, callback) => {
       const { cookie } = session
       const renewed = (text?: string) => text && JSON.stringify({ ...JSON.parse(text), cookie })
@@ -205,7 +212,7 @@ export function sessionStore(of: BucketSource): SessionStore {
     },
     regenerate(request, callback) {
       this.destroy(request.sessionID, (error) => {
-        // express-session gives its store this function, which makes a new session for a request.
+        // express-session adds `generate` to its store. It creates a new session for a request.
         ;(this as unknown as { readonly generate: (request: Any) => void }).generate(request)
         callback(error)
       })
@@ -220,7 +227,10 @@ export function sessionStore(of: BucketSource): SessionStore {
   return Object.assign(new EventEmitter(), methods)
 }
 
-/** Calls back outside of the promise, so that what the application throws is not taken for a failure of the store. */
+/**
+ * Calls back outside the promise chain, so that an exception from the application is not mistaken for a store
+ * failure.
+ */
 function answer<T>(promise: Promise<T>, callback: ((error: Any, result?: Any) => void) | undefined): void {
   promise.then(
     (result) => callback && process.nextTick(callback, null, result),

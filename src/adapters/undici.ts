@@ -1,9 +1,11 @@
-// What the package exports as `ringspun/undici`: a bucket as the store of undici's cache of HTTP responses.
+// The `ringspun/undici` entry point, which makes a bucket the store of undici's HTTP cache.
 //
-// The key of an address has the names of the headers by which its responses vary. Each variant, of a method and the values of these headers,
-// has a key of its own, so that those which are stored at the same time stay apart.
+// The key for a URL (an address) lists the headers by which its responses vary. Each variant, meaning a
+// method and the values of those headers, has its own key, so that variants stored concurrently do not
+// overwrite each other.
 //
-// Invariant: the keys of variants begin with an id that the address has. So its deletion removes them all, as RFC 9111 wants it after a POST.
+// Invariant: the keys of the variants start with an ID that is stored under the address. Deleting the address
+// therefore invalidates them all, as RFC 9111 requires after a POST.
 
 import { createHash, randomUUID } from 'node:crypto'
 import { Writable } from 'node:stream'
@@ -51,21 +53,24 @@ type Found = readonly (Variant | undefined)[]
 type Answer = object | undefined
 type RequestHeaders = Readonly<Record<string, string | string[] | null>>
 
-/** What the bucket has under an address. */
+/** The value stored under a URL's key. */
 interface Address {
   readonly id: string
-  /** The names of the headers by which a response varies, with commas between them; one text for each combination, the last one first. */
+  /**
+   * The combinations of header names by which the responses vary, most recent first. Each is a
+   * comma-separated string.
+   */
   readonly varies: readonly string[]
   readonly expiresAt: Millis
 }
 
-/** Combinations of an address. Most have one. */
+/** The maximum number of header combinations per URL. Most URLs have one. */
 const variesMax = 16
 
-/** What this thread has changed of an address, and the nodes have not acknowledged. */
+/** This thread's changes to a URL that the nodes have not yet acknowledged. */
 interface Unacknowledged {
   readonly written: Set<Variant>
-  /** Whatever the bucket has is older. */
+  /** A deletion in flight. While it is set, everything in the bucket for this URL is outdated. */
   removal: Promise<void> | undefined
 }
 
@@ -109,7 +114,7 @@ export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}):
 }
 
 class Responses {
-  /** An earlier version kept all variants of an address in one value. */
+  /** The array is the format of an earlier version, which kept all variants of a URL in one value. */
   private readonly addresses: AdapterBucket<Address | readonly Variant[]>
   private readonly variants: AdapterBucket<Variant>
   private readonly unacknowledged = new Map<string, Unacknowledged>()
@@ -119,7 +124,7 @@ class Responses {
     this.variants = checkedBucket(bucket, 'undiciStore')
   }
 
-  /** Answers at once where memory can. */
+  /** Looks up a response, synchronously if it is in memory. */
   find(request: UndiciCacheKey): Answer | Promise<Answer> {
     const key = keyOf(request)
     const own = this.unacknowledged.get(key)
@@ -157,12 +162,12 @@ class Responses {
       const { method, vary = {} } = variant
       const varies = Object.keys(vary).sort().join()
       const address = await this.addressFor(key, varies, variant)
-      // It may have been removed or have expired meanwhile.
+      // The variant may have been removed or have expired in the meantime.
       if (address === undefined || !own.written.has(variant)) return
       const expiresAt = expiryAfter(timeLeft(variant))
       await this.variants.put(variantKey(address, method, varies, vary), variant, { expiresAt })
     } catch (error) {
-      // A cluster that was closed behind the last responses keeps them no more, and that is no news.
+      // It is normal for the cluster to close right after the last responses, so that needs no warning.
       if ((error as Partial<RingspunError>).code !== 'closed') goOn(error)
     } finally {
       own.written.delete(variant)
@@ -170,12 +175,15 @@ class Responses {
     }
   }
 
-  /** The address, which has these names of headers and outlives the variant. Undefined for a variant that is of no use any more. */
+  /**
+   * Returns the URL's record, updated so that it lists these header names and outlives the variant. Returns
+   * undefined if the variant has already expired.
+   */
   private async addressFor(key: string, varies: string, variant: Variant): Promise<Address | undefined> {
     const lifeMs = timeLeft(variant)
     if (lifeMs <= 0) return undefined
     const until = expiryAfter(lifeMs)
-    // Later than it must be, so that few responses have to change the address.
+    // Expire later than necessary, so that few responses have to update the record.
     const expiresAt = expiryAfter(2 * lifeMs)
     const change = (stored: Address | readonly Variant[] | undefined) => {
       const known = stored !== undefined && 'id' in stored ? stored : undefined
@@ -217,7 +225,7 @@ function goOn(error: unknown): undefined {
   return warnOnce('undiciStore', error)
 }
 
-/** Uses a value at once unless it is a promise. */
+/** Calls `use` with the value, synchronously unless it is a promise. */
 function whenKnown<V, R>(value: V | Promise<V>, use: (value: V) => R | Promise<R>): R | Promise<R> {
   return value instanceof Promise ? value.then(use) : use(value)
 }
@@ -226,7 +234,7 @@ function keyOf({ origin, path }: UndiciCacheKey): string {
   return boundedKey(origin + path)
 }
 
-/** Hashed, because headers may be long or secret. */
+/** The key is hashed, because headers may be long or secret. */
 function variantKey({ id }: Address, method: string, varies: string, headers: RequestHeaders = {}): string {
   const values = varies.split(',').map((name) => headers[name] ?? null)
   return `${id}:${createHash('sha256')
@@ -242,7 +250,7 @@ function isOfUse(variant: Variant | undefined): variant is Variant {
   return variant !== undefined && timeLeft(variant) > 0
 }
 
-/** The first of the newest ones that are of use. */
+/** Returns the newest unexpired variant. On a tie, the first one wins. */
 function newest(variants: Found): Answer {
   const [first, ...others] = variants.filter(isOfUse)
   if (first === undefined) return undefined
@@ -251,7 +259,7 @@ function newest(variants: Found): Answer {
   return { ...value, body: [body] }
 }
 
-/** Whether the request has the headers with which the response was made, as far as the response varies by them. */
+/** Whether the variant matches the request's method, and the request headers by which the response varies. */
 function isFor({ method, vary = {} }: Variant, request: UndiciCacheKey): boolean {
   const isEqual = ([name, value]: [string, unknown]) =>
     JSON.stringify(request.headers?.[name] ?? null) === JSON.stringify(value ?? null)

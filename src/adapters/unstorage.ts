@@ -1,4 +1,5 @@
-// What the package exports as `ringspun/unstorage`: a bucket as a driver of unstorage, and so of the storage and caches of Nitro.
+// The `ringspun/unstorage` entry point, which makes a bucket a driver for unstorage, and thus for Nitro's
+// storage and caches.
 
 import type { PutOptions } from '../client/api.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
@@ -68,7 +69,9 @@ function expiryOf(options: SetOptions | undefined): PutOptions {
   return options?.ttl ? { ttl: options.ttl * 1000 } : {}
 }
 
-/** unstorage ends a base with a colon, and gives none for all keys. */
+/**
+ * Converts a base into a key prefix. unstorage ends a base with a colon, and passes none to mean all keys.
+ */
 function under(base: string | undefined): { readonly prefix?: string } {
   return base ? { prefix: base } : {}
 }

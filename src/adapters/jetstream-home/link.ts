@@ -1,7 +1,8 @@
-// The connection of a home to NATS. When it has closed, the link opens another one by the function of the user.
+// The home's connection to NATS. When the connection closes, the link opens a new one with the user's
+// `connect` function.
 //
-// Invariant: `session` answers or fails within `waitMsMax`. After a failure it fails at once for a while, and so it does as long as the
-// connection is lost. So callers may try again as often as they like.
+// Invariant: `session` resolves or fails within `waitMsMax`. It fails fast for a while after a failure, and
+// for as long as the connection is lost, so callers may retry as often as they like.
 
 import {
   JetStreamApiError,
@@ -31,19 +32,22 @@ const doubtEveryMs: Millis = 1_000
 const pauseMsMin: Millis = 50
 const pauseMsMax: Millis = 2_000
 
-/** How long to wait after so many failures in a row. */
+/** Returns the backoff delay after this many consecutive failures. */
 export function pauseAfter(failures: number): Millis {
   return backOff(failures, pauseMsMin, pauseMsMax, Math.random)
 }
 
 export class Link {
-  /** How often the connection was lost or came back, or the stream was made again. What is stored may be less than before. */
+  /**
+   * Incremented whenever the connection is lost or restored, or the stream is recreated. Stored data may have
+   * been lost at each change.
+   */
   changes = 0
   private readonly connect: () => NatsConnection | Promise<NatsConnection>
   private readonly prepare: (session: Session) => Promise<void>
   private connecting: Promise<NatsConnection> | undefined
   private connection: NatsConnection | undefined
-  /** Of the connection. */
+  /** The publisher for the current connection. */
   private puts: Puts | undefined
   private isLost = false
   private isClosed = false
@@ -52,7 +56,10 @@ export class Link {
   private current: Promise<Session> | undefined
   private failures = 0
 
-  /** `prepare`: has the server ready for calls. Throws a RingspunError for what only a person can mend. */
+  /**
+   * `prepare` gets the server ready for calls. It throws a `RingspunError` for problems that need an
+   * operator.
+   */
   constructor(
     connect: () => NatsConnection | Promise<NatsConnection>,
     prepare: (session: Session) => Promise<void>,
@@ -78,16 +85,17 @@ export class Link {
   }
 
   /**
-   * A call has failed: prepares the server again, at most once a second. Other calls go on meanwhile. They may succeed sooner, because a
-   * stream that elects its leader takes no questions.
+   * Prepares the server again after a failed call, at most once a second. Other calls continue in the
+   * meantime. They may succeed sooner, because a stream does not respond to management requests during a
+   * leader election.
    */
   doubt(session: Session): void {
-    // Whatever comes after a lost connection is doubted anyway.
+    // After a lost connection, the next session is rechecked anyway.
     if (this.isDoubting || this.isLost) return
     this.isDoubting = true
     const refuse = (error: unknown) => {
       if (!(error instanceof RingspunError)) return
-      // The next call prepares first, and so fails with the reason.
+      // The next call will prepare first, and thus fail with the same reason.
       this.isPrepared = false
       this.current = undefined
     }
@@ -100,14 +108,17 @@ export class Link {
     this.prepare(session).catch(refuse).finally(rest)
   }
 
-  /** After `close`, for the next cluster. */
+  /** Makes the link usable again after `close`, for the next cluster. */
   reopen(): void {
     if (!this.isClosed) return
     this.isClosed = false
     this.current = undefined
   }
 
-  /** Does not wait for a connection that is being opened. That one is closed as soon as it is open. */
+  /**
+   * Closes the link, without waiting for a connection that is still opening. That connection is closed as
+   * soon as it opens.
+   */
   async close(): Promise<void> {
     this.isClosed = true
     this.current = undefined
@@ -160,7 +171,7 @@ export class Link {
     try {
       return await this.connect()
     } catch (error) {
-      // The client library exports this class only beside a transport.
+      // Compare by name, because only the client library's transport packages export this class.
       if ((error as Error | undefined)?.name !== 'AuthorizationError') throw error
       const reason = 'NATS refuses the credentials with which connect opens its connections'
       throw new RingspunError('unavailable', reason, {}, error)
@@ -172,7 +183,8 @@ export class Link {
       if (status.type === 'disconnect') this.setLost(true)
       if (status.type === 'reconnect') {
         this.setLost(false)
-        // At once, because a server that has lost its disk gets back what describes the home before a new host comes.
+        // Do this immediately, so that a server that has lost its disk gets the home's descriptor back before
+        // a new host joins.
         this.session().catch(() => {})
       }
       if (status.type === 'error') this.puts?.refused(status.error)
@@ -195,10 +207,10 @@ function atMost<T>(ms: Millis, work: Promise<T>): Promise<T> {
   })
 }
 
-// Sends puts to a stream, and hears all answers by one subscription. A request of the client library costs much more: it has an inbox, a timer
-// and an error of its own.
+// Publishes puts to a stream, and receives all acknowledgements on one subscription. A request through the
+// client library costs much more, because each has its own inbox, timer and error object.
 //
-// Invariant: each put gets its answer, or fails: when the connection is lost, or `answerMsMax` later.
+// Invariant: every put gets a response, or fails when the connection is lost or after `answerMsMax`.
 
 const expectedStream = 'Nats-Expected-Stream'
 const expectedRevision = 'Nats-Expected-Last-Subject-Sequence'
@@ -207,7 +219,10 @@ const looksMax = answerMsMax / lookEveryMs
 
 export type Headers = StoredMsg['header']
 
-/** The client library has no function for headers, but gives those of a message that it has read. */
+/**
+ * Creates the headers for puts by reusing those of a received message, because the client library exports no
+ * way to create headers.
+ */
 export function headersFrom(read: Headers, stream: string): Headers {
   for (const name of read.keys()) read.delete(name)
   read.set(expectedStream, stream)
@@ -216,7 +231,7 @@ export function headersFrom(read: Headers, stream: string): Headers {
 
 interface Put {
   readonly subject: string
-  /** The number of the last look at the time before it was sent. */
+  /** The value of the timeout tick counter when the put was sent. */
   readonly look: number
   resolve(answer: Revision | 'changed'): void
   reject(error: unknown): void
@@ -225,11 +240,11 @@ interface Put {
 class Puts {
   private readonly connection: NatsConnection
   private readonly inbox: string
-  /** By their numbers, the oldest first. */
+  /** The puts in flight by sequence number, oldest first. */
   private readonly open = new Map<number, Put>()
   private lastNumber = 0
   private looks = 0
-  /** The server lets this client hear no answers. */
+  /** Set if the server does not allow this client to subscribe to the responses. */
   private refusal: Error | undefined
 
   constructor(connection: NatsConnection, inbox: string) {
@@ -247,7 +262,10 @@ class Puts {
     void connection.closed().then(() => clearInterval(timer))
   }
 
-  /** Stores a message if the last one of its subject has the revision `expected`. `headers`: of `headersFrom`, for all puts. */
+  /**
+   * Stores a message if the subject's last message has the revision `expected`. `headers` comes from
+   * `headersFrom`, and is shared by all puts.
+   */
   send(
     subject: string,
     bytes: Uint8Array,
@@ -258,19 +276,22 @@ class Puts {
       if (this.refusal !== undefined) throw this.refusal
       const number = ++this.lastNumber
       headers.set(expectedRevision, String(expected))
-      // It encodes the headers at once.
+      // `publish` encodes the headers synchronously, so they can be reused.
       this.connection.publish(subject, bytes, { headers, reply: `${this.inbox}.${number}` })
       this.open.set(number, { subject, look: this.looks, resolve, reject })
     })
   }
 
-  /** No answers come to what was sent. */
+  /** Fails all puts in flight, because their responses will never arrive. */
   fail(error: Error): void {
     for (const { reject } of this.open.values()) reject(error)
     this.open.clear()
   }
 
-  /** The server has told an error. It names the subject of a put that this client must not send. */
+  /**
+   * Handles a server error, by failing the puts whose subject it names. This client is not permitted to
+   * publish to that subject.
+   */
   refused(error: Error): void {
     for (const [number, { subject, reject }] of this.open) {
       if (!error.message.includes(`"${subject}"`)) continue

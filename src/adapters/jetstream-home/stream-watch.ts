@@ -1,7 +1,9 @@
-// Tells the messages of a stream in their order, and new ones as they come. It hears them from a consumer on the server, and makes another
-// consumer when that one is silent, skips a message, or belongs to a lost connection: consumers die with their server, without a word.
+// Delivers a stream's messages in order, including new ones as they arrive. It reads them from a consumer on
+// the server, and replaces that consumer if it goes quiet, skips a message, or belongs to a lost connection.
+// Consumers die silently with their server.
 //
-// Invariant: each message that is later than `after`, and still in the stream, is told once.
+// Invariant: every message with a revision above `after` that is still in the stream is delivered exactly
+// once.
 
 import type { Millis } from '../../base/units.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
@@ -11,38 +13,38 @@ import { type Message, newInbox, type Subscription } from './stream.js'
 export interface StreamMessage {
   readonly subject: string
   readonly bytes: Uint8Array
-  /** The sequence in the stream. */
+  /** The message's sequence number in the stream. */
   readonly revision: number
-  /** The server's clock when it stored the message. */
+  /** When the server stored the message, on its own clock. */
   readonly at: Millis
-  /** Messages that the consumer has not sent yet. */
+  /** The number of messages that the consumer has yet to send. */
   readonly pending: number
 }
 
 interface Consumer {
   readonly session: Session
-  /** Of the link. */
+  /** The value of `link.changes` when the consumer was created. */
   readonly changes: number
   subscription?: Subscription
-  /** Of the server's choice. */
+  /** The name that the server chose for the consumer. */
   name?: string
   readonly begunAt: Millis
-  /** Messages that it has sent. */
+  /** The number of messages that the consumer has sent. */
   sent: number
   heardAt: Millis
 }
 
-/** A consumer without messages shows so often that it lives. */
+/** The interval at which an idle consumer sends heartbeats. */
 const heartbeatMs: Millis = 1_000
 const silentMsMax: Millis = 3_000
 const lookEveryMs: Millis = 200
-/** The server removes a consumer when no client has listened to it for so long. */
+/** The server removes a consumer that has had no subscriber for this long. */
 const unheardMsMax: Millis = 10_000
 
 const nanosecondsOf = (ms: Millis): number => ms * 1_000_000
 
 export class StreamWatch {
-  /** The consumer had nothing to tell when it was made. */
+  /** True if the consumer had no messages when it was created. */
   isAtEnd = false
   private readonly link: Link
   private readonly stream: string
@@ -50,14 +52,14 @@ export class StreamWatch {
   private readonly interrupted: () => void
   private after: number
   private consumer: Consumer | undefined
-  /** Of the link, that were told. */
+  /** The last value of `link.changes` that was reported as an interruption. */
   private changes = 0
   private failures = 0
   private tryAt: Millis = 0
   private isOpening = false
   private timer: NodeJS.Timeout | undefined
   private isClosed = false
-  /** What `tell` returned last. */
+  /** The result of the last delivery, which is a promise while the receiver applies backpressure. */
   private told: void | Promise<void> = undefined
 
   constructor(
@@ -74,7 +76,7 @@ export class StreamWatch {
     this.interrupted = interrupted
   }
 
-  /** Rejects if the first consumer cannot be made. */
+  /** Starts the watch. Rejects if the first consumer cannot be created. */
   async begin(): Promise<void> {
     this.changes = this.link.changes
     await this.open()
@@ -96,12 +98,12 @@ export class StreamWatch {
       this.interrupted()
     }
     if (consumer?.changes === link.changes && now() - consumer.heardAt < silentMsMax) {
-      // Not as soon as it says something: one that skips messages again and again is no success.
+      // Reset the backoff only after a while, because a consumer that keeps skipping messages is not healthy.
       if (now() - consumer.begunAt > silentMsMax) this.failures = 0
       return
     }
     if (this.isOpening || now() < this.tryAt) return
-    // A failure shows at the next look: there is no consumer.
+    // After a failure there is no consumer, so the next check retries.
     this.open().catch(() => {})
   }
 
@@ -157,7 +159,10 @@ export class StreamWatch {
     this.remove(consumer)
   }
 
-  /** Soon, and not only after `unheardMsMax`. A server that does not answer does it then. */
+  /**
+   * Deletes the consumer without waiting for `inactiveMsMax`. If the request fails, the server deletes it
+   * after that time.
+   */
   private remove({ session, name }: Consumer): void {
     if (name === undefined || session.connection.isClosed()) return
     session.manager.consumers.delete(this.stream, name).catch(() => {})
@@ -182,7 +187,7 @@ export class StreamWatch {
 
   private hearStatus(consumer: Consumer, { headers, reply }: Message): void {
     if (headers?.code !== 100) {
-      // The consumer was deleted, or its server ends.
+      // The consumer was deleted, or its server is shutting down.
       this.drop()
       return
     }
@@ -191,7 +196,7 @@ export class StreamWatch {
       this.drop()
       return
     }
-    // The server sends only so much before it has an answer to this.
+    // Flow control: the server sends only a limited amount before it needs a reply to this subject.
     const question = reply || headers.get('Nats-Consumer-Stalled')
     if (question === '') return
     const answer = () => {
@@ -205,15 +210,15 @@ export class StreamWatch {
 
 interface Delivery {
   readonly revision: number
-  /** Counts what this consumer has sent. */
+  /** The message's sequence number within this consumer. */
   readonly number: number
   readonly at: Millis
   readonly pending: number
 }
 
 /**
- * `$JS.ACK.STREAM.CONSUMER.TRIES.REVISION.NUMBER.NANOSECONDS.PENDING`. Servers may put a domain and an account after `ACK`, and a token at
- * the end.
+ * Parses a reply subject of the form `$JS.ACK.STREAM.CONSUMER.TRIES.REVISION.NUMBER.NANOSECONDS.PENDING`.
+ * Servers may add a domain and an account after `ACK`, and a token at the end.
  */
 function deliveryOf(reply: string): Delivery {
   const parts = reply.split('.')

@@ -1,4 +1,5 @@
-// The stream that keeps a home. It is made if there is none, and refused if it would forget entries by itself.
+// The stream that stores a home. It is created if it does not exist, and refused if its settings could
+// discard entries.
 
 import { randomBytes } from 'node:crypto'
 import {
@@ -11,7 +12,7 @@ import {
 } from '@nats-io/jetstream'
 import { RingspunError } from '../../base/errors.js'
 
-/** With these a stream keeps the last entry of each subject, until ringspun removes it. */
+/** The settings with which a stream keeps the last entry of each subject until ringspun removes it. */
 const needed = {
   storage: 'file',
   retention: 'limits',
@@ -24,15 +25,21 @@ const needed = {
 } as const satisfies Partial<StreamConfig>
 
 const replicasDefault = 3
-/** A server says so that belongs to no cluster, when it is asked for more than one replica. */
+/** The error code from a non-clustered server that is asked for more than one replica. */
 const noCluster = 10_074
-/** Leaders of a cluster say so while the last message is on its way to the other servers. Clients before 3.3 have no name for it. */
+/**
+ * The error code from a cluster's leader while the subject's last message is still being replicated. Clients
+ * before 3.3 have no name for it.
+ */
 const wrongLastUnknown = 10_164
 
-/** What the client library says when no server answers for a subject. */
+/** The client library's error message when no server responds for a subject. */
 export const notEnabled = 'jetstream is not enabled'
 
-/** `replicas`: of a new stream. Undefined: 3, or 1 where the server belongs to no cluster. */
+/**
+ * Finds or creates the stream, and validates it. `replicas` applies only to a new stream, and defaults to 3,
+ * or to 1 on a non-clustered server.
+ */
 export async function prepareStream(
   manager: JetStreamManager,
   name: string,
@@ -66,7 +73,7 @@ async function make(
     return await manager.streams.add(config)
   } catch (error) {
     if (replicas === undefined && codeOf(error) === noCluster) return make(manager, name, subject, 1)
-    // Another host may have made it meanwhile.
+    // Another host may have created the stream in the meantime.
     const made = await find(manager, name)
     if (made !== undefined) return made
     const reason = `JetStream could not create the stream ${name} with ${num_replicas} replicas: ${(error as Error).message}`
@@ -74,7 +81,7 @@ async function make(
   }
 }
 
-/** Throws `home-invalid`. Servers leave out settings that are false. */
+/** Throws `home-invalid` if the settings are unsuitable. Servers omit settings that are false. */
 function check(config: StreamConfig, subject: string): void {
   const found = config as unknown as Readonly<Record<string, unknown>>
   const faults = Object.entries(needed)
@@ -86,18 +93,18 @@ function check(config: StreamConfig, subject: string): void {
   throw new RingspunError('home-invalid', reason, { stream: config.name })
 }
 
-/** Of an answer of JetStream. Undefined for other errors. */
+/** Returns the code of a JetStream API error, or undefined for other errors. */
 function codeOf(error: unknown): number | undefined {
   return error instanceof JetStreamApiError ? error.code : undefined
 }
 
-/** True when a message was refused because its subject has another last one than it expects. */
+/** Whether a message was refused because its subject's last revision was not the expected one. */
 export function isOvertaken(error: unknown): boolean {
   const code = codeOf(error)
   return code === JetStreamApiCodes.StreamWrongLastSequence || code === wrongLastUnknown
 }
 
-// What the adapter uses of the client library of NATS, beside JetStream.
+// The parts of the core NATS client that the adapter uses in addition to JetStream.
 
 export type NatsConnection = Parameters<typeof jetstreamManager>[0]
 export type Subscription = ReturnType<NatsConnection['subscribe']>
@@ -109,8 +116,8 @@ interface Client {
 }
 
 /**
- * A new subject for answers. The user of a connection may have the right to some inboxes only. Clients before 3.3 say which by the connection
- * alone.
+ * Returns a new subject for replies. It uses the configured inbox prefix, because the connection's user may
+ * be restricted to certain inboxes. Clients before 3.3 expose that prefix only on the connection.
  */
 export function newInbox({ connection, manager }: Client): string {
   const { options } = connection as { readonly options?: { readonly inboxPrefix?: string } }
@@ -118,13 +125,13 @@ export function newInbox({ connection, manager }: Client): string {
   return `${prefix}.${randomBytes(12).toString('hex')}`
 }
 
-// Warns of servers of NATS that may accept two puts for one revision. ringspun finds the difference and mends it, but until then a put that
-// waited for the home may be missing there.
+// Warns about NATS servers that may accept two puts for one revision. ringspun detects and repairs the
+// difference, but until then a put that waited for the home may be missing from it.
 
 const good = [2, 9, 21]
 const warned = new Set<string>()
 
-/** Once for each version. */
+/** Warns once per server version. */
 export function warnOfOldServer(version: string): void {
   if (warned.has(version) || !isBefore(version, good)) return
   warned.add(version)

@@ -1,12 +1,12 @@
-// Bounds the time that the tier waits for Redis, and gives failures their type.
+// Limits how long the tier waits for Redis, and converts failures to `RingspunError`.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { within } from '../../runtime/threads/within.js'
 
 /**
- * Fails with `tier-failed` when `work` fails, and after `timeout`, which `onLate` hears first. Fails with the reason of `signal` when that is
- * aborted.
+ * Runs `work` with a timeout. Rejects with `tier-failed` if it fails or times out, calling `onLate` first in
+ * the latter case. Rejects with the reason of `signal` if that is aborted.
  */
 export async function answerOf<R>(
   timeout: Millis,

@@ -1,14 +1,14 @@
-// What the tier uses of a Redis client, the same for ioredis and node-redis, and for one server and a cluster.
+// A common interface for the tier over ioredis and node-redis, for both a single server and a cluster.
 //
-// Invariant: replies contain Buffers where Redis has text.
+// Invariant: replies contain Buffers for Redis strings.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { answerOf } from './answer-of.js'
 
 /**
- * A client of ioredis (`new Redis()`, `new Cluster()`) or of node-redis (`createClient()`, `createCluster()`). The application connects and
- * closes it.
+ * An ioredis client (`new Redis()`, `new Cluster()`) or a node-redis client (`createClient()`,
+ * `createCluster()`). The application is responsible for connecting and closing it.
  */
 export interface RedisClient {
   duplicate(...options: never[]): unknown
@@ -17,21 +17,21 @@ export interface RedisClient {
 export type Argument = string | Buffer
 
 export interface RedisCommands {
-  /** What the client puts before all keys. */
+  /** The prefix that the client is configured to add to all keys. */
   readonly keyPrefix: string
-  /** Sends a command with one key. `key` has the prefix of the client. */
+  /** Sends a command with one key. `key` must already include the client's prefix. */
   send(command: readonly Argument[], key: Buffer, args?: readonly Argument[]): Promise<unknown>
-  /** The servers that take writes: one, or the masters of a cluster as far as they are known. */
+  /** Returns the servers that accept writes: the single server, or the known masters of a cluster. */
   servers(): readonly RedisServer[]
 }
 
 export interface RedisServer {
   readonly address: string
-  /** Opens a connection that is not opened again. Calls `ended`, maybe more than once, when it ends. */
+  /** Opens a connection that never reconnects. Calls `ended`, possibly more than once, when it closes. */
   connect(timeout: Millis, ended: () => void): Promise<RedisConnection>
 }
 
-/** A connection with RESP2, in which messages of a channel can be lists of keys. */
+/** A RESP2 connection, on which a channel's messages can be lists of keys. */
 export interface RedisConnection {
   send(args: readonly string[]): Promise<unknown>
   subscribe(channel: string, hear: (message: unknown) => void): Promise<void>
@@ -42,7 +42,8 @@ export interface RedisConnection {
 export function commandsOf(client: RedisClient): RedisCommands {
   if (typeof client?.duplicate === 'function') {
     if ('callBuffer' in client) return ioredisCommands(client as Ioredis)
-    // A client of `createSentinel` sends commands in another way, and has no connection of its own.
+    // A `createSentinel` client is unsupported: it sends commands differently, and has no connection of its
+    // own.
     if ('sendCommand' in client && !('getMasterNode' in client)) {
       return 'masters' in client
         ? nodeRedisClusterCommands(client as never)
@@ -61,7 +62,7 @@ interface Ioredis extends RedisClient {
   callBuffer(command: Argument, ...args: readonly Argument[]): Promise<unknown>
   sendCommand(command: IoredisCommand): Promise<unknown>
   duplicate(options: object): IoredisConnection
-  /** Of a cluster. */
+  /** Present only on a cluster client. */
   nodes?(role: 'master'): readonly Ioredis[]
 }
 
@@ -90,8 +91,9 @@ function ioredisCommands(client: Ioredis): RedisCommands {
 }
 
 /**
- * Makes commands for the client that have no prefix added, and go to masters. The client finds the keys of a command by its name in lower
- * case, in versions before 5.9 by no other; and it sends a command that it knows in lower case as reading to a replica (`scaleReads`).
+ * Returns a view of the client whose commands get no prefix and always go to masters. ioredis finds a
+ * command's keys by its lower-case name (before version 5.9, by no other), but also sends lower-case read
+ * commands to replicas (`scaleReads`). The name is therefore upper-cased once the keys have been found.
  */
 function masterCaller(client: Ioredis): Ioredis {
   const options = { ...client.options, keyPrefix: undefined, enableAutoPipelining: false }
@@ -118,7 +120,7 @@ function ioredisServer(client: Ioredis): RedisServer {
         sentinelRetryStrategy: () => null,
         sentinelCommandTimeout: connectTimeout,
       })
-      // The promise of `connect` has the error.
+      // The promise from `connect` reports the error.
       connection.on('error', () => {})
       connection.on('end', ended)
       await connected(connection, connectTimeout, () => connection.disconnect())
@@ -131,7 +133,7 @@ function ioredisServer(client: Ioredis): RedisServer {
         ping: () => connection.ping().catch(unlessRefused),
         close() {
           connection.disconnect()
-          // The other side may be silent.
+          // Do not wait for the `end` event, because the server may be unresponsive.
           ended()
         },
       }
@@ -163,7 +165,10 @@ interface NodeRedisCluster extends RedisClient {
   nodeClient(master: object): Promise<NodeRedis> | NodeRedis
 }
 
-/** Texts as Buffers: for node-redis 5 and later, and for 4. */
+/**
+ * The options that return strings as Buffers: `typeMapping` for node-redis 5 and later, and `returnBuffers`
+ * for 4.
+ */
 const asBuffers = { typeMapping: { 36: Buffer }, returnBuffers: true }
 
 function nodeRedisCommands(client: NodeRedis): RedisCommands {
@@ -204,7 +209,7 @@ function nodeRedisServer(address: string, clientOf: () => Promise<NodeRedis> | N
         }
         ended()
       }
-      // An error ends a connection that does not reconnect, or leaves it in an unknown state.
+      // An error either closes a connection that does not reconnect, or leaves it in an unknown state.
       connection.on('error', close)
       connection.on('end', ended)
       await connected(connection, connectTimeout, close)
@@ -218,7 +223,7 @@ function nodeRedisServer(address: string, clientOf: () => Promise<NodeRedis> | N
   }
 }
 
-/** Connects, or closes the client: otherwise it might go on trying for ever. */
+/** Connects, and closes the client on failure, since it might otherwise keep retrying forever. */
 async function connected(
   connection: { connect(): Promise<unknown> },
   timeout: Millis,
@@ -232,7 +237,7 @@ async function connected(
   }
 }
 
-/** A server that refuses a command by the permissions of the user has answered. */
+/** Ignores a permission error, which still proves that the server is responding. */
 function unlessRefused(error: unknown): void {
   if (!String(error).includes('NOPERM')) throw error
 }

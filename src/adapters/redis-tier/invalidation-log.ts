@@ -1,14 +1,15 @@
-// The invalidations of all processes that share a cache, in a Redis stream. An entry names the tags that it invalidates, whatever the
-// number of their values. Values say which entry their writer knew, so a value is void when a later entry names one of its tags.
+// A log of the invalidations by all processes that share a cache, stored in a Redis stream. An entry lists
+// the tags that it invalidates, so its size does not depend on the number of values. Each value records the
+// last entry that its writer knew (its epoch), and is invalid if a later entry names one of its tags.
 //
-// Invariant: a value is never taken for valid because an entry is missing: values older than the log are void.
+// Invariant: a missing entry never makes a value appear valid, because values older than the log are invalid.
 
 import { RingspunError } from '../../base/errors.js'
 import type { How } from '../../runtime/shared/invalidations.js'
 import type { RedisCommands } from './client.js'
 import { decodeTags } from './record.js'
 
-/** Undefined `tags`: all values. */
+/** An invalidation of these tags, or of all values if `tags` is undefined. */
 export interface Invalidation {
   readonly tags: readonly string[] | undefined
   readonly how: How
@@ -19,22 +20,22 @@ interface Entry extends Invalidation {
   readonly writer: Buffer
 }
 
-/** Redis keeps at least so many entries, and this process as many tags. */
+/** Redis keeps at least this many entries, and this process keeps at most this many tags. */
 const entriesMax = 10_000
 
 export class InvalidationLog {
   private readonly redis: RedisCommands
   private readonly key: Buffer
   private readonly writer: Buffer
-  /** Called for each entry of another process, and with undefined when some may be missing. */
+  /** Called for each entry from another process, and with undefined if entries may have been missed. */
   private readonly hear: (invalidation: Invalidation | undefined) => void
-  /** Undefined before the first reading. 0: the log was empty. */
+  /** The ID of the last entry that was read. Undefined before the first read, and 0 if the log was empty. */
   private position: bigint | undefined
-  /** The last entry of each tag. */
+  /** The ID of the last entry for each tag. */
   private readonly tags = new Map<string, bigint>()
-  /** Values with an earlier epoch are void. */
+  /** Values with an earlier epoch are invalid. */
   private floor = 0n
-  /** The last entry that was heard. Values that are written now carry it. */
+  /** The ID of the last entry that was applied. Newly written values are marked with it. */
   epoch = 0n
 
   constructor(
@@ -53,7 +54,9 @@ export class InvalidationLog {
     return epoch < this.floor || tags.some((tag) => (this.tags.get(tag) ?? 0n) > epoch)
   }
 
-  /** Reads what was added. The last known entry is read again: when it is missing, so may be others. */
+  /**
+   * Reads the new entries. It also rereads the last known entry: if that is gone, others may be missing too.
+   */
   async read(): Promise<void> {
     const { position } = this
     const reply = await this.redis.send(['XRANGE'], this.key, [position ? idOf(position) : '-', '+'])
@@ -74,7 +77,7 @@ export class InvalidationLog {
     this.note(entry)
     if (this.position === undefined || entry.id > this.position) this.position = entry.id
     if (entry.id <= this.epoch) return
-    // The cache invalidates its own values first, so it writes none of them with this epoch.
+    // Notify the cache before advancing the epoch, so that it writes no invalidated value with the new epoch.
     if (!isFirstReading && !entry.writer.equals(this.writer)) this.hear(entry)
     this.epoch = entry.id
   }
@@ -86,7 +89,7 @@ export class InvalidationLog {
     }
     for (const tag of tags) {
       if (id <= (this.tags.get(tag) ?? 0n)) continue
-      // The last to change goes to the end.
+      // Move the most recently changed tag to the end.
       this.tags.delete(tag)
       this.tags.set(tag, id)
     }
@@ -122,7 +125,7 @@ function entryOf(reply: unknown): Entry {
   }
 }
 
-/** Ids of a stream are two numbers of 64 bits. */
+/** A stream ID consists of two 64-bit numbers. */
 function parseId(text: string): bigint {
   const [time = '0', sequence = '0'] = text.split('-')
   return (BigInt(time) << 64n) | BigInt(sequence)

@@ -1,7 +1,10 @@
-// A value as it is stored in Redis: a head that says which process wrote it and under which tags, and behind it the encoded value. The
-// head of a removed value stays for a while, so that other processes know who removed it.
+// The format of a value in Redis: a header that records which process wrote it and with which tags, followed
+// by the encoded value. A deleted value leaves its header behind for a while as a tombstone, so that other
+// processes know who deleted it.
 //
-//     u32 mark, 8 bytes writer, 8 bytes nonce; u8 encoding, u8 unused, u16 bytes of tags, f64 expiry, u64 u64 epoch; tags as JSON; value
+//     u32 mark, 8 bytes writer, 8 bytes nonce;
+//     u8 encoding, u8 unused, u16 bytes of tags, f64 expiry, u64 u64 epoch;
+//     tags as JSON; value
 //
 // Invariant: no two records have the same version (mark, writer and nonce).
 
@@ -22,11 +25,11 @@ const headBytes = 48
 const removed = 0xff
 
 export interface Head {
-  /** 8 bytes that name the process. */
+  /** 8 bytes that identify the writing process. */
   readonly writer: Buffer
-  /** Milliseconds since 1970. */
+  /** The expiry time, in milliseconds since 1970. */
   readonly expiresAt: Millis | undefined
-  /** The last invalidation that the writer knew (invalidation-log.ts). */
+  /** The ID of the last invalidation that the writer knew (invalidation-log.ts). */
   readonly epoch: bigint
   readonly tags: readonly string[]
 }
@@ -35,7 +38,7 @@ export interface StoredRecord extends Omit<Head, 'writer'> {
   readonly value: unknown
 }
 
-/** `encoded`: undefined for a value that was removed. */
+/** Encodes a record. Without `encoded`, the record is a tombstone. */
 export function encodeRecord({ writer, expiresAt, epoch, tags }: Head, encoded?: EncodedValue): Buffer {
   const names = Buffer.from(tags.length === 0 ? '' : JSON.stringify(tags))
   const head = Buffer.alloc(headBytes)
@@ -50,7 +53,10 @@ export function encodeRecord({ writer, expiresAt, epoch, tags }: Head, encoded?:
   return Buffer.concat([head, names, encoded?.bytes ?? Buffer.alloc(0)])
 }
 
-/** Undefined: the value was removed. Throws `value-undecodable` for what another program has written. */
+/**
+ * Decodes a record, or returns undefined for a tombstone. Throws `value-undecodable` for data that another
+ * program wrote.
+ */
 export function decodeRecord(bytes: Buffer): StoredRecord | undefined {
   if (bytes.length < headBytes || bytes.readUInt32LE() !== mark) {
     throw new RingspunError('value-undecodable', 'another program has written this value in Redis')
@@ -68,7 +74,7 @@ export function decodeRecord(bytes: Buffer): StoredRecord | undefined {
   }
 }
 
-/** Throws `value-undecodable`. */
+/** Decodes a JSON list of tags. Throws `value-undecodable`. */
 export function decodeTags(bytes: Buffer): readonly string[] {
   if (bytes.length === 0) return []
   try {
@@ -78,7 +84,7 @@ export function decodeTags(bytes: Buffer): readonly string[] {
   throw new RingspunError('value-undecodable', 'the tags of this value in Redis cannot be read')
 }
 
-/** Whether a process has written the record that begins with these bytes. */
+/** Whether `writer` wrote the record that starts with these bytes. */
 export function isWrittenBy(writer: Buffer, version: Buffer): boolean {
   return (
     version.length >= nonceAt &&

@@ -1,7 +1,8 @@
-// Tells a cache what other processes have changed in Redis. Redis names only the keys, also those that this process has written and those
-// that have expired, so the watcher reads who wrote each of them.
+// Notifies a cache of what other processes have changed in Redis. Redis reports only key names, including
+// keys that this process wrote and keys that expired, so the watcher reads each key's header to find its
+// writer.
 //
-// Invariant: a change by another process is told. When the watcher cannot know, it tells one.
+// Invariant: every change by another process is reported. When in doubt, the watcher reports a change.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -14,7 +15,7 @@ import { isWrittenBy, versionBytes } from './record.js'
 
 export interface Watched {
   readonly redis: RedisCommands
-  /** Of all keys of the tier, with the prefix of the client. */
+  /** The prefix of all the tier's keys, including the client's own prefix. */
   readonly prefix: Buffer
   readonly timeout: Millis
   readonly log: InvalidationLog
@@ -22,16 +23,16 @@ export interface Watched {
   readonly writer: Buffer
 }
 
-/** The masters of a cluster may change. */
+/** How often to check whether a cluster's masters have changed. */
 const refreshEveryMs: Millis = 1_000
-/** So many keys are looked at together. */
+/** The number of keys to check concurrently. */
 const keysAtOnce = 1_000
 
 export class Watcher {
   private readonly watched: Watched
   private readonly changed: (what: TierChange) => void
   private readonly lost: () => void
-  /** By address. */
+  /** The listener for each server, by address. */
   private readonly listeners = new Map<string, Listener>()
   private readonly timer: NodeJS.Timeout
 
@@ -44,11 +45,13 @@ export class Watcher {
     this.timer.unref()
   }
 
-  /** Rejects while changes of some server are not heard. */
+  /**
+   * Resolves once changes are being received from every server. Rejects while any of them is disconnected.
+   */
   async ready(): Promise<void> {
     const { redis, logKey } = this.watched
     if (this.listeners.size === 0) {
-      // A client of a cluster knows its servers after the first command.
+      // A cluster client discovers its servers only with the first command.
       await redis.send(['EXISTS'], logKey)
       this.refresh()
     }
@@ -108,17 +111,19 @@ export class Watcher {
   }
 }
 
-// Hears from one Redis server which keys have changed, by CLIENT TRACKING on a connection of its own. When that ends, it opens another.
+// Receives key invalidations from one Redis server, using CLIENT TRACKING on a dedicated connection. It
+// reconnects when that connection closes.
 //
-// Invariant: while it is `ready`, every change is heard. `lost` is called after each time in which it was not.
+// Invariant: while the listener is `ready`, it receives every change. `lost` is called after each period in
+// which it was not.
 
 export interface Heard {
-  /** Whole keys. Undefined: all keys of the server. */
+  /** Called with the full names of the changed keys, or with undefined for all keys on the server. */
   changed(keys: readonly Buffer[] | undefined): void
   lost(): void
 }
 
-/** Redis sends the keys to subscribers of this channel. */
+/** The channel on which Redis publishes invalidated keys. */
 const channel = '__redis__:invalidate'
 const pingEveryMs: Millis = 5_000
 const retryMsMin: Millis = 100
@@ -134,10 +139,10 @@ class Listener {
   private retryMs = retryMsMin
   private hasMissed: boolean
   private isClosed = false
-  /** Pending while the first connection is opened. Rejected while there is none. */
+  /** Pending while the first connection is opening, and rejected while there is no connection. */
   ready: Promise<void>
 
-  /** `hasMissed`: keys may have changed on this server before. */
+  /** `hasMissed` is true if keys may already have changed on this server unnoticed. */
   constructor(server: RedisServer, prefix: string, timeout: Millis, heard: Heard, hasMissed: boolean) {
     this.server = server
     this.prefix = prefix
@@ -180,7 +185,10 @@ class Listener {
     this.pingLater()
   }
 
-  /** The connection subscribes to its own messages: this needs neither RESP3 nor a second connection. */
+  /**
+   * Starts tracking. The connection redirects invalidations to itself, which needs neither RESP3 nor a second
+   * connection.
+   */
   private async track(connection: RedisConnection): Promise<void> {
     const id = String(await connection.send(['CLIENT', 'ID']))
     try {
@@ -220,7 +228,7 @@ class Listener {
     this.retryMs = Math.min(2 * this.retryMs, retryMsMax)
   }
 
-  /** A connection can end without a word. */
+  /** Schedules a ping, because a connection can die silently. */
   private pingLater(): void {
     const { connection } = this
     this.timer = setTimeout(() => {
