@@ -21,7 +21,7 @@ const sortedKeysMaxDefault = 100_000
 const sortedBytesMax = 64 * 1024 * 1024
 const textCharactersMax = 20_000
 const shownDepth = 20
-/** While nodes are down, the search for stored buckets is not awaited longer than this. */
+/** The maximum wait for the search for stored buckets, which can be slow while nodes are down. */
 const searchMsMax: Millis = 3_000
 
 const byName = new Intl.Collator('en', { numeric: true }).compare

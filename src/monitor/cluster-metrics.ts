@@ -18,7 +18,7 @@ interface Definition<T> {
   readonly name: string
   readonly help: string
   readonly labels: readonly string[]
-  /** Undefined: this cluster has no such metric. */
+  /** Returns the samples, or undefined if the metric does not apply to this cluster. */
   readonly read: (reading: Reading) => readonly T[] | undefined
 }
 
@@ -74,9 +74,9 @@ const states: readonly NodeStatus['state'][] = [
   'draining',
 ]
 
-/** The label of buckets that are not shown by name. No bucket can have this name. */
+/** The label for buckets that are not shown by name. It is not a valid bucket name. */
 const otherBuckets = '(others)'
-/** Labels of the number of values. */
+/** The labels for the number of siblings that a get found. */
 const versions = ['0', '1', '2', '3', '4+'] as const
 const writes = fieldsOf.bucket.indexOf('writes')
 
@@ -446,7 +446,10 @@ export const clusterMetrics: readonly Metric[] = [
   ...machine,
 ]
 
-/** With no file descriptor left, Node.js cannot measure it. */
+/**
+ * Returns undefined if the process is out of file descriptors, because Node.js cannot measure the memory
+ * then.
+ */
 function residentBytes(): number | undefined {
   try {
     return process.memoryUsage.rss()
@@ -475,7 +478,10 @@ export function conflictsOf(buckets: Reading['buckets']): number {
   return getsOf(buckets) - sumOf(buckets, 0) - sumOf(buckets, 1)
 }
 
-/** Limits at powers of two of microseconds: each is the end of four buckets of the counters. */
+/**
+ * Builds cumulative histogram buckets whose limits are powers of two in microseconds. Each combines four of
+ * the counters' buckets.
+ */
 function cumulative(counts: readonly number[]): { limit: number; count: number }[] {
   const found: { limit: number; count: number }[] = []
   let count = 0

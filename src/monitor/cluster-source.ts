@@ -1,4 +1,5 @@
-// What the page shows of a cluster. Rates are those since the last sample, percentiles those of the last five seconds.
+// The dashboard's data for a cluster. Rates cover the time since the last sample, and percentiles cover the
+// last five seconds.
 
 import { limits } from '../base/limits.js'
 import type { AttachedCluster } from '../client/api.js'
@@ -87,7 +88,7 @@ const panels: readonly Panel[] = [
   },
 ]
 
-/** Samples whose latencies are looked at together. */
+/** The number of samples over which latency percentiles are computed. */
 const latencySamples = 5
 
 const stateTexts: Readonly<Partial<Record<NodeStatus['state'], string>>> = {
@@ -118,7 +119,7 @@ export class ClusterSource implements MonitorSource {
   private before: Before | undefined
   private readonly latencies: Record<'get' | 'put', (readonly number[])[]> = { get: [], put: [] }
 
-  /** `showsKeys`: the page has a browser of what is stored. */
+  /** `showsKeys` enables the dashboard's key browser. */
   constructor(title: string, cluster: AttachedCluster, server?: () => ServerCounts, showsKeys = false) {
     this.title = title
     this.keys = showsKeys ? new ClusterKeys(cluster) : undefined
@@ -138,7 +139,7 @@ export class ClusterSource implements MonitorSource {
     const before = this.before ?? { at: at - 1000, totals, nodes: status.nodes, buckets, caches }
     this.before = { at, totals, nodes: status.nodes, buckets, caches }
     const seconds = Math.max(0.001, (at - before.at) / 1000)
-    // A node that has started again counts from 0.
+    // A restarted node's counters start again at 0.
     const rate = (name: keyof Totals) => Math.max(0, totals[name] - before.totals[name]) / seconds
     const hints = status.nodes.reduce((sum, node) => sum + node.hints, 0)
     const waiting = reading.counters.total('slicesWaiting')
@@ -354,7 +355,7 @@ function nodeTable({ status, counters }: Reading, before: Before, seconds: numbe
 
 const memoryColumns = ['memory', 'evictions'] as const
 
-/** Only buckets and caches with a `memory` of their own have figures of it. */
+/** Only buckets and caches with their own `memory` budget have memory metrics. */
 function memoryCells({ memory }: Measured): string[] {
   return memory === undefined
     ? ['shared', '–']
@@ -362,7 +363,8 @@ function memoryCells({ memory }: Measured): string[] {
 }
 
 function bucketTable(buckets: Reading['buckets'], before: Reading['buckets'], seconds: number): Table {
-  // Behind fewer names, the others are those of caches, which have a table of their own.
+  // Unless the limit on named buckets is exceeded, "all others" contains only caches, which have their own
+  // table.
   const shown = buckets.filter(({ name }) => name !== '' || buckets.length > limits.bucketsNamedMax)
   const rows = shown.map((bucket): Row => {
     const last = before.filter(({ name }) => name === bucket.name)
@@ -429,7 +431,7 @@ function cacheTable(caches: Reading['caches'], before: Reading['caches'], second
   }
 }
 
-/** The first counters of a cache say how its calls were answered. */
+/** The number of a cache's leading counters that classify its calls by result. */
 const cacheAnswers = fieldsOf.cache.indexOf('loads')
 
 const callsOf = ({ values }: Measured) => sum(values.slice(0, cacheAnswers))

@@ -9,7 +9,7 @@ export interface Sample {
 
 export interface HistogramSample {
   readonly labels?: Labels
-  /** How many observations were at most `limit`, by ascending limits. The last limit is infinite. */
+  /** The number of observations up to each `limit`, in ascending order. The last limit is infinite. */
   readonly buckets: readonly { readonly limit: number; readonly count: number }[]
   readonly sum: number
 }
@@ -67,7 +67,7 @@ function number(value: number): string {
   return value === Number.NEGATIVE_INFINITY ? '-Inf' : String(value)
 }
 
-// Figures as a person reads them: three digits, and a unit that fits.
+// Formats numbers for people, with about three digits and a suitable unit.
 
 export function count(value: number): string {
   if (value >= 100 || Number.isInteger(value)) return Math.round(value).toLocaleString('en')
@@ -80,7 +80,7 @@ export function duration(ms: number | null | undefined): string {
   return ms < 1000 ? `${Number(ms.toPrecision(2))} ms` : `${Number((ms / 1000).toPrecision(2))} s`
 }
 
-/** Rounded down: only all is 100 %. */
+/** Rounds down, so that only a share of exactly 1 shows as 100 %. */
 export function percent(share: number, digits = 3): string {
   const unit = 10 ** digits
   return `${(Math.floor(share * 100 * unit) / unit).toLocaleString('en', { maximumFractionDigits: digits })} %`

@@ -1,8 +1,9 @@
-// The HTTP server of the monitor: the live page at `/`, its events, and `/metrics` for Prometheus. It only answers, and changes
-// nothing.
+// The monitor's read-only HTTP server. It serves the dashboard at `/`, the dashboard's events, and `/metrics`
+// for Prometheus.
 //
-// Invariants: only requests whose Host header names this server get an answer, and with passwords only those that have
-// one (Basic authentication). The page runs no script and loads no file but its own (Content-Security-Policy).
+// Invariants: a request is served only if its Host header names this server and, if there are passwords, it
+// has one of them (Basic authentication). The page runs and loads only its own files
+// (Content-Security-Policy).
 
 import { readFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -19,13 +20,13 @@ import type { KeyBrowser, MonitorSource, Sample } from './source.js'
 export interface MonitorOptions {
   readonly source: MonitorSource
   readonly host: string
-  /** 0: any free port. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number
-  /** Further names by which clients call this server. */
+  /** Additional host names that clients use to reach this server. */
   readonly names?: readonly string[]
-  /** A request needs one of them, with any user name. Default: no request does. */
+  /** The accepted passwords, with any user name. By default, no authentication is required. */
   readonly passwords?: Passwords | undefined
-  /** Default: no TLS. */
+  /** The TLS identity. By default, connections are unencrypted. */
   readonly tls?: TlsIdentity | undefined
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
 }
@@ -33,14 +34,17 @@ export interface MonitorOptions {
 export interface Monitor {
   readonly host: string
   readonly port: number
-  /** Tells all open pages that the server ends. */
+  /** Notifies all open dashboards of the shutdown, and closes the server. */
   close(): Promise<void>
 }
 
 const connectionsMax = 128
 const headerBytesMax = 8 * 1024
 const headersMsMax = 5_000
-/** A connection on which nothing happens is closed. An open page gets an event each second. */
+/**
+ * The idle timeout of a connection. An open dashboard never reaches it, because it gets an event every
+ * second.
+ */
 const idleMsMax = 10_000
 const closeMsMax = 500
 
@@ -59,7 +63,10 @@ interface File {
   readonly body: Buffer | string
 }
 
-/** Addresses are those of the files in dist/, since the page's script imports the other one by a relative path. */
+/**
+ * Reads the dashboard's files. Their URLs mirror their paths in dist/, because the page's script imports the
+ * charts by a relative path.
+ */
 function readFiles(): ReadonlyMap<string, File> {
   const at = (path: string) => readFileSync(new URL(path, import.meta.url))
   const script = 'text/javascript; charset=utf-8'
@@ -90,7 +97,7 @@ function createPort(tls: TlsIdentity | undefined): Server {
 
 export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   const { source, log, passwords } = options
-  // Other users of this machine can open a port of loopback.
+  // Even on loopback, other users of this machine can connect to the port.
   if (source.keys !== undefined && passwords === undefined)
     throw new RingspunError('option-invalid', 'a page that shows keys and values needs a password')
   const files = readFiles()
@@ -98,7 +105,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   server.maxConnections = connectionsMax
   server.timeout = idleMsMax
   const bound = await listen(server, options.host, options.port)
-  // Looking does not keep the program alive.
+  // The monitor must not keep the process alive.
   server.unref()
   server.on('connection', (socket) => socket.unref())
   const broadcast = new Broadcast(source, (text) => log('warn', text))
@@ -188,7 +195,8 @@ function refusal(
       'This host name is not allowed. Use the IP address, or allow the name with --http-name NAME or with the "names" option of monitorCluster.\n'
     return { status: 421, text }
   }
-  // A browser adds the password to requests that other sites make. They may show a link to the page, and load nothing.
+  // A browser also sends the password with requests from other sites. Those sites may link to the page, but
+  // not load anything from it.
   const site = headers['sec-fetch-site']
   const isForeign = site === 'cross-site' || site === 'same-site'
   if (isForeign && headers['sec-fetch-mode'] !== 'navigate') {
@@ -212,7 +220,7 @@ const loginRefusals: Readonly<Record<Verdict, Refusal | undefined>> = {
   },
 }
 
-/** A request without a password is how a browser begins, and no try. */
+/** A request without a password does not count as a failed attempt, because that is how a browser starts. */
 function passwordVerdict(
   { headers, socket }: IncomingMessage,
   passwords: Passwords,
@@ -228,23 +236,30 @@ function send(response: ServerResponse, status: number, body: Buffer | string, h
     ...securityHeaders,
     'Content-Type': 'text/plain; charset=utf-8',
     'Content-Length': Buffer.byteLength(body),
-    // The body of a refused request is not read.
+    // Close the connection, because the body of a refused request is not read.
     ...(status >= 400 && { Connection: 'close' }),
     ...headers,
   })
   response.end(body)
 }
 
-// Whether a request names this server. A web page elsewhere can have its own name lead to a loopback address (DNS rebinding), and
-// would then be allowed to read what it gets. But the browser sends that name as the host, and here it is refused.
+// Protection against DNS rebinding. A foreign web page can make its own name resolve to a loopback address,
+// and would then be allowed to read the responses. But the browser sends that name in the Host header, and
+// this check refuses it.
 
-/** The host in a Host header, in lower case and without its port; undefined for a wrong header. */
+/**
+ * Returns the host from a Host header, in lower case and without the port, or undefined if the header is
+ * malformed.
+ */
 function namedHost(header: string | undefined): string | undefined {
   const found = /^(?:\[([0-9a-f:.]+)\]|([^:[\]@/\s]+))(?::\d{1,5})?$/i.exec(header ?? '')
   return (found?.[1] ?? found?.[2])?.toLowerCase()
 }
 
-/** `localAddress`: the address at which the connection arrived. `names`: further names that the user has given. */
+/**
+ * Whether the Host header names this server. `localAddress` is the address on which the connection arrived,
+ * and `names` are the additional names that the user has allowed.
+ */
 export function isOwnHost(
   header: string | undefined,
   localAddress: string | undefined,
@@ -256,16 +271,17 @@ export function isOwnHost(
   return host === localAddress?.toLowerCase().replace(/^::ffff:(?=\d+\.)/, '')
 }
 
-// Takes a sample a second, keeps those of the last minutes, and sends them to all open pages by server-sent events. A page that opens
-// begins with the kept samples.
+// Takes one sample a second, keeps the last few minutes of them, and sends them to all open dashboards as
+// server-sent events. A newly opened dashboard first receives that history.
 //
-//     start (history), then each second sample; end
-//     full, if too many pages are open
+//     start (history), then sample every second, then end
+//     full, if too many dashboards are open
 //
-// Invariant: a page that does not read its events is cut off, and costs no more memory than `unreadBytesMax`.
+// Invariant: a dashboard that does not read its events is disconnected, and holds no more than
+// `unreadBytesMax` of memory.
 
 const sampleEveryMs = 1000
-/** Samples that a new page gets: five minutes. */
+/** The number of samples that a new dashboard receives, which covers five minutes. */
 const historyMax = 300
 const eventsMax = 30
 const unreadBytesMax = 4 * 1024 * 1024
@@ -295,7 +311,7 @@ export class Broadcast {
     try {
       sample = this.source.sample()
     } catch (error) {
-      // The cluster may be closing. The server of the application must go on.
+      // The cluster may be closing, and that must not crash the application.
       if (!this.hasFailed) this.log(`cannot read metrics for the dashboard: ${(error as Error).message}`)
       this.hasFailed = true
       return
@@ -308,10 +324,10 @@ export class Broadcast {
     if (this.streams.size > 0) this.send('sample', { at, ...sample })
   }
 
-  /** Sends events to this response from now on. */
+  /** Subscribes this response to the events. */
   add(stream: ServerResponse): void {
     if (this.streams.size >= limits.livePagesMax) {
-      // An event, since a page cannot see the status of its stream.
+      // Report this as an event, because `EventSource` does not expose the HTTP status.
       stream.end(eventText('full', limits.livePagesMax))
       return
     }
@@ -319,7 +335,7 @@ export class Broadcast {
     stream.on('close', () => this.streams.delete(stream))
     const { title, panels, keys } = this.source
     const { history, events, last } = this
-    // The browser connects again after this time.
+    // The browser reconnects after this many milliseconds.
     stream.write('retry: 1000\n\n')
     stream.write(eventText('start', { title, panels, history, events, last, hasKeys: keys !== undefined }))
   }
@@ -332,7 +348,7 @@ export class Broadcast {
     }
   }
 
-  /** Tells all pages that the server ends. */
+  /** Notifies all dashboards that the server is shutting down. */
   close(): void {
     clearInterval(this.timer)
     for (const stream of this.streams) stream.end(eventText('end', null))
@@ -344,7 +360,7 @@ function keep<T>(all: T[], one: T, max: number): void {
   if (all.length > max) all.shift()
 }
 
-/** JSON has no line breaks, so the data is one line. */
+/** Formats an event. The JSON contains no newlines, so the data fits on one line. */
 function eventText(name: string, data: unknown = null): string {
   return `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`
 }

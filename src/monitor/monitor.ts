@@ -1,4 +1,5 @@
-// `ringspun/monitor`: the live page and the metrics of a cluster, for the application that has opened it.
+// The `ringspun/monitor` entry point: the dashboard and metrics of a cluster, for the application that opened
+// it.
 
 import { RingspunError } from '../base/errors.js'
 import type { AttachedCluster, Cluster } from '../client/api.js'
@@ -116,14 +117,17 @@ export function metricsOf(cluster: Cluster | AttachedCluster): string {
   return exposition(familiesOf(reader.read()))
 }
 
-/** Node.js takes an empty host for all addresses. Mostly it is a setting that is missing. */
+/**
+ * Rejects an empty host. Node.js would listen on all addresses, but it usually means that a setting is
+ * missing.
+ */
 function checkHost(option: string, host: unknown): void {
   if (typeof host === 'string' && host !== '') return
   const reason = `host must be an address or a name, got ${host === '' ? 'an empty string' : describe(host)}`
   throw new RingspunError('option-invalid', reason, { option })
 }
 
-/** The message does not show the value. */
+/** Unlike other option errors, this one does not show the value. */
 function checkPassword(option: string, password: unknown): void {
   if (typeof password === 'string' && password !== '') return
   throw new RingspunError('option-invalid', 'password must be a non-empty string', { option })

@@ -1,4 +1,4 @@
-// What has happened to the nodes between two samples, in sentences for the page.
+// Describes what happened to the nodes between two samples, as sentences for the dashboard.
 
 import type { NodeStatus } from '../client/api-reports.js'
 
@@ -16,7 +16,7 @@ export function nodeEvents(nodes: readonly Seen[], before: readonly Seen[]): str
 }
 
 function changesOf({ node, generation, state }: Seen, last: Seen): string[] {
-  // Generation 0: the node has not started yet.
+  // `generation` is the node's start count, so 0 means that it has not started yet.
   const hasRestarted = last.generation > 0 && last.generation < generation
   const restarted = hasRestarted ? [`Node ${node} was restarted.`] : []
   if (last.state === state) return restarted

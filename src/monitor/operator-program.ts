@@ -1,7 +1,9 @@
-// What a process with nodes loads when an operator asks it for anything (src/processes/operator.ts): the commands of the command line over the
-// socket of the data directory, and the live page.
+// The operator service, which a process that runs nodes loads on the first operator request
+// (src/processes/operator.ts). It serves the command line over the data directory's socket, and the
+// dashboard.
 //
-// Invariant: to look at a cluster changes nothing in it: no thread is attached, and no bucket is opened but by a request that is explained.
+// Invariant: inspecting a cluster does not change it. No thread is attached, and no bucket is opened except
+// to explain a request.
 
 import type { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -14,7 +16,10 @@ import type { Monitor } from './http-server.js'
 
 type Log = (level: 'info' | 'warn' | 'error', text: string) => void
 
-/** The last holder may still have the port, or another program, which ends some day. */
+/**
+ * How often to retry a port that is in use. The previous holder process or another program may still release
+ * it.
+ */
 const retryMs: Millis = 2_000
 
 export function openService(cluster: Cluster, log: Log): OperatorService {
@@ -27,7 +32,7 @@ export function openService(cluster: Cluster, log: Log): OperatorService {
   return {
     serve: (socket) => {
       connections.take(socket)
-      // It was paused behind its first line.
+      // The socket was paused after its first line.
       socket.resume()
     },
     showPage: (port) => page.show(port),

@@ -1,4 +1,5 @@
-// What the monitor reads of a cluster at one instant, all of it from shared memory: no message is sent, and no node can delay it.
+// A snapshot of a cluster for the monitor. It is read entirely from shared memory, so it needs no messages
+// and no node can delay it.
 
 import { type StatsFs, statfs } from 'node:fs'
 import { limits } from '../base/limits.js'
@@ -10,7 +11,7 @@ import { sliceReasons } from '../runtime/background/admission.js'
 import type { Counters, Group, GroupKind } from '../runtime/shared/counters.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
 
-/** What a server counts of its connections. */
+/** A server's connection statistics. */
 export interface ServerCounts {
   readonly connections: number
   readonly accepted: number
@@ -26,18 +27,18 @@ export interface Disk {
   readonly sizeBytes: number
 }
 
-/** What is counted for a bucket or a cache. */
+/** The counters of a bucket or a cache. */
 export interface Measured extends Group {
-  /** Undefined unless it has a `memory` of its own, which is `most`. */
+  /** Its memory usage, if it has its own `memory` budget. `most` is that budget. */
   readonly memory?: (PoolUse & { readonly most: number }) | undefined
 }
 
 export interface Reading {
   readonly status: ClusterStatus
   readonly counters: Counters
-  /** A limited number of buckets. The last one, with the name '', has the sums of all others, if there are any. */
+  /** A limited number of buckets. If there are more, the last item has the name '' and holds their totals. */
   readonly buckets: readonly Measured[]
-  /** The same for caches. */
+  /** A limited number of caches. If there are more, the last item has the name '' and holds their totals. */
   readonly caches: readonly Measured[]
   readonly disk: Disk | undefined
   readonly server: ServerCounts | undefined
@@ -48,7 +49,10 @@ export class ClusterReader {
   private readonly server: (() => ServerCounts) | undefined
   private disk: Disk | undefined
   private isDiskAsked = false
-  /** Buckets and caches that have been shown by name go on to be: a counter must not get smaller. */
+  /**
+   * The buckets and caches that have been reported by name. They stay named, so that no counter ever
+   * decreases.
+   */
   private readonly named = { bucket: new Set<string>(), cache: new Set<string>() }
 
   constructor(cluster: AttachedCluster, server?: () => ServerCounts) {
@@ -74,7 +78,7 @@ export class ClusterReader {
     const shown: Measured[] = []
     const rest: number[] = []
     for (const group of all) {
-      // What caches store counts among the others: they have figures of their own.
+      // The buckets behind caches count as "others", because caches have their own metrics.
       const isNamed = group.name !== '' && !isCacheBucket(group.name)
       if (isNamed && named.size < limits.bucketsNamedMax) named.add(group.name)
       if (named.has(group.name)) shown.push({ ...group, memory: this.memoryOf(group) })
@@ -91,7 +95,9 @@ export class ClusterReader {
     return use && { ...use, most: core.propertiesOf(bucket).memory ?? 0 }
   }
 
-  /** The answer is for the next reading: a file system over a network may be slow. */
+  /**
+   * Fetches the disk usage in the background for the next reading, because a network file system may be slow.
+   */
   private askDisk(): void {
     const { dir } = this.cluster.options
     if (dir === undefined || this.isDiskAsked) return
@@ -104,7 +110,7 @@ export class ClusterReader {
   }
 }
 
-/** Why a node's background work is limited, or is not. */
+/** Returns the reason for the current limit on a node's background work. */
 export function sliceReason(counters: Counters, node: number): (typeof sliceReasons)[number] {
   return sliceReasons[counters.get(node, 'slicesReason')] ?? 'no-requests'
 }

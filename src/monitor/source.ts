@@ -1,22 +1,23 @@
-// What the monitor shows, as plain data. A running cluster provides it, or a load generator; the page knows neither.
+// The monitor's data model, as plain data. Either a running cluster or a load generator provides it, and the
+// dashboard depends on neither.
 //
-// Every text is shown as text: a name that a user has chosen never becomes markup.
+// Every string is displayed as text, so a name chosen by a user never becomes markup.
 
 import type { Family } from './exposition.js'
 
-/** One plot, with a line for each name. */
+/** One plot, with a line for each name in `lines`. */
 export interface Panel {
   readonly title: string
-  /** For a reader who does not know the words of the title. */
+  /** An explanation for readers who do not know the terms in the title. */
   readonly about: string
   readonly unit: 'per second' | 'ms' | 'count'
-  /** It stands behind the requests, with the nodes. */
+  /** True if the panel belongs in the section on nodes, below the section on requests. */
   readonly isOfNodes?: boolean
   readonly scale?: 'log'
   readonly lines: readonly string[]
 }
 
-/** A figure that stands out. */
+/** A headline number. */
 export interface Tile {
   readonly label: string
   readonly value: string
@@ -25,7 +26,7 @@ export interface Tile {
 }
 
 export interface Row {
-  /** The number of the node that the row is about: it has the colour of that node in the picture of the copies. */
+  /** The node that the row describes. The row is marked with that node's colour from the replica chart. */
   readonly node?: number
   readonly isAlarming?: boolean
   readonly cells: readonly string[]
@@ -35,37 +36,37 @@ export interface Table {
   readonly title: string
   readonly about: string
   readonly columns: readonly string[]
-  /** As for panels. */
+  /** True if the table belongs in the section on nodes, below the section on requests. */
   readonly isOfNodes?: boolean
   readonly rows: readonly Row[]
 }
 
-/** The state at one instant, and what has happened since the last one. */
+/** The current state, and what has happened since the previous sample. */
 export interface Sample {
-  /** A number for each line of each panel, in order; null where there is none. */
+  /** One value for each line of each panel, in order, or null where there is no data. */
   readonly values: readonly (number | null)[]
   readonly tiles: readonly Tile[]
   readonly tables: readonly Table[]
-  /** What is unusual now. */
+  /** Descriptions of current abnormal conditions. */
   readonly notices: readonly string[]
   /** What has happened since the last sample. */
   readonly events: readonly string[]
   readonly copies?: Copies
 }
 
-/** Where the copies of the keys are, and how many of them can be reached. */
+/** The distribution of replicas, and how many of them are reachable. */
 export interface Copies {
-  /** Of each key, by the default of the cluster. */
+  /** The number of replicas that each key should have, by the cluster's default. */
   readonly wanted: number
-  /** Of the key that has the fewest. */
+  /** The lowest number of reachable replicas of any key. */
   readonly fewest: number
-  /** The share of all copies that each node holds. */
+  /** Each node's share of all replicas. */
   readonly nodes: readonly { readonly node: number; readonly share: number; readonly isAway: boolean }[]
 }
 
-/** Reads what users have stored. It changes nothing. */
+/** Read-only access to the stored data. */
 export interface KeyBrowser {
-  /** All buckets by name, then the Redis databases 1 to 15 as `@1` to `@15`. */
+  /** Returns all buckets sorted by name, followed by the Redis databases 1 to 15 as `@1` to `@15`. */
   buckets(): Promise<readonly string[]>
   /** Returns keys in the order of their bytes. `cursor` comes from the previous page. */
   keys(bucket: string, prefix: string, cursor?: string): Promise<KeyPage>
@@ -90,11 +91,14 @@ export interface KeyPage {
 }
 
 export interface StoredValue {
-  /** The whole key, if its label is cut. */
+  /** The whole key, if its label is truncated. */
   readonly key?: string
-  /** Several, the last written at the end, after concurrent writes. None: the key does not exist. */
+  /**
+   * The key's values, with the latest last. There are several after concurrent writes, and none if the key
+   * does not exist.
+   */
   readonly siblings: readonly { readonly text: string; readonly isCut: boolean }[]
-  /** In milliseconds since 1970. 0: never. */
+  /** The expiry time in milliseconds since 1970, or 0 for never. */
   readonly expiresAt: number
 }
 
@@ -104,6 +108,6 @@ export interface MonitorSource {
   /** Called once a second. */
   sample(): Sample
   metrics(): readonly Family[]
-  /** Undefined: this source shows no keys. */
+  /** Undefined if this source does not show keys. */
   readonly keys?: KeyBrowser | undefined
 }

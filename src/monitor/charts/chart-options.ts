@@ -1,5 +1,5 @@
-// Turns a plot into options of echarts. Text is large enough for a phone, axes carry their titles, and series have a legend above the
-// plot.
+// Converts a plot into echarts options. The text is large enough for a phone, axes have titles, and the
+// legend is above the plot.
 
 import type { Axis, GridPlot, Plot, Series, SeriesPlot } from './plot.js'
 import { colour, palette } from './style.js'
@@ -12,7 +12,7 @@ export interface Size {
 }
 
 const fontSize = 13
-/** Of an average letter. */
+/** The width of an average letter, in pixels. */
 const letterWidth = 7
 const legendLineHeight = 26
 const font = 'system-ui, sans-serif'
@@ -22,25 +22,25 @@ export function chartOptions(plot: Plot, size: Size): Options {
   return plot.type === 'grid' ? gridOptions(plot, size) : seriesOptions(plot, size)
 }
 
-/** Short, for the ticks of an axis: 0.05, 20, 1.5k. */
+/** Formats a number compactly for an axis tick: 0.05, 20, 1.5k. */
 export function tick(value: number): string {
   if (Math.abs(value) >= 1e6) return `${Number((value / 1e6).toPrecision(3))}M`
   if (Math.abs(value) >= 1e3) return `${Number((value / 1e3).toPrecision(3))}k`
   return String(Number(value.toPrecision(3)))
 }
 
-/** The room for each name below a plot. */
+/** Returns the width available to each category name below a plot. */
 function nameWidth(names: readonly string[], width: number): number {
   return (width - 72) / names.length
 }
 
-/** The height of a second line, if names need one. */
+/** Returns the height of a second line of category names, or 0 if they fit on one. */
 function extraLine({ scale, names = [] }: Axis, width: number): number {
   const room = nameWidth(names, width)
   return scale === 'names' && names.some((name) => name.length * letterWidth > room) ? 16 : 0
 }
 
-/** `width`: of the picture, for axes at the bottom. */
+/** `width` is the picture's width, which only the bottom axis needs. */
 function axisOptions(axis: Axis, where: 'bottom' | 'left' | 'right', width = 0): Options {
   const { title, scale = 'linear', names, min, max } = axis
   const isBottom = where === 'bottom'
@@ -49,11 +49,11 @@ function axisOptions(axis: Axis, where: 'bottom' | 'left' | 'right', width = 0):
     name: title,
     nameLocation: isBottom ? 'middle' : 'end',
     nameGap: isBottom ? 28 + extraLine(axis, width) : 12,
-    // The title of a vertical axis stands above it and reads from left to right.
+    // The title of a vertical axis is placed horizontally above it.
     nameTextStyle: { ...text('quiet'), align: isBottom ? 'center' : where },
     ...(where === 'right' && { position: 'right' }),
     ...(names && { data: names }),
-    // Bars of a logarithmic axis stand on its end, not on 1.
+    // On a logarithmic axis, bars start at the minimum instead of at 1.
     ...(min !== undefined && { min, startValue: min }),
     ...(max !== undefined && { max }),
     axisLabel: {
@@ -62,7 +62,7 @@ function axisOptions(axis: Axis, where: 'bottom' | 'left' | 'right', width = 0):
         ? { interval: 0, ...(names && isBottom && { width: nameWidth(names, width), overflow: 'break' }) }
         : { hideOverlap: true, formatter: (value: number) => tick(value) }),
     },
-    // A vertical axis stands at the edge, also where x is negative.
+    // A vertical axis stays at the edge, even if x is negative.
     axisLine: { show: isBottom, onZero: isBottom, lineStyle: { color: colour('quiet') } },
     axisTick: { show: false },
     splitLine: { show: where === 'left', lineStyle: { color: colour('rule') } },
@@ -70,7 +70,7 @@ function axisOptions(axis: Axis, where: 'bottom' | 'left' | 'right', width = 0):
   }
 }
 
-/** How many lines the legend takes. */
+/** Returns the number of lines that the legend needs. */
 function legendLines(series: readonly Series[], width: number): number {
   let lines = 1
   let used = 0
@@ -87,7 +87,7 @@ function legendLines(series: readonly Series[], width: number): number {
 
 const dashes = ['solid', [7, 4], [2, 3], [9, 3, 2, 3], [4, 2], [12, 4]] as const
 const symbols = ['circle', 'rect', 'triangle', 'diamond', 'circle', 'rect'] as const
-/** A line with more points has no symbols. */
+/** A line with more points than this is drawn without symbols. */
 const symbolsMax = 16
 
 function seriesOptions({ x, y, right, series }: SeriesPlot, { width }: Size): Options {
@@ -117,7 +117,7 @@ function drawn(series: Series, index: number): Options {
   const color = colour((place % palette) + 1)
   const shared = {
     ...{ name, data: points, color, itemStyle: { color } },
-    // Under the pointer echarts would lighten the colour, and it cannot read a CSS variable: the line would vanish.
+    // On hover, echarts would lighten the colour. It cannot parse a CSS variable, so the line would vanish.
     emphasis: { disabled: true },
     ...(isRight && { yAxisIndex: 1 }),
   }
@@ -138,7 +138,7 @@ function drawn(series: Series, index: number): Options {
 }
 
 const common = {
-  // A picture has no time to move, and on the live page the data moves.
+  // A static picture cannot be animated, and on the dashboard the data already moves.
   animation: false,
   textStyle: { fontFamily: font },
   backgroundColor: 'transparent',

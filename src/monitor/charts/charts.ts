@@ -1,7 +1,7 @@
-// Draws plots by echarts: as SVG text, and in an element of a web page. The build makes one module of this file, echarts included, that
-// Node and browsers load alike.
+// Draws plots with echarts, as an SVG string or into an element of a web page. The build bundles this file
+// and echarts into one module for both Node.js and browsers.
 //
-// Invariant: colours are the variables of the module `style`, so one picture serves light and dark pages.
+// Invariant: all colours are the CSS variables from style.ts, so one picture works on light and dark pages.
 
 import { BarChart, HeatmapChart, LineChart, ScatterChart } from 'echarts/charts'
 import { GridComponent, LegendComponent, TooltipComponent, VisualMapComponent } from 'echarts/components'
@@ -24,20 +24,21 @@ use([
 ])
 
 /**
- * Without a browser nothing knows the reader's font. Wide letters are assumed, so that no texts touch. A browser measures for itself.
+ * Outside a browser, the reader's font is unknown, so assume wide letters to keep labels from overlapping. A
+ * browser measures the text itself.
  */
 if (!('document' in globalThis)) {
   setPlatformAPI({
     measureText: (text, font) => {
       const size = Number(/(\d+)px/.exec(font ?? '')?.[1] ?? 12)
-      // The library takes the width of a Chinese letter for the height of a line.
+      // echarts uses the width of a Chinese character as the line height.
       const letters = text.replace(/\p{Script=Han}/gu, 'ww').length
       return { width: letters * size * 0.6 } as never
     },
   })
 }
 
-/** The plot as an `<svg>` element. The page around it defines the colours: `chartStyle`. */
+/** Returns the plot as an `<svg>` element. The enclosing page must define the colours with `chartStyle`. */
 export function drawSvg(plot: Plot, size: Size): string {
   const chart = init(null, null, { renderer: 'svg', ssr: true, ...size })
   try {
@@ -48,24 +49,25 @@ export function drawSvg(plot: Plot, size: Size): string {
   }
 }
 
-/** The plot as a file of its own, which follows the colour scheme of its reader. */
+/** Returns the plot as a standalone SVG file, which follows the reader's colour scheme. */
 export function drawPicture(plot: Plot, size: Size): string {
   const background = `<rect width="100%" height="100%" rx="6" fill="${colour('paper')}"/>`
   return `${drawSvg(plot, size).replace('>', `><style>${chartStyle}</style>${background}`)}\n`
 }
 
 export interface LiveChart {
-  /** Draws the plot in place of the last one. */
+  /** Replaces the previous plot with this one. */
   show(plot: Plot): void
-  /** The element has another size now. */
+  /** Call this after the element's size has changed. */
   resize(): void
   close(): void
 }
 
-/** Draws in an `HTMLElement` that has a size, with the values under the pointer. */
+/** Opens a chart with tooltips in an `HTMLElement`, which must have a size. */
 export function openChart(element: object): LiveChart {
   const chart = init(element as never, null, { renderer: 'svg' })
-  // Drawn as a part of the plot. As markup it would need styles that a strict Content-Security-Policy forbids.
+  // The tooltip is drawn inside the SVG. As HTML, it would need inline styles, which a strict
+  // Content-Security-Policy forbids.
   const tooltip = {
     trigger: 'axis',
     confine: true,
@@ -79,7 +81,7 @@ export function openChart(element: object): LiveChart {
   return {
     show: (plot) => {
       const present = plot.type === 'grid' ? '' : plot.series.map(({ name }) => name).join('\n')
-      // Merged into the last plot, so that the values under the pointer stay in sight.
+      // Merge into the previous plot if the series are the same, so that an open tooltip stays visible.
       const notMerge = present === '' || present !== names
       names = present
       const size = { width: chart.getWidth(), height: chart.getHeight() }
@@ -90,7 +92,7 @@ export function openChart(element: object): LiveChart {
   }
 }
 
-/** Without what only a living chart needs; with a name for readers that cannot see it. */
+/** Strips what only an interactive chart needs, and adds a label for screen readers. */
 function tidied(svg: string, title: string): string {
   const label = title.replaceAll('&', '&amp;').replaceAll('"', '&quot;').replaceAll('<', '&lt;')
   return svg

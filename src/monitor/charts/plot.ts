@@ -1,58 +1,61 @@
-// A plot as plain data: what is drawn, without colours and places. The report, the pictures of the documentation and the live page
-// draw the same data.
+// A plot as plain data: what to draw, without styling or layout. The report, the documentation's figures and
+// the dashboard all use this format.
 
 export interface Axis {
-  /** With its unit in brackets: `latency (ms)`. */
+  /** The axis title, with its unit in parentheses: `latency (ms)`. */
   readonly title: string
-  /** Default 'linear'. */
+  /** Defaults to 'linear'. */
   readonly scale?: 'linear' | 'log' | 'names'
-  /** The names of the scale 'names': a value is the index of one of them. */
+  /** The categories for the scale 'names'. A value on that axis is an index into this list. */
   readonly names?: readonly string[]
-  /** Default: what the values need; a linear scale includes 0. */
+  /** The axis range. By default it fits the values, and a linear scale includes 0. */
   readonly min?: number
   readonly max?: number
 }
 
-/** x and y. */
+/** An x value and a y value. */
 export type Point = readonly [number, number]
 
 export interface Series {
   readonly name: string
   readonly as: 'line' | 'bars' | 'points'
   readonly points: readonly Point[]
-  /** Which colour of the palette, from 1 to 6. Default: the next one. Series that belong together may share one. */
+  /**
+   * The colour's number in the palette, from 1 to 6. Defaults to the next one. Related series may share a
+   * colour.
+   */
   readonly colour?: number
-  /** Drawn thin and dotted: what ours is compared with. */
+  /** True for a baseline to compare with, which is drawn thin and dotted. */
   readonly isReference?: boolean
-  /** True: its y values belong to the axis on the right. */
+  /** True if the y values belong to the right-hand axis. */
   readonly isRight?: boolean
 }
 
 export interface SeriesPlot {
   readonly type: 'series'
-  /** Names the plot to readers that cannot see it. */
+  /** The plot's label for screen readers. */
   readonly title: string
   readonly x: Axis
   readonly y: Axis
-  /** The axis on the right, if series have one. */
+  /** The right-hand axis, if any series uses one. */
   readonly right?: Axis
   readonly series: readonly Series[]
 }
 
-/** A grid of numbers: the darker a cell, the greater its value. */
+/** A heat map: the darker a cell, the greater its value. */
 export interface GridPlot {
   readonly type: 'grid'
   readonly title: string
   readonly x: Axis & { readonly names: readonly string[] }
   readonly y: Axis & { readonly names: readonly string[] }
-  /** Indexes of the names, the value, and its text. */
+  /** Each cell has its indexes into the axes' names, its value and its label. */
   readonly cells: readonly {
     readonly x: number
     readonly y: number
     readonly value: number
     readonly text: string
   }[]
-  /** The four values at which the colour changes, ascending. */
+  /** The four thresholds at which the colour changes, in ascending order. */
   readonly steps: readonly [number, number, number, number]
 }
 

@@ -1,7 +1,7 @@
-// The colours of all plots, as CSS variables with values for light and for dark pages. They differ in lightness too, so that colour-blind
-// readers tell them apart; lines also differ by their dashes.
+// The colours of all plots, as CSS variables for light and dark pages. They also differ in lightness, and
+// lines differ in their dash patterns, so that colour-blind readers can tell them apart.
 
-/** Light, dark. */
+/** Each colour's value for the light and the dark scheme. */
 const colours: Readonly<Record<string, readonly [string, string]>> = {
   paper: ['#ffffff', '#15181d'],
   ink: ['#22262c', '#e4e7eb'],
@@ -13,7 +13,7 @@ const colours: Readonly<Record<string, readonly [string, string]>> = {
   '4': ['#a3478a', '#e493cc'],
   '5': ['#7a6a00', '#e0cf52'],
   '6': ['#5b5f66', '#b3b9c1'],
-  // Cells of a grid carry text in the colour of the ink.
+  // Heat map cells must contrast with their labels, which use the `ink` colour.
   'cell-1': ['#f1f6fa', '#1b222b'],
   'cell-2': ['#d3e5f2', '#1d3449'],
   'cell-3': ['#b0d2ea', '#1f4767'],
@@ -21,7 +21,7 @@ const colours: Readonly<Record<string, readonly [string, string]>> = {
   'cell-5': ['#64a7d6', '#236da6'],
 }
 
-/** How many colours series can have. */
+/** The number of colours available for series. */
 export const palette = 6
 
 export type ColourName = 'paper' | 'ink' | 'quiet' | 'rule' | number | `cell-${1 | 2 | 3 | 4 | 5}`
@@ -35,6 +35,8 @@ const declarations = (scheme: 0 | 1) =>
     .map(([name, values]) => `--chart-${name}:${values[scheme]}`)
     .join(';')
 
-/** Defines the colours, for a page or a single picture. It follows the reader's colour scheme. */
+/**
+ * The CSS that defines the colours for a page or a standalone picture. It follows the reader's colour scheme.
+ */
 export const chartStyle = `:root{${declarations(0)}}
 @media (prefers-color-scheme:dark){:root{${declarations(1)}}}`

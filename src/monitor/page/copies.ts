@@ -1,17 +1,17 @@
-// Draws where the copies of the keys are: an arc for each node, as long as its share of them, and in the middle how many copies of each key
-// can be reached.
+// Draws the distribution of replicas as a donut chart. Each node has an arc proportional to its share, and
+// the centre shows how many replicas of each key are reachable.
 
 import type { Copies } from '../source.js'
 
 const colours = 8
 const outer = 50
 const inner = 34
-/** Between two arcs, as a share of the circle. */
+/** The gap between two arcs, as a fraction of the circle. */
 const gap = 0.006
 
 const colourOf = (node: number) => `var(--node-${((node - 1) % colours) + 1})`
 
-/** The mark of a node's colour. */
+/** Returns a dot in the node's colour. */
 export function dot(node: number): HTMLElement {
   const made = document.createElement('span')
   made.className = 'dot'
@@ -68,7 +68,7 @@ function sentenceOf({ wanted, fewest }: Copies): string {
 
 function arc(from: number, to: number): SVGPathElement {
   const made = svg('path') as SVGPathElement
-  // A whole circle has no direction as one arc.
+  // SVG cannot draw a full circle as a single arc.
   const end = Math.max(from, Math.min(to, from + 0.9999))
   const point = (share: number, radius: number) => {
     const angle = 2 * Math.PI * share

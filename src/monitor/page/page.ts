@@ -1,4 +1,4 @@
-// The live page. It draws what the server's events say, and connects again when the server is back.
+// The dashboard's script. It renders the server's events, and reconnects when the server is back.
 //
 // Invariant: data becomes text nodes and numbers, never markup.
 
@@ -21,7 +21,7 @@ interface Start {
 interface Plot {
   readonly panel: Panel
   readonly chart: LiveChart
-  /** The index of its first line among all values of a sample. */
+  /** The index of the panel's first line in a sample's values. */
   readonly first: number
 }
 
@@ -53,7 +53,7 @@ function begin(start: Start): void {
   document.title = start.title
   history = start.history
   for (const { chart } of plots) chart.close()
-  // After a reconnection, the server may be another program, with other tables.
+  // After a reconnection, the server may be a different program with different tables.
   for (const id of ['notices', 'tiles', 'panels', 'tables', 'events', 'node-panels', 'node-tables'])
     byId(id).replaceChildren()
   byId('events-section').hidden = true
@@ -84,7 +84,7 @@ function show(sample: Sample): void {
   if (sample.copies !== undefined) drawCopies(sample.copies)
   const notices = byId('notices')
   const texts = [...notices.children].map((child) => child.textContent)
-  // A screen reader says what has changed.
+  // Update only on a change, because a screen reader announces every update.
   if (texts.join('\n') !== sample.notices.join('\n'))
     notices.replaceChildren(...sample.notices.map((text) => element('li', text)))
   for (const plot of plots) draw(plot)
@@ -129,7 +129,7 @@ function setTexts(parent: Element, texts: readonly string[]): void {
 }
 
 function showTables(place: HTMLElement, tables: readonly Table[]): void {
-  // A first cache brings a new table.
+  // The set of tables can change, for example when the first cache is created.
   const titles = [...place.children].map((card) => card.querySelector('h2')?.textContent)
   if (titles.join('\n') !== tables.map(({ title }) => title).join('\n'))
     place.replaceChildren(...tables.map(tableCard))
