@@ -1,6 +1,6 @@
-// An application's own data as a workload: the simulation tries its merge function and bucket settings against faults, and the
-// application checks the final values itself (Dynamo 4.4: the application "is aware of the data schema and can decide on the
-// conflict resolution method").
+// Runs an application's own data as a workload. The simulation tests the application's merge function and
+// bucket settings under faults, and the application checks the final values itself (Dynamo 4.4: the
+// application "is aware of the data schema and can decide on the conflict resolution method").
 
 import type { Random } from '../../base/random.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -8,17 +8,20 @@ import { liveSiblings } from '../../core/versions/read.js'
 import type { SimOperation } from './plan.js'
 import type { Sessions } from './sessions.js'
 
-/** Values and changes must survive JSON. */
+/** An application's data model. Values and changes must survive a round trip through JSON. */
 export interface Application<Value = unknown, Change = unknown> {
-  /** Merges two concurrent values, like the `merge` of a bucket. */
+  /** Merges two concurrent values, like a bucket's `merge` option. */
   merge(a: Value, b: Value): Value
-  /** A change that a client wants to make, drawn from `random` (numbers in [0, 1)). `index` differs for each call. */
+  /**
+   * Creates a change for a client to make, using `random` (numbers in [0, 1)). `index` is unique for each
+   * call.
+   */
   draw(random: Random, index: number): Change
-  /** The value after the change; `value` is undefined for a key without one. */
+  /** Returns the value after the change. `value` is undefined if the key has no value. */
   apply(value: Value | undefined, change: Change): Value
   /**
-   * Checks the final value of a key. Returns what is wrong, or undefined. The value must contain every `acknowledged` change,
-   * and may contain those in `perhaps`, whose outcome is unknown.
+   * Checks the final value of a key. Returns a description of the problem, or undefined. The value must
+   * contain every `acknowledged` change, and may contain the changes in `perhaps`, whose outcome is unknown.
    */
   check(
     value: Value | undefined,
@@ -33,7 +36,7 @@ interface Changed {
   readonly id: string
 }
 
-/** Runs the operations of style `application`: read, merge, change, write. */
+/** Runs the operations of the `application` style: read, merge, apply a change, write. */
 export class ApplicationWorkload {
   private readonly application: Application
   private readonly changes: Changed[] = []
@@ -59,7 +62,7 @@ export class ApplicationWorkload {
     return values.reduce((a, b) => this.application.merge(a, b))
   }
 
-  /** The application's verdict on the final value of a key. */
+  /** Asks the application to check the final value of a key. */
   problemWith(sessions: Sessions, key: string, object: StoredObject | undefined): string | undefined {
     const { oracle } = sessions
     const acknowledged: unknown[] = []
@@ -74,7 +77,7 @@ export class ApplicationWorkload {
   }
 }
 
-/** The value without its id and its padding. */
+/** Parses a stored value, without its id and its padding. */
 function bodyOf(bytes: Uint8Array): unknown {
   const text = Buffer.from(bytes).toString()
   return JSON.parse(text.slice(text.indexOf(' ') + 1, text.lastIndexOf(' ')))

@@ -1,5 +1,6 @@
-// The names of all checks, as released with `ringspun/sim`: they stay. A violation carries the name, and a planted bug (test/lab/sim/planted/) lists the names that should find
-// it.
+// The names of all checks. They are part of the public API of `ringspun/sim` and must not change. Each
+// violation carries one of these names, and each planted bug (test/lab/sim/planted/) lists the checks that
+// should detect it.
 
 export type CheckName =
   | 'an acknowledged write is lost'

@@ -1,11 +1,15 @@
-// Checks the answers that clients get, and the state of the nodes, against the oracle's history of writes. It never asks an
-// actor: it sees requests, answers, messages, memory and disks.
+// Checks the responses that clients receive, and the state of the nodes, against the oracle's history of
+// writes. The checks never query an actor. They only observe requests, responses, messages, memory and disks.
 //
-// To add an invariant: give it a name in check-name.ts, and call `fail` with that name where it can be seen. That is here for
-// answers of clients, and for what must hold at any moment (`checkLimits`, once a virtual second); in invariant-checker.ts for
-// messages between actors; in ending.ts for the state after all faults. Then plant a bug that breaks it (test/lab/sim/planted/),
-// which shows that the check can fail. An invariant that some faults suspend asks the nemesis (`isCalm`, `ringIsFixed`,
-// `damages`).
+// To add an invariant, give it a name in check-name.ts, and call `fail` with that name where a violation is
+// observable:
+// - here, for responses to clients and for conditions that must always hold (`checkLimits` runs once per
+//   virtual second)
+// - in invariant-checker.ts, for messages between actors
+// - in ending.ts, for the state after all faults have ended
+//
+// Then plant a bug that violates it (test/lab/sim/planted/), to show that the check can fail. If some faults
+// suspend the invariant, consult the nemesis (`isFaultFree`, `ringIsFixed`, `dataLosses`).
 
 import { errorTable } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -30,12 +34,12 @@ export interface Violation {
   readonly text: string
 }
 
-/** An answer may come so long after its deadline: sweeps run at intervals. */
+/** A response may arrive this long after its deadline, because deadlines are checked by periodic sweeps. */
 const answerMarginMs = 1_000
 const violationsMax = 20
 /**
- * After ten seconds a replica that lost a row no longer waits for peers that are down (docs/internals/anti-entropy.md); one
- * second less, to be safe.
+ * After ten seconds, a replica that lost a row stops waiting for peers that are down
+ * (docs/internals/anti-entropy.md). This limit is one second less, as a safety margin.
  */
 const awaySecondsMax = 9
 
@@ -47,9 +51,12 @@ export class Checks {
   private readonly copies: number
   private readonly judge: Judge
   private readonly dots = new Map<string, string>()
-  /** For how many seconds in a row each node has been down. */
+  /** The number of consecutive seconds for which each node has been down. */
   private readonly away = new Map<NodeId, number>()
-  /** A copy has rotted while another node was down for longer than reads wait: reads may miss writes until the end. */
+  /**
+   * Set when a disk has rotted while another node was down for longer than reads wait. Reads may then miss
+   * writes until the faults end.
+   */
   private isTwiceHurt = false
 
   constructor(world: World, oracle: Oracle, nemesis: Nemesis, copies: number) {
@@ -79,22 +86,23 @@ export class Checks {
   }
 
   /**
-   * Writes that a read beginning now must see: those whose strict quorum overlaps with the read's, while the ring is fixed;
-   * before the first fault, any overlapping quorum.
+   * Returns the writes that a read starting now must see. While the ring is unchanged, these are the writes
+   * whose strict quorum overlaps the read's. Before the first fault, any overlapping quorum suffices.
    */
   mustSee(operation: Pick<SimOperation, 'isStrict' | 'r'>, key: string): SimWritten[] {
     if (!this.nemesis.ringIsFixed && !this.nemesis.isCalm) return []
     if (this.isTwiceHurt && !this.nemesis.isOver) return []
     return this.oracle.writesOf(key).filter((write) => {
       const isStrict = write.isStrict && operation.isStrict
-      // Without faults no fallback takes a write.
+      // Without faults, no write goes to a fallback, so even a sloppy quorum consists of primaries.
       if (!isStrict && !this.nemesis.isCalm) return false
       return operation.r + write.w > this.copies && this.oracle.survives(write)
     })
   }
 
   checkAnswer(request: SimRequest, answer: ClientMessage, via: NodeId): void {
-    // Answers from a gateway on a node can be lost like other messages.
+    // Only the client's own gateway is checked, because a response from a node's gateway can be lost like any
+    // other message.
     if (
       via === 0 &&
       request.answeredAt !== undefined &&
@@ -113,7 +121,8 @@ export class Checks {
     due: readonly SimWritten[],
     isStrict: boolean,
   ): void {
-    // A listing leaves out what has expired since the last second.
+    // Update the oracle's clock, because a listing omits values that have expired since the last periodic
+    // update.
     this.noteWall()
     this.checkFound(found, object)
     if (!isStrict && !this.nemesis.isCalm) return
@@ -124,12 +133,12 @@ export class Checks {
   }
 
   /**
-   * Two puts with condition `absent` may both succeed only if one followed a delete of the other. Holds while nodes stay up and
-   * all messages arrive.
+   * Two puts with the condition `absent` may both succeed only if one followed a delete of the other. This
+   * holds while all nodes stay up and all messages arrive.
    */
   checkConditional(write: SimWritten): void {
     if (!write.isFirst || write.fate !== 'ok' || !this.nemesis.isOnlyLate) return
-    // Nodes keep no key that was cleared, so each of them finds it absent.
+    // Nodes do not store keys of a cleared generation, so every put finds such a key absent.
     if (this.oracle.isCleared(write.key)) return
     const writes = this.oracle.writesOf(write.key)
     const isOver = ({ id }: SimWritten, before: Millis) =>
@@ -151,7 +160,7 @@ export class Checks {
     this.judge.checkFound(found, object)
   }
 
-  /** Compares each dot with all messages so far: one dot, one write. */
+  /** Checks, across all messages of the run, that each dot identifies only one write. */
   private watch(envelope: Envelope): void {
     const { message } = envelope
     if (message.type === 'replicate') this.dotsOf(message.key, message.hash, message.object)
@@ -167,11 +176,11 @@ export class Checks {
     }
     const partition = partitionOf(this.world.ring, hash)
     for (const { dot, deleted, stamp, value, type } of object.siblings) {
-      // Merged values of a data type keep the latest dot.
+      // A merged CRDT value keeps the latest dot, so one dot may have several values.
       if (type !== undefined) continue
-      // Partition and actor name one life of a vnode.
+      // The partition and the actor together identify one incarnation of a vnode.
       const name = `${partition}.${dot.actor}.${dot.counter}`
-      // A version of an exact key may be written again with another stamp.
+      // In an exact bucket, a version may be rewritten with a different timestamp.
       const deletion = Oracle.isExact(key) ? 'deleted' : `deleted ${stamp}`
       const what = `${key} ${deleted ? deletion : idOf(value)}`
       const known = this.dots.get(name)
@@ -181,12 +190,12 @@ export class Checks {
     }
   }
 
-  /** What has expired by now may be absent. */
+  /** Advances the oracle's wall clock. Values that have expired by now may be absent. */
   noteWall(): void {
     this.oracle.wallMax = Math.max(this.oracle.wallMax, this.world.wall())
   }
 
-  /** What must hold at any moment; called once a virtual second. */
+  /** Checks the conditions that must always hold. It is called once per virtual second. */
   checkLimits(): void {
     const { world } = this
     this.noteWall()
@@ -213,7 +222,7 @@ export class Checks {
   }
 }
 
-/** Messages that may wait at one node: far more than the clients of a run can cause. */
+/** The limit on queued messages per node, which is far more than the clients of a run can cause. */
 const queuedMax = 20_000
 
 function printable(text: string): string {

@@ -1,5 +1,6 @@
-// The client of a simulated world. It sends requests to the gateway of its own thread (client-driven coordination) or of a node
-// (server-driven), and keeps the answers. Tests use it directly; runs use it through sessions.ts.
+// The client of a simulated world. It sends requests to the gateway of its own thread (client-driven
+// coordination) or to a node's gateway (server-driven), and records the responses. Tests use it directly, and
+// simulation runs use it through sessions.ts.
 
 import { isAlive } from '../../actors/active-preference.js'
 import { GatewayRotation } from '../../actors/gateway/rotation.js'
@@ -23,9 +24,9 @@ export interface SimRequest {
   answer: ClientMessage | undefined
   answeredAt: Millis | undefined
   readonly deadline: Millis
-  /** The process died with the client: there will be no answer. */
+  /** Set when the client died with its process, so no response will arrive. */
   forgotten: boolean
-  /** Called once, with the answer. */
+  /** Called once, with the response. */
   onAnswer: ((answer: ClientMessage) => void) | undefined
 }
 
@@ -45,10 +46,10 @@ export interface SimWrite {
   readonly returnPrevious?: boolean
   readonly exact?: boolean
   readonly coordinator?: NodeId
-  /** How the value became bytes (client/values/codec.ts). Default: text. */
+  /** The value's encoding (client/values/codec.ts). The default is a string. */
   readonly encoding?: number
   readonly timeoutMs?: Millis
-  /** Thread of the gateway; 'turn': the next node's. Default: the client's own. */
+  /** The gateway's thread, or 'turn' to rotate through the nodes. The default is the client's own thread. */
   readonly via?: NodeId | 'turn'
 }
 
@@ -57,7 +58,7 @@ export interface SimRead {
   readonly n?: number
   readonly r?: number
   readonly pr?: number
-  /** Set for an exact bucket. */
+  /** The write quorum. It is set only for an exact bucket. */
   readonly w?: number
   readonly timeoutMs?: Millis
   readonly via?: NodeId | 'turn'
@@ -69,11 +70,11 @@ export class SimClient {
   private readonly now: () => Millis
   private readonly open = new Map<RequestId, SimRequest>()
   private last: RequestId = 0
-  /** The host of the client's thread. It notes which nodes owe an answer. */
+  /** The dispatcher of the client's thread. It tracks which nodes have yet to respond. */
   private dispatcher: Dispatcher | undefined
   private wake: () => void = () => {}
   private readonly gateways = new GatewayRotation()
-  /** Called with what nodes tell without being asked. */
+  /** Called with messages from nodes that are not responses to a request. */
   told: ((envelope: Envelope) => void) | undefined
 
   constructor(ring: Ring, deliver: (envelope: Envelope) => void, now: () => Millis) {
@@ -87,7 +88,7 @@ export class SimClient {
     this.wake = wake
   }
 
-  /** Sends to an actor on a node. */
+  /** Sends an envelope to an actor on a node. */
   sendTo(envelope: Envelope): void {
     this.dispatcher?.send(envelope)
     this.wake()
@@ -145,7 +146,7 @@ export class SimClient {
     return this.send(message, options.timeoutMs, options.via)
   }
 
-  /** One page of a listing. */
+  /** Requests one page of a listing. */
   scan(
     question: Omit<Scan, 'type' | 'n' | 'form'> & Partial<Scan>,
     timeoutMs?: Millis,
@@ -154,7 +155,7 @@ export class SimClient {
     return this.send({ type: 'scan', form: 'objects', n: this.ring.copies, ...question }, timeoutMs, via)
   }
 
-  /** Counts the live keys with the prefix of a bucket, by the accounts of the nodes. */
+  /** Counts the live keys that have a bucket's prefix, using the nodes' key statistics. */
   tally(prefix: string, r: number): SimRequest {
     const { partitions: count, copies: n } = this.ring
     const partitions = Array.from({ length: count }, (_, partition) => partition)
@@ -202,7 +203,7 @@ export class SimClient {
     return this.gateways.next(gateway, this.now(), (each) => isAlive(gateway, each)) ?? supervisorThread
   }
 
-  /** The client stops waiting for this request. */
+  /** Stops waiting for a request. */
   giveUp(request: SimRequest): void {
     if (this.open.delete(request.id)) this.ended(request, false)
   }
@@ -223,21 +224,24 @@ export class SimClient {
     request.onAnswer?.(request.answer)
   }
 
-  /** No open request will be answered. */
+  /** Abandons all pending requests. None of them will get a response. */
   forget(): void {
     for (const request of this.open.values()) request.forgotten = true
     this.open.clear()
   }
 }
 
-/** What keys begin with that are written as in an exact bucket. */
+/** The prefix of the keys that are written as in an exact bucket. */
 export const exactPrefix = 'l.exact'
-/** The bucket of all keys. */
+/** The bucket that holds all keys of a simulation. */
 export const simBucket = 'test'
-/** Stands between a key and the generation of its bucket, if that was cleared. So a cleared key and its successor are two keys. */
+/**
+ * Separates a key from its bucket's generation, once the bucket has been cleared. The simulation thus treats
+ * a key before and after a clear as two different keys.
+ */
 const mark = '~'
 
-/** The same key in this generation of the bucket. */
+/** Returns the same key in the given generation of the bucket. */
 export function keyIn(generation: number, key: string): string {
   const end = key.indexOf(mark)
   const plain = end < 0 ? key : key.slice(0, end)
@@ -253,13 +257,13 @@ export function internalKey(key: string): Key {
   return (bucketPrefix(simBucket, generationOf(key)) + keyIn(0, key)) as Key
 }
 
-/** The reverse of `internalKey`. */
+/** The inverse of `internalKey`. */
 export function keyOf(internal: Key): string {
   const end = internal.indexOf('\0')
   return keyIn(generationOfPrefix(internal.slice(0, end)), internal.slice(end + 1))
 }
 
-/** The values of an object as texts, without tombstones, sorted. */
+/** Returns an object's values as sorted strings, without tombstones. */
 export function textsOf(object: StoredObject | undefined): string[] {
   if (object === undefined) return []
   return object.siblings

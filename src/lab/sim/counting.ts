@@ -1,8 +1,9 @@
-// Operations on counters and sets (core/crdt/operation.ts) as a workload. Some additions have a name, and are tried again when their outcome
-// is unknown. At the end each counter must hold what was acknowledged, and no more than was asked for; each set the members that were
-// added and not removed.
+// A workload of operations on counters and sets (core/crdt/operation.ts). Some additions have an id, and are
+// retried if they fail. At the end, each counter must be at least the sum of the acknowledged additions and
+// at most the sum of the attempted ones. Each set must contain the members that were added and not removed.
 //
-// A count, not a history: the oracle knows which acknowledged writes the faults of the run may have destroyed.
+// This checks totals rather than a history. The oracle knows which acknowledged writes the run's faults may
+// have destroyed.
 
 import { errorTable } from '../../base/errors.js'
 import { type Random, randomBelow } from '../../base/random.js'
@@ -18,17 +19,17 @@ import type { Fate, SimWritten } from './oracle.js'
 import type { ExactPlan, SimOperation } from './plan.js'
 import type { Sessions } from './sessions.js'
 
-/** One change, however often it was tried. */
+/** One logical change, with all its attempts. */
 interface Change {
   readonly key: string
-  /** Of a counter; 0 for a member. */
+  /** The amount added to a counter, or 0 for a change to a set. */
   readonly amount: number
   readonly member: string
   readonly isRemoval: boolean
   readonly tries: SimWritten[]
 }
 
-/** What the names of counters in the exact bucket begin with. */
+/** The key prefix of the counters in the exact bucket. */
 const exactName = 't.exact'
 const triesMax = 4
 const nothing: ReadonlySet<string> = new Set()
@@ -39,7 +40,7 @@ export class Counting {
   private readonly checks: Checks
   private readonly nemesis: Nemesis
   private readonly changes: Change[] = []
-  /** Numbers that additions were answered with, by key, while all nodes agreed. */
+  /** For each key, the counter values that additions returned while all nodes agreed. */
   private readonly numbers = new Map<string, Set<bigint>>()
 
   private readonly exact: ExactPlan | undefined
@@ -75,7 +76,7 @@ export class Counting {
     this.send({ ...asked, w, dw: w, level, isStrict: true }, change, wanted, 1)
   }
 
-  /** Adds a member that no other operation uses, and mostly removes it again. */
+  /** Adds a member that no other operation uses, and usually removes it again. */
   private changeSet(asked: SimOperation, key: string): void {
     const member = `m${asked.index}`
     const change = { key, amount: 0, member, isRemoval: false, tries: [] }
@@ -133,8 +134,8 @@ export class Counting {
   }
 
   /**
-   * Two additions never get the same number while one node decides. In an exact bucket each addition has all numbers up to its own for
-   * itself.
+   * Two additions never return the same number while there is a single decider. In an exact bucket, each
+   * addition has exclusive use of the whole range of numbers that it added.
    */
   private checkNumber(key: string, answer: ClientMessage, amount: number): void {
     if (answer.type !== 'put-answered' || answer.result === undefined) return
@@ -147,7 +148,7 @@ export class Counting {
     }
   }
 
-  /** Compares the final value of a key with all changes. */
+  /** Checks the final value of a key against all its changes. */
   compare(key: string, object: StoredObject | undefined): void {
     const { sessions, checks } = this
     if (sessions.oracle.isCleared(key)) return

@@ -1,13 +1,14 @@
-// The table of deciders, as a thread of a simulated world sees it. On real threads all others go on between any two looks at shared
-// memory, and a simulated turn runs as a whole. So at a look another node may take the word here, or the thread may stand still while the
-// others go on, and may die there.
+// The decider table as one simulated thread sees it. With real threads, the others keep running between any
+// two accesses to shared memory, whereas a simulated turn is atomic. To model that, each access here may be
+// interrupted: another node may take the ownership word, or this thread may stall while the others continue,
+// and may even die while it is stalled.
 
 import type { Deciders, DeciderWord, SettledTerm } from '../../actors/deciders.js'
 import { deciderWord, stampIn } from '../../actors/deciders.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import type { Timestamp } from '../../core/versions/object.js'
 
-/** What happens at a look: another node takes the word, or the thread stands still for `ms`. */
+/** An interruption of an access: another node takes the ownership word, or the thread stalls for `ms`. */
 export type Interruption =
   | { readonly kind: 'word-taken'; readonly by: NodeId }
   | { readonly kind: 'thread-stalled'; readonly ms: Millis }

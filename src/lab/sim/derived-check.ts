@@ -1,6 +1,6 @@
-// Checks the derived rows on a node's disk against its object rows (runtime/derived/). The disk is the state
-// that a crash would leave at this moment. Wherever a start would trust the totals of a partition, they and
-// the expiry index must be exact.
+// Checks the derived rows on a node's disk against its object rows (runtime/derived/). The disk holds the
+// state that a crash at this moment would leave. Whenever a restart would trust a partition's totals, those
+// totals and the expiry index must be exact.
 
 import type { Partition } from '../../base/units.js'
 import { sign } from '../../core/merkle/tree.js'
@@ -16,7 +16,7 @@ import type { SimNode } from './node.js'
 
 const exactFields = ['objects', 'keys', 'expires', 'high', 'low'] as const
 
-/** Describes the first derived row of the node that is wrong. */
+/** Describes the node's first incorrect derived row, or returns undefined. */
 export function wrongDerivedRow({ node, disk }: SimNode, ring: Ring): string | undefined {
   const stored = new RowTotals()
   for (const { row, value } of disk.rowsWithin(totalsBounds.after, totalsBounds.before))

@@ -1,15 +1,16 @@
-// The disk of a simulated node, with faults: slow, stalled, full, failing (no writes until the store is opened again), or
-// returning errors and flipped bits. There is one for each life of a node, over a store that survives; faults belong to the
-// node and outlast its lives.
+// The disk of a simulated node. It can be slow, stalled or full, fail all writes until the store is reopened,
+// or return errors and flipped bits on reads. Each incarnation of a node gets a new FaultyDisk over the same
+// underlying store. The faults belong to the node, and persist across its restarts.
 //
-// A new disk fault is a field of `DiskFaults`, its effect here, and its case in `Nemesis.onDisk`.
+// To add a disk fault, add a field to `DiskFaults`, implement its effect here, and add a case to
+// `Nemesis.onDisk`.
 
 import { RingspunError } from '../../base/errors.js'
 import { type Random, randomBelow } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../../storage/store.js'
 
-/** The instant at which each fault ends; 0 for none. */
+/** The time at which each fault ends, or 0 if there is no such fault. */
 export interface DiskFaults {
   slowUntil: Millis
   slowMs: Millis
@@ -27,15 +28,18 @@ export interface DiskPorts {
   readonly random: Random
   now(): Millis
   schedule(delay: Millis, run: () => void): void
-  /** True when the node's life has ended: it gets no more answers. */
+  /** Whether the node's incarnation has ended, after which it receives no more callbacks. */
   isOver(): boolean
-  /** The longest commit of a healthy disk. */
+  /** The maximum duration of a commit on a healthy disk. */
   readonly commitMsMax: Millis
-  /** How long each page of objects takes throughout the run, as in a very large store or on a slow machine. */
+  /**
+   * An extra delay for each page of objects, throughout the run. It models a very large store or a slow
+   * machine.
+   */
   readonly pageMs?: Millis | undefined
 }
 
-/** Only rows of objects rot: a hint has no second copy to repair it from. */
+/** Only object rows are corrupted, because a hint has no second copy from which it could be repaired. */
 const objectRows = 'o'
 const rotChance = 0.5
 
@@ -64,7 +68,7 @@ export class FaultyDisk implements Store {
     if (this.failed === undefined && now < faults.fullUntil) this.failed = 'ENOSPC'
     else if (this.failed === undefined && now < faults.failingUntil) {
       this.failed = 'EIO'
-      // A failed commit may have reached the disk all the same.
+      // A failed commit may still have reached the disk.
       if (this.ports.random() < 0.5) return change('failing', () => answer(this.failure()))
     }
     if (this.failed !== undefined) this.ports.schedule(0, () => answer(this.failure()))
@@ -72,7 +76,8 @@ export class FaultyDisk implements Store {
   }
 
   /**
-   * A change takes effect some time between the call and its answer. A node that dies in between cannot know whether it did.
+   * Applies a change at some time between the call and its completion. A node that dies in between cannot
+   * know whether the change took effect.
    */
   private inTurn(change: () => void): void {
     const { ports } = this
@@ -143,7 +148,7 @@ export class FaultyDisk implements Store {
     return seen
   }
 
-  /** Delays the answer by the faults of the disk. */
+  /** Wraps a callback so that the disk's faults delay it. */
   private late<A extends unknown[]>(
     done: (...answer: A) => void,
     extraMs: Millis = 0,

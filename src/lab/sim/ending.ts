@@ -1,8 +1,8 @@
-// The end of a run. All faults are healed; then, within a bounded time, replicas must be equal, hints delivered, the ring
-// complete, and every acknowledged write present or replaced.
+// The final phase of a run. All faults are healed. Within a bounded time, the replicas must then be equal,
+// all hints delivered, the ring complete, and every acknowledged write either present or replaced.
 //
-// A new invariant on the final state goes into `firstProblem` if the cluster needs time to reach it, else into
-// `compareWithHistory`.
+// A new invariant on the final state belongs in `firstProblem` if the cluster needs time to satisfy it, and
+// otherwise in `compareWithHistory`.
 
 import type { Millis, Partition } from '../../base/units.js'
 import { preferenceList } from '../../core/ring/preference.js'
@@ -21,10 +21,13 @@ import { copiesOf, damaged } from './replicas.js'
 import type { Sessions } from './sessions.js'
 import type { World } from './world.js'
 
-/** The cluster must have recovered so long after the last fault. */
+/** The cluster must recover within this time after the last fault. */
 const settleMsMax: Millis = 240_000
 const lookMs: Millis = 2_000
-/** Counts look for expired keys ten times a second. So they are compared when none has expired for so long, nor will. */
+/**
+ * Key counts are updated for expiry ten times per second. They are therefore compared only when no key
+ * expires within this time before or after the present.
+ */
 const countLagMs: Millis = 200
 
 export class Ending {
@@ -58,7 +61,8 @@ export class Ending {
     nemesis.heal()
     world.runUntil(() => sessions.open.size === 0, 90_000)
     for (const [request, { via }] of sessions.open) {
-      // A client of a node that died learns that its connection is closed.
+      // A request through a node's gateway is exempt, because a real client would see its connection close if
+      // that node died.
       if (via === 0)
         checks.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
@@ -67,7 +71,7 @@ export class Ending {
       world.pass(lookMs)
       checks.checkLimits()
       wrong = this.firstProblem()
-      // Only a read finds and repairs a copy that the disk damaged.
+      // Only a read detects and repairs a replica that the disk corrupted.
       if (wrong?.includes(damaged)) this.readAll()
     }
     if (wrong !== undefined) {
@@ -78,7 +82,7 @@ export class Ending {
     this.checkExact()
   }
 
-  /** The requests for each exact key must have an order. */
+  /** Checks that the history of each key in the exact bucket is linearizable. */
   private checkExact(): void {
     const { world, sessions, checks } = this
     const { exact, open, oracle } = sessions
@@ -90,7 +94,10 @@ export class Ending {
     }
   }
 
-  /** Equal replicas know how many keys live, without reading them. */
+  /**
+   * Checks the key count. Once the replicas are equal, they must know the number of live keys without reading
+   * them.
+   */
   private compareCount(): void {
     const { world, checks } = this
     const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
@@ -107,14 +114,15 @@ export class Ending {
     if (keys !== live) checks.fail('an account is wrong', `${keys} keys are counted, and ${live} live`)
   }
 
-  /** The keys that live `ms` from now, without those of the `unknown` partitions. */
+  /** Counts the keys that are live `ms` from now, excluding the `unknown` partitions. */
   private countLive(prefix: string, unknown: readonly Partition[], ms: Millis = 0): number {
     const { world } = this
     const at = world.wall() + ms
     let live = 0
     for (const key of this.keys) {
       const internal = internalKey(key)
-      // Clients read the partitions that are unknown, such as those whose keys have expired in the store alone.
+      // A real client would read the unknown partitions, such as those whose keys have expired only in the
+      // store.
       const isCounted = !unknown.includes(partitionOf(world.ring, hashOf(world.ring, internal)))
       if (!internal.startsWith(prefix) || !isCounted) continue
       const object = copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
@@ -123,7 +131,7 @@ export class Ending {
     return live
   }
 
-  /** The first thing that is not as it should be, as `check|text`. */
+  /** Returns the first unmet condition as `check|text`, or undefined. */
   private firstProblem(): string | undefined {
     const { world } = this
     if (!world.whole) return `the cluster is not whole|${this.lives()}`
@@ -188,7 +196,7 @@ export class Ending {
     for (const key of this.keys) client.get(key, { r: copies })
   }
 
-  /** The first key whose replicas differ. */
+  /** Describes the first key whose replicas differ. */
   private differences(): string | undefined {
     const { world } = this
     for (const key of this.keys) {

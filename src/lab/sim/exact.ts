@@ -1,7 +1,9 @@
-// Exact buckets promise that each key is a register: there is an order of all its requests, within the times at which they were open,
-// in which one after the other would have had these answers (linearizability; Herlihy and Wing, 1990). A write that ended as indeterminate
-// may be missing in that order, but it does not come later than a request that began after its end. This file records the requests for
-// exact keys, and searches for such an order.
+// Records the requests to exact buckets, and checks that each key's history is linearizable (Herlihy and
+// Wing, 1990).
+//
+// Each key must behave like a register: there must be a sequential order of its requests, with each taking
+// effect between its start and its end, that produces the observed responses. An indeterminate write may be
+// missing from that order, but it may not come after a request that started after the write ended.
 
 import type { ClientMessage } from '../../core/protocol/envelope.js'
 import type { Context } from '../../core/versions/object.js'
@@ -10,24 +12,27 @@ export interface ExactRequest {
   readonly isRead: boolean
   readonly isDelete: boolean
   readonly condition: 'none' | 'absent' | 'unchanged'
-  /** For `unchanged`: the value that must be stored. */
+  /** For the condition `unchanged`, the id of the value that must be stored. */
   readonly expected: string
-  /** Of the write, or of the value that the read has found; '' for no value. */
+  /** The id of the write, or of the value that the read found. An empty string means no value. */
   id: string
   readonly begun: number
-  /** Infinity while there is no answer. */
+  /** Infinity until a response arrives. */
   ended: number
-  /** unknown: a write without an answer, or an indeterminate one. undone: refused for a reason that says nothing about the key. */
+  /**
+   * 'unknown' is a write that is indeterminate or has no response. 'undone' is a request that was refused for
+   * a reason that reveals nothing about the key.
+   */
   result: 'unknown' | 'done' | 'condition-failed' | 'undone'
 }
 
-/** What a client has seen of a key last. */
+/** The last value of a key that a client saw. */
 export interface ExactSeen {
   readonly id: string
   readonly context: Context | undefined
 }
 
-/** Beyond that a search could take too long. */
+/** With more requests per key, the search could take too long. */
 const requestsMax = 30
 
 export class ExactHistories {
@@ -39,7 +44,7 @@ export class ExactHistories {
     return [...this.requests.keys()]
   }
 
-  /** True when no further request of this key can be checked. */
+  /** Whether the key's history is full, so that no further request could be checked. */
   isFull(key: string): boolean {
     return (this.requests.get(key)?.length ?? 0) >= requestsMax
   }
@@ -66,7 +71,7 @@ export class ExactHistories {
     return request
   }
 
-  /** `fate`: of the write, by the table of errors. */
+  /** Records the response. `fate` is the write's outcome according to the error table. */
   end(request: ExactRequest, answer: ClientMessage, fate: 'ok' | 'refused' | 'unknown'): void {
     const isConditionFailed = 'code' in answer && answer.code === 'condition-failed'
     request.ended = ++this.moment
@@ -78,7 +83,7 @@ export class ExactHistories {
     this.seen.set(`${client} ${key}`, seen)
   }
 
-  /** The requests of a key that have no order, as text; undefined when there is one. */
+  /** Describes the key's requests if they are not linearizable. Otherwise returns undefined. */
   problemOf(key: string): string | undefined {
     const all = this.requests.get(key) ?? []
     return isLinearizable(all) ? undefined : `${key}: ${all.map(describe).join('; ')}`
@@ -92,9 +97,9 @@ function describe({ isRead, isDelete, condition, expected, id, begun, ended, res
   return `${what}${how}: ${result}${found} (${begun} to ${ended === Number.POSITIVE_INFINITY ? '?' : ended})`
 }
 
-/** Searches for an order, depth first, and goes no way twice (Wing and Gong, 1993). */
+/** Searches depth first for a valid order, and never visits the same state twice (Wing and Gong, 1993). */
 export function isLinearizable(requests: readonly ExactRequest[]): boolean {
-  // A read without an answer, and a request without effect, say nothing.
+  // A read without a response and a request without an effect do not constrain the order.
   const all = requests.filter(
     ({ result, isRead }) => result !== 'undone' && !(isRead && result === 'unknown'),
   )
@@ -123,7 +128,10 @@ export function isLinearizable(requests: readonly ExactRequest[]): boolean {
   return canEnd(0, '')
 }
 
-/** The stored value after the request; undefined when it would have had another answer. */
+/**
+ * Returns the stored value after the request, or undefined if the request would have had a different
+ * response.
+ */
 function storedAfter(request: ExactRequest, stored: string): string | undefined {
   const { isRead, isDelete, condition, expected, id, result } = request
   if (isRead) return stored === id ? stored : undefined

@@ -1,8 +1,9 @@
-// Checks messages between actors against the memory and disks of the nodes. For promises whose breach another part repairs
-// within moments, so that no later check would notice: hints, and forgetting dead objects.
+// Checks the messages between actors against the memory and disks of the nodes. It covers the invariants for
+// hints and for purging dead objects. Another mechanism repairs violations of those within moments, so no
+// later check would notice them.
 //
-// `check` sees every message that arrives. A new invariant is a case there; it compares what the message claims with `held` and
-// `hintAt`.
+// `check` sees every message that arrives. To add an invariant, add a case there that compares the message's
+// claims with `held` and `hintAt`.
 
 import type { Key, NodeId, RequestId } from '../../base/units.js'
 import { sign } from '../../core/merkle/tree.js'
@@ -27,20 +28,20 @@ interface Pending {
   readonly object: Uint8Array
 }
 
-/** By then the turn has ended, and its writes are in memory. */
+/** After this delay, the current turn has ended and its writes are in memory. */
 const turnMs = 0.01
 const askedMax = 4_096
 
 export class InvariantChecker {
   private readonly world: World
   private readonly fail: (check: CheckName, text: string) => void
-  /** True while no fault has lost acknowledged data and the ring has not changed. */
+  /** Returns true as long as no fault has lost acknowledged data and the ring has not changed. */
   private readonly nothingLost: () => boolean
-  /** Pending messages, by addressee, sender and request number: hints to store, deliveries, reads of hints. */
+  /** The pending requests to store, deliver and read hints, keyed by recipient, sender and request number. */
   private readonly keeping = new Map<string, Pending>()
   private readonly delivering = new Map<string, Pending>()
   private readonly questions = new Map<string, Pending>()
-  /** Acknowledged hints, by fallback, owner and key. */
+  /** The acknowledged hints, keyed by fallback, owner and key. */
   private readonly kept = new Map<string, Pending[]>()
   private readonly cleared: ClearedKeys
 
@@ -76,7 +77,7 @@ export class InvariantChecker {
     }
   }
 
-  /** The object at a node, from memory, or from disk where memory has evicted it. */
+  /** Reads an object from a node's memory, or from its disk if it was evicted. */
   private held(node: NodeId, partition: number, key: Key, hash: number): StoredObject | undefined {
     const life = this.world.nodes.get(node)
     // A deleted row stays on disk until the next batch.
@@ -120,7 +121,7 @@ export class InvariantChecker {
     if (versions === undefined || !isThere) return
     if (this.hintAt(fallback, owner, key, hash) !== undefined) return
     this.kept.delete(place)
-    // An owner does not store what was cleared.
+    // An owner does not store keys of a cleared generation.
     if (!this.nothingLost() || this.cleared.has(key)) return
     const home = this.held(owner, partitionOf(this.world.ring, hash), key, hash)
     for (const { object } of versions) {
@@ -132,8 +133,9 @@ export class InvariantChecker {
   }
 
   /**
-   * A repeated message is answered each time, so the state at its first arrival counts. The next life of a sender may reuse the
-   * number for another key: then no answer can be told apart, and none is checked.
+   * A duplicated request gets a response each time, so the state at its first arrival is the one that counts.
+   * The sender's next incarnation may reuse the request number for another key. The responses are then
+   * indistinguishable, and none is checked.
    */
   private noteFetch(question: FetchHint, fallback: NodeId, way: string): void {
     const { owner, key, hash } = question
@@ -143,7 +145,10 @@ export class InvariantChecker {
     note(this.questions, way, { owner: isThere ? owner : nobody, key, hash, object: nothing })
   }
 
-  /** Fails when the hint was there at the request and still is, but the answer denies it. */
+  /**
+   * Fails if the hint existed at the time of the request and still exists, but the response says that it does
+   * not.
+   */
   private checkFetched(message: HintFetched, fallback: NodeId, way: string): void {
     const asked = this.questions.get(way)
     if (asked === undefined || asked.owner === nobody || message.object !== undefined) return
@@ -153,7 +158,10 @@ export class InvariantChecker {
 
   // -- dead objects -------------------------------------------------------------------------------------
 
-  /** No node may hold an older version, as an object or a hint: it would come back to life. */
+  /**
+   * When a dead object is purged, no node may hold an older version as an object or a hint, because that
+   * version would be resurrected.
+   */
   private checkReaped({ key, hash, high, low }: Reap, leader: NodeId): void {
     const { world } = this
     const partition = partitionOf(world.ring, hash)
@@ -171,11 +179,11 @@ export class InvariantChecker {
   }
 }
 
-/** There was no hint when the request came. */
+/** The owner value that means that there was no hint when the request arrived. */
 const nobody = 0
 const nothing = new Uint8Array(0)
 
-/** With the vnode's partition, because each vnode numbers its own requests. */
+/** Identifies a request. The key includes the partition, because each vnode numbers its own requests. */
 function wayOf(asked: Address, asker: Address, request: RequestId): string {
   return `${whoIs(asked)} ${whoIs(asker)} ${request}`
 }
@@ -184,7 +192,10 @@ function whoIs({ kind, node, partition }: Address): string {
   return `${kind} ${node} ${partition}`
 }
 
-/** Drops the oldest beyond `askedMax`: answers come soon or never. */
+/**
+ * Records a pending request. Beyond `pendingMax`, the oldest is dropped, because responses arrive either soon
+ * or never.
+ */
 function note(open: Map<string, Pending>, way: string, { owner, key, hash, object }: Pending): void {
   open.set(way, { owner, key, hash, object })
   if (open.size <= askedMax) return
@@ -205,14 +216,17 @@ function isDead({ siblings }: StoredObject): boolean {
 }
 
 /**
- * True when `object` has every version of `other`, or later ones. The clock of `other` may have older entries that `object` has
- * cut.
+ * Whether `object` has every version of `other`, or a later one. The clock of `other` may have old entries
+ * that `object` has pruned.
  */
 function has(object: StoredObject, other: StoredObject): boolean {
   return other.siblings.every(({ dot }) => seen(object.clock, dot)) || hasSeen(object, other)
 }
 
-/** A last-write-wins clock names one event only, so the stamp decides. */
+/**
+ * Whether `object` supersedes `other`. A last-write-wins clock names only one event, so the timestamps
+ * decide.
+ */
 function hasSeen(object: StoredObject, other: StoredObject): boolean {
   if (covers(object.clock, other.clock)) return true
   const isLatest = object.clock.length === 1 && other.clock.length === 1

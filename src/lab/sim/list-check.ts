@@ -1,5 +1,6 @@
-// Checks the sorted lists of a node (runtime/lists) against its objects, twice: the rows of each list against
-// the object rows on the disk, and what the list would answer against the present objects.
+// Checks a node's sorted lists (runtime/lists) against its objects in two ways. The stored rows of each list
+// must match the object rows on disk, and the entries that the list would return must match the current
+// objects.
 
 import { end } from '../../core/indexing/pages.js'
 import type { Entry, Piece } from '../../core/indexing/sorted-list.js'

@@ -1,5 +1,6 @@
-// The claimant's thread of the simulated world; client/operator/membership.ts is its counterpart on real threads. It learns of
-// membership changes by gossip, starts new nodes, and has the ring changed, one change at a time.
+// The claimant's thread in the simulated world. Its counterpart on real threads is
+// client/operator/membership.ts. It learns of membership changes through gossip, starts new nodes, and
+// requests ring changes, one at a time.
 
 import { gossipDefaults } from '../../actors/gossip/gossip.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -21,12 +22,12 @@ interface MembersWorld {
   schedule(delay: Millis, run: () => void): void
 }
 
-/** From starting a node to its first request. */
+/** The time from starting a node to its first request. */
 const beginMs: Millis = 20
 
 export class SimMembership {
   history: History
-  /** The content of ring.json in the cluster's directory. */
+  /** The contents of ring.json in the cluster's directory. */
   ringFile = ''
   private settled: History
   private readonly founding: History
@@ -43,7 +44,7 @@ export class SimMembership {
     this.settled = this.founding
   }
 
-  /** Options for the gossip actor of a thread. */
+  /** Returns the options for a thread's gossip actor. */
   gossip(thread: NodeId, kept: History = emptyHistory): Pick<DispatcherPorts, 'gossip' | 'membershipHeard'> {
     const everyMs = this.world.gossipEveryMs
     const history = mergeHistories(this.founding, kept)
@@ -71,7 +72,7 @@ export class SimMembership {
     this.world.schedule(0, () => this.act())
   }
 
-  /** Starts the next ring change that the history asks for, unless one is under way. */
+  /** Starts the next ring change that the history requires, unless one is in progress. */
   act(): void {
     const { world, history, settled } = this
     if (world.gossipEveryMs === 0 || world.ring.change !== undefined || history === settled) return

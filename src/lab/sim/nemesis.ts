@@ -1,10 +1,14 @@
-// Injects the faults of a plan: starts each at its time, ends it after its duration, and heals everything at the end of the
-// run. It also records which data a fault has destroyed, because that decides what the checks may demand.
+// The nemesis injects the faults of a plan. It starts each fault at its time, ends it after its duration, and
+// heals everything at the end of the run. It also records the faults that destroyed data, because they
+// determine what the checks can require.
 //
-// To add a fault: add its kind to `faultKinds` in plan.ts, and its case here, to `onNetwork`, `onDisk` or `begin`. A fault that
-// lasts ends itself by `later`, and `heal` must end it early. If it destroys acknowledged data, add it to `damages`, and to
-// `budgetOfKind` in plan.ts, so that it is not combined with others that would destroy the last copy. If a check must be more
-// lenient during it, say so in `isCalm`, `isOnlyLate` or `ringIsFixed`.
+// To add a fault:
+// - Add its kind to `faultKinds` in plan.ts, and a case to `onNetwork`, `onDisk` or `begin` here.
+// - If it has a duration, end it with `later`, and make `heal` end it early.
+// - If it destroys acknowledged data, record it in `dataLosses`. Also add it to `budgetOfKind` in plan.ts, so
+//   that it is not combined with other faults that would destroy the last copy.
+// - If a check must be more lenient during the fault, express that in `isFaultFree`, `hasOnlyDelays` or
+//   `ringIsFixed`.
 
 import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -22,7 +26,10 @@ export interface Damage {
   readonly kind: 'process' | 'power' | 'wipe'
 }
 
-/** Short enough that no node is suspected: reads and writes must still overlap. */
+/**
+ * How long ring updates are delayed. It is short enough that no node is suspected, so read and write quorums
+ * must still overlap.
+ */
 const lateMsMax: Millis = 4_000
 const lateEveryMs: Millis = 250
 const lateness: ReadonlySet<FaultKind> = new Set([
@@ -46,7 +53,7 @@ export class Nemesis {
   private readonly disks = new Map<NodeId, DiskFaults>()
   private readonly held: [NodeId, NodeId][] = []
   isOver = false
-  /** Called when the whole process has died, clients included. */
+  /** Called when the whole process has died, including its clients. */
   processDied: () => void = () => {}
   /** Called when a node has lost its data. */
   nodeLost: () => void = () => {}
@@ -57,7 +64,7 @@ export class Nemesis {
     for (const fault of plan.faults) world.schedule(fault.at, () => this.begin(fault))
   }
 
-  /** Wraps the store of a node with the faults of its disk. */
+  /** Returns a function that wraps a node's store with the faults of its disk. */
   static wrapDisk(
     nemesis: () => Nemesis | undefined,
     world: () => World,
@@ -89,19 +96,22 @@ export class Nemesis {
     return faults
   }
 
-  /** True until the first fault. Changes of the ring and clears do not count. */
+  /** True until the first fault. Ring changes and clears do not count as faults. */
   get isCalm(): boolean {
     const { counts } = this
     const changes = (counts.has('ring') ? 1 : 0) + (counts.has('clear') ? 1 : 0)
     return counts.size === changes && this.plan.rare === 0 && !this.isInterrupted
   }
 
-  /** True until a fault does more than delay messages and disks: all nodes are up, and all messages arrive. */
+  /**
+   * True as long as the faults have only delayed messages and disks, so all nodes are up and all messages
+   * arrive.
+   */
   get isOnlyLate(): boolean {
     return !this.isInterrupted && [...this.counts.keys()].every((kind) => lateness.has(kind))
   }
 
-  /** Threads may stand still in the middle of a turn. */
+  /** Whether threads may stall in the middle of a turn. */
   private get isInterrupted(): boolean {
     return this.plan.exact !== undefined && this.plan.exact.interruptions > 0
   }
@@ -194,7 +204,7 @@ export class Nemesis {
     }
   }
 
-  /** One side of a network partition: random nodes, with or without the clients. */
+  /** Picks one side of a network partition: a random set of nodes, with or without the clients. */
   private oneSide(fault: SimFault): NodeId[] {
     const random = seededRandom(this.plan.seed, 40_000 + fault.index)
     return [0, ...this.world.nodes.keys()].filter(() => random() < 0.5)
@@ -243,7 +253,7 @@ export class Nemesis {
     }
   }
 
-  /** The node's thread ends, and starts again only after `ms`. */
+  /** Kills the node's thread, and restarts it only after `ms`. */
   private away(node: SimNode, ms: Millis): void {
     if (!node.alive) return
     const { world } = this
@@ -255,8 +265,9 @@ export class Nemesis {
   }
 
   /**
-   * One node loses all its data, or its redo log is damaged. Once in a run: a second node could hold the last copy of a write.
-   * With reaping the log is never damaged: a log with a gap can bring back a value whose tombstone no node has any more.
+   * Destroys all data of one node, or corrupts its redo log. This happens at most once per run, because a
+   * second node could hold the last copy of a write. The log is never corrupted if reaping is enabled,
+   * because a log with a gap can resurrect a value whose tombstone all nodes have purged.
    */
   private wipe(node: SimNode, { amount }: SimFault): void {
     if (this.damages.length > 0) return
@@ -271,8 +282,9 @@ export class Nemesis {
   }
 
   /**
-   * Replaces a node's disk by a copy that is a little older, so it lacks the writes since. The copy is younger than
-   * `reapAfterMs`: nothing can tell an older value, whose tombstone is forgotten, from a new one.
+   * Replaces a node's disk with a slightly older copy, which is missing the writes since then. The copy is
+   * younger than `reapAfterMs`, because an older value whose tombstone was purged would be indistinguishable
+   * from a new value.
    */
   private restore(node: SimNode, { ms, amount }: SimFault): void {
     if (this.damages.length > 0) return
@@ -305,7 +317,7 @@ export class Nemesis {
     world.wallDrift = rate
   }
 
-  /** Nodes leave, come back, or are replaced by new ones. */
+  /** Changes the membership: nodes leave, rejoin, or are replaced by new nodes. */
   private changeRing(fault: SimFault): void {
     const { world } = this
     if (world.ring.change !== undefined) return
@@ -325,7 +337,7 @@ export class Nemesis {
     this.tellLate(fault)
   }
 
-  /** During a ring change some nodes learn of new rings later than others. */
+  /** Makes some nodes learn of new rings later than others during a ring change. */
   private tellLate({ index, amount }: SimFault): void {
     const { world, plan } = this
     if (amount % 0.1 < 0.04) return
@@ -348,7 +360,7 @@ export class Nemesis {
     this.later(ms, () => this.pauseHints(node, other, false))
   }
 
-  /** As an operator does: hold back the hints of a node for another, or resume. */
+  /** Pauses or resumes the delivery of a node's hints to one owner, as an operator would. */
   private pauseHints(node: NodeId, owner: NodeId, paused: boolean): void {
     const to = singleAddress('hinted-handoff', node)
     const from = singleAddress('machine', supervisorThread)

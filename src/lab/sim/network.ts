@@ -1,8 +1,9 @@
-// The network between threads of the simulated world. Without faults it behaves like mailboxes: first in, first out for each
-// pair of threads, and nothing is lost except messages to and from dead threads. Every envelope is encoded and decoded, so runs
-// also test the codec.
+// The network between the threads of the simulated world. Without faults, it behaves like the mailboxes:
+// delivery is FIFO for each pair of threads, and only messages to and from dead threads are lost. Every
+// envelope is encoded and decoded, so each run also tests the codec.
 //
-// A new network fault is a field of `NetworkOptions`, its effect in `dispatch` or `carry`, and its case in `Nemesis.onNetwork`.
+// To add a network fault, add a field to `NetworkOptions`, implement its effect in `dispatch` or `carry`, and
+// add a case to `Nemesis.onNetwork`.
 
 import { onlyMalformed, Writer } from '../../base/bytes.js'
 import { type Random, seededRandom } from '../../base/random.js'
@@ -11,26 +12,32 @@ import { Acknowledgements, decodeMessage, encodeEnvelope } from '../../core/prot
 import type { Envelope } from '../../core/protocol/envelope.js'
 
 export interface NetworkOptions {
-  /** Limits of a normal delay. */
+  /** The range of a normal delay. */
   readonly delayMsMin: Millis
   readonly delayMsMax: Millis
-  /** Probability of a longer delay, up to `tailMsMax`; most of them are much shorter. */
+  /**
+   * The probability of an extra delay of up to `tailMsMax`. Most such delays are much shorter than the
+   * maximum.
+   */
   readonly tail: number
   readonly tailMsMax: Millis
-  /** Probability that an envelope is lost. 0 on threads. */
+  /** The probability that an envelope is lost. It is 0 for real threads. */
   readonly loss: number
-  /** Probability that an envelope arrives twice. 0 on threads. */
+  /** The probability that an envelope arrives twice. It is 0 for real threads. */
   readonly duplication: number
-  /** True when envelopes of a pair may overtake each other. Never on threads. */
+  /** Whether envelopes between two threads may be reordered, which never happens with real threads. */
   readonly reordering: boolean
-  /** True when messages about the ring may be lost; gossip then repeats them. */
+  /** Whether messages about the ring may be lost, in which case gossip repeats them. */
   readonly losesRings: boolean
   /**
-   * Probability that a bit of an envelope flips. 0 on threads. The checksum of its frame finds most such damage, and the
-   * envelope is dropped. An object in an answer has a checksum of its own, which its reader must verify.
+   * The probability that one bit of an envelope flips. It is 0 for real threads. The frame's checksum detects
+   * most such corruption, and the envelope is dropped. An object in a response has its own checksum, which
+   * the reader must verify.
    */
   readonly damage: number
-  /** True when the acknowledgements of a turn travel as one message, as between threads. */
+  /**
+   * Whether the acknowledgements of a turn are batched into one message, as they are between real threads.
+   */
   readonly gathers: boolean
 }
 
@@ -54,17 +61,17 @@ export interface Delivery {
   readonly toGeneration: number
 }
 
-/** A message under way. */
+/** A message in flight. */
 interface Frame {
   readonly delivery: Delivery
   readonly bytes: Buffer
   readonly link: number
-  /** Probability that it is damaged. */
+  /** The probability that the message is corrupted. */
   readonly damage: number
 }
 
 export class Network {
-  /** Faults change these during a run. */
+  /** Faults change these options during a run. */
   options: NetworkOptions
   private readonly seed: number
   private readonly schedule: (delay: Millis, run: () => void) => void
@@ -72,12 +79,12 @@ export class Network {
   private readonly now: () => Millis
   private readonly streams = new Map<number, Random>()
   private readonly lastArrival = new Map<number, Millis>()
-  /** How many faults cut each link. */
+  /** The number of active faults that cut each link. */
   private readonly cut = new Map<number, number>()
-  /** Links that deliver nothing before an instant. */
+  /** The links that are holding back messages, with the time at which each resumes. */
   private readonly clogged = new Map<number, Millis>()
   private readonly writer = new Writer()
-  /** Acknowledgements of the present turn, by sender and addressee with their lives. */
+  /** The acknowledgements of the current turn, keyed by sender and recipient and their start counts. */
   private readonly gathered = new Map<string, Acknowledgements>()
 
   constructor(
@@ -94,13 +101,13 @@ export class Network {
     this.deliver = deliver
   }
 
-  /** Loses all envelopes in this direction, until `mendLink`. */
+  /** Drops all envelopes in this direction until `restoreLink`. */
   cutLink(from: NodeId, to: NodeId): void {
     const link = pair(from, to)
     this.cut.set(link, (this.cut.get(link) ?? 0) + 1)
   }
 
-  /** Undoes one `cutLink`: a link that was cut twice needs it twice. */
+  /** Undoes one `cutLink`. A link that was cut twice must be restored twice. */
   mendLink(from: NodeId, to: NodeId): void {
     const link = pair(from, to)
     const left = (this.cut.get(link) ?? 0) - 1
@@ -108,7 +115,7 @@ export class Network {
     else this.cut.delete(link)
   }
 
-  /** Holds back all envelopes in this direction for `ms`. They then arrive in order, at once. */
+  /** Holds back all envelopes in this direction for `ms`. They then arrive together, in order. */
   clog(from: NodeId, to: NodeId, ms: Millis): void {
     const link = pair(from, to)
     this.clogged.set(link, Math.max(this.now() + ms, this.clogged.get(link) ?? 0))
@@ -131,7 +138,7 @@ export class Network {
     this.dispatch(delivery, this.writer.copy())
   }
 
-  /** One message at the end of the turn, after all others of that turn. */
+  /** Batches acknowledgements into one message, which is sent after all other messages of the turn. */
   private gather(delivery: Delivery): void {
     const { envelope, from, fromGeneration, toGeneration } = delivery
     const lives = `${from} ${fromGeneration} ${envelope.to.node} ${toGeneration}`
@@ -153,11 +160,11 @@ export class Network {
     const link = pair(delivery.from, envelope.to.node)
     const random = this.stream(link)
     const { loss, duplication } = this.options
-    // Always draws the same numbers, so that one fault does not change the randomness of others.
+    // Both numbers are always drawn, so that one fault does not shift the random stream for the others.
     const lost = random() < loss
     const twice = random() < duplication
-    // Messages of the supervisor are not lost: on threads, shared memory carries the same facts. A put does not arrive twice:
-    // that would be two writes.
+    // The supervisor's messages are never lost, because with real threads shared memory carries the same
+    // information. A put is never duplicated, because that would be two writes.
     const { type } = envelope.message
     const isPut = type === 'put'
     const isNews = type === 'nodes-changed' || (type === 'ring-changed' && !this.options.losesRings)
@@ -192,8 +199,9 @@ export class Network {
 }
 
 /**
- * What arrives of an envelope with one flipped bit: an answer with a damaged object, which the reader must detect, otherwise
- * nothing. The decoder is run on the damaged bytes too, and must return a message or throw `Malformed`.
+ * Returns what is delivered of an envelope with one flipped bit. A response that contains an object arrives
+ * with that object corrupted, which the reader must detect. Any other envelope is dropped. The decoder also
+ * runs on the corrupt bytes, and must either return a message or throw `Malformed`.
  */
 function damagedAt(bytes: Buffer, bit: number): Envelope[] {
   const arrived: Envelope[] = []

@@ -1,5 +1,6 @@
-// A node of the simulated world: the real host, actors, object buffer and recovery, on a simulated disk. As on threads, its
-// memory survives the death of the node, but not of the process.
+// A node of the simulated world: the real dispatcher, actors, object buffer and recovery code, on a simulated
+// disk. As with real threads, the node's memory survives the death of the node, but not the death of the
+// process.
 
 import type { RareBranch } from '../../actors/actor.js'
 import type { Deciders } from '../../actors/deciders.js'
@@ -28,15 +29,15 @@ import type { Store } from '../../storage/store.js'
 import { isDiskFull } from '../../storage/store.js'
 import type { SimMembership } from './membership.js'
 
-/** The randomness of a node. */
+/** The sources of randomness for the nodes. */
 export interface NodeDraws {
-  /** `life` counts the lives of the node. */
+  /** Returns the incarnation number for a node's nth start. */
   incarnation(node: NodeId, life: number): Incarnation
-  /** For the actors of one life. */
+  /** Returns the random stream for the actors of one incarnation. */
   random(node: NodeId): Random
 }
 
-/** `sameIncarnation` plants a bug: a new life keeps the incarnation of the last. */
+/** `sameIncarnation` plants a bug: a restarted node keeps its previous incarnation number. */
 export function seededDraws(seed: number, sameIncarnation: boolean): NodeDraws {
   return {
     incarnation: (node, life) => {
@@ -49,8 +50,8 @@ export function seededDraws(seed: number, sameIncarnation: boolean): NodeDraws {
 }
 
 /**
- * The client's thread makes versions too. Their stamps must be greater than all that nodes wrote in an earlier life of the
- * process.
+ * The client's thread also creates versions. Their timestamps must be greater than any that the nodes wrote
+ * before the process last restarted.
  */
 export function clientLife(draws: NodeDraws, life: number, nodes: ReadonlyMap<NodeId, SimNode>): Life {
   return {
@@ -62,7 +63,7 @@ export function clientLife(draws: NodeDraws, life: number, nodes: ReadonlyMap<No
   }
 }
 
-/** The greatest stamp that any node has written. */
+/** Returns the greatest timestamp that any node has written. */
 export function stampedBy(nodes: ReadonlyMap<NodeId, SimNode>): Timestamp {
   return Math.max(0, ...[...nodes.values()].map(({ stamped }) => stamped))
 }
@@ -80,13 +81,13 @@ export interface SimNodeWorld {
   readonly members: Pick<SimMembership, 'gossip'>
   readonly gossipEveryMs: Millis
   readonly copiesWanted: CopiesChanged | undefined
-  /** Pause between two comparisons of replicas; 0 for none. */
+  /** The pause between two comparisons of replicas, or 0 to disable them. */
   readonly antiEntropyEveryMs: Millis
   readonly reapAfterMs: Millis
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
   now(): Millis
   wall(): Millis
-  /** For what a disk tells a node: it hears that between two turns. */
+  /** Schedules a disk callback, which the node receives only between turns. */
   scheduleFor(node: NodeId, delay: Millis, run: () => void): void
   decidersOf(node: SimNode): Deciders
   post(from: SimNode, envelope: Envelope): Posted
@@ -106,14 +107,14 @@ export class SimNode {
   generation = 0
   disk: MemoryStore
   verdict: Verdict | undefined
-  /** The storage of the present life. */
+  /** The storage of the current incarnation. */
   storage: DispatcherStorage | undefined
   meta: Meta | undefined
   private readonly world: SimNodeWorld
   /** The object buffer, which outlives the thread. */
   memory: SharedArrayBuffer | undefined
   private highWater: number | undefined
-  /** The part that survives a power cut. */
+  /** The high-water mark that survives a power failure. */
   private highWaterOnDisk: number | undefined
   private newborn = true
   private lives = 0
@@ -130,18 +131,18 @@ export class SimNode {
     return !this.closed
   }
 
-  /** The last batch that is synced. */
+  /** The sequence number of the last synced batch. */
   get sequence(): number {
     return this.host?.journal?.syncedSequence ?? this.meta?.sequence ?? 0
   }
 
-  /** The greatest stamp that this node has written. */
+  /** The greatest timestamp that this node has written. */
   get stamped(): Timestamp {
     const row = this.disk.peek(metaRow)
     return this.host?.journal?.stampFloor ?? (row === undefined ? 0 : decodeMeta(row).stampFloor)
   }
 
-  /** Begins a life: reads the store, recovers, and starts the host. */
+  /** Starts a new incarnation: reads the store, recovers, and starts the dispatcher. */
   begin(generation: number, ready: () => void): void {
     this.generation = generation
     this.closed = false
@@ -176,7 +177,7 @@ export class SimNode {
         },
       }
       recover(sources, (outcome) => {
-        // A disk that fails here has crashed, and the life with it.
+        // If the disk fails here, it has crashed, and this incarnation has died with it.
         if (this.closed || life !== this.lives || !('life' in outcome)) return
         this.run(outcome, memory, !isLeft)
         ready()
@@ -238,7 +239,7 @@ export class SimNode {
     world.wake(this)
   }
 
-  /** Passes the present n of all buckets to anti-entropy. */
+  /** Sends the current n of all buckets to the anti-entropy actor. */
   wantCopies(): void {
     const message = this.world.copiesWanted
     const to = singleAddress('anti-entropy', this.node)
@@ -247,19 +248,20 @@ export class SimNode {
     this.world.wake(this)
   }
 
-  /** The thread dies; its memory stays for the next life. */
+  /** Kills the thread. Its memory is kept for the next incarnation. */
   die(): void {
     if (this.closed) return
     if (this.host !== undefined && this.storage !== undefined)
       this.storage.memory.isNodeComplete = !this.host.catchingUp
     this.closed = true
     this.host = undefined
-    // Pending commits happen or not; the next life gets no answer to them.
+    // Pending commits may or may not take effect, and the next incarnation gets no callback for them.
     this.disk = this.disk.crash('process')
   }
 
   /**
-   * The process dies or the power fails. Memory is lost; the disk keeps what it had promised, and the part `keep` of the rest.
+   * Simulates a process crash or a power failure. Memory is lost. The disk keeps the data that it had
+   * promised to keep, and the fraction `keep` of the rest.
    */
   loseMemory(kind: 'process' | 'power', keep = 0): void {
     this.closed = true
@@ -274,7 +276,9 @@ export class SimNode {
     if (isOnDisk) this.highWaterOnDisk = sequence
   }
 
-  /** The process dies, and one row of its redo log is damaged: the one at the fraction `at`, 0 <= at < 1. */
+  /**
+   * Kills the process and corrupts one row of the redo log, at the relative position `at`, with 0 <= at < 1.
+   */
   damageLog(at: number): void {
     this.loseMemory('process')
     this.disk.walk(redoBounds.after, redoBounds.before, Number.MAX_SAFE_INTEGER, (_error, rows) => {
@@ -287,14 +291,17 @@ export class SimNode {
     })
   }
 
-  /** An older copy of the directory replaces it, or an older store alone. */
+  /**
+   * Replaces the store with an older copy. With `withHighWater`, the whole directory is replaced, so the
+   * high-water mark is lost too.
+   */
   restore(backup: MemoryStore, withHighWater: boolean): void {
     this.loseMemory('power')
     this.disk = backup
     if (withHighWater) this.noteHighWater(undefined, true)
   }
 
-  /** The directory is emptied. */
+  /** Empties the node's directory. */
   wipe(): void {
     this.loseMemory('power')
     this.disk = createMemoryStore((task) => this.world.scheduleFor(this.node, diskMs, task))
@@ -303,5 +310,5 @@ export class SimNode {
   }
 }
 
-/** Duration of a batch or a read. */
+/** The duration of a batch or a read. */
 const diskMs: Millis = 0.2

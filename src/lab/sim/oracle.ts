@@ -1,6 +1,6 @@
-// A causal history of all writes, kept outside the cluster. Every value is written once, with a unique id, and its writer
-// records which values its context covered. From that alone follows what a read may return and what must survive, whatever the
-// cluster believes about clocks and dots (Dynamo 4.4).
+// The oracle: a causal history of all writes, kept outside the cluster. Every value is written once with a
+// unique id, and its writer records which values its context covered. That alone determines what a read may
+// return and what must survive, independently of the cluster's clocks and dots (Dynamo 4.4).
 
 import type { Millis } from '../../base/units.js'
 import type { Level } from '../../core/protocol/write.js'
@@ -14,11 +14,14 @@ export interface SimWritten {
   readonly id: string
   readonly key: string
   readonly isDelete: boolean
-  /** Written with the condition `absent`. */
+  /** Whether the write had the condition `absent`. */
   readonly isFirst: boolean
-  /** The ids of all writes that this one certainly replaces, and its own. */
+  /** The ids of all writes that this write certainly replaces, and its own id. */
   readonly history: ReadonlySet<string>
-  /** The ids of all writes that it may replace, including those that a tombstone in its context had replaced. */
+  /**
+   * The ids of all writes that this write may replace, including those that a tombstone in its context had
+   * replaced.
+   */
   readonly covered: ReadonlySet<string>
   readonly w: number
   readonly dw: number
@@ -30,12 +33,12 @@ export interface SimWritten {
   fate: Fate
 }
 
-/** What a read returned for a key. */
+/** The result of reading a key. */
 export interface Found {
   readonly key: string
-  /** Of all values, including expired ones. */
+  /** The ids of all values, including expired ones. */
   readonly ids: readonly string[]
-  /** There is a tombstone, or no object. */
+  /** Whether the read found a tombstone or no object at all. */
   readonly isDead: boolean
 }
 
@@ -46,9 +49,9 @@ export class Oracle {
   wallMax: Millis = 0
   private readonly byKey = new Map<string, SimWritten[]>()
   private readonly damages: readonly Damage[]
-  /** True when dead objects are forgotten. */
+  /** Whether dead objects are purged in this run. */
   private readonly forgets: boolean
-  /** The present generation of the bucket. */
+  /** Returns the current generation of the bucket. */
   private readonly generation: () => number
   private last = 0
 
@@ -74,7 +77,7 @@ export class Oracle {
     return this.byKey.get(key) ?? []
   }
 
-  /** True when this write had replaced the value `id`, which must then not appear beside it. */
+  /** Whether this write replaced the value `id`, in which case the two must not appear as siblings. */
   hasReplaced(write: SimWritten | undefined, id: string): boolean {
     return write !== undefined && write.id !== id && write.history.has(id)
   }
@@ -83,7 +86,10 @@ export class Oracle {
     return generationOf(key) < this.generation()
   }
 
-  /** True when an acknowledged write must still exist, after all data that faults have destroyed since. */
+  /**
+   * Whether an acknowledged write must still exist, given the faults that have destroyed data since it was
+   * made.
+   */
   survives(write: SimWritten): boolean {
     if (write.fate !== 'ok' || this.isCleared(write.key)) return false
     let wipes = 0
@@ -96,7 +102,7 @@ export class Oracle {
     return wipes < write.w
   }
 
-  /** The ids that this result certainly covers. */
+  /** Returns the ids that this result certainly covers. */
   historyOf(found: Found): Set<string> {
     const history = new Set<string>()
     for (const id of found.ids) for (const each of this.writes.get(id)?.history ?? []) history.add(each)
@@ -104,8 +110,8 @@ export class Oracle {
   }
 
   /**
-   * The ids that it may cover. A tombstone has no id, so it may be any delete. And where dead objects are forgotten, a later
-   * write may have found an empty key.
+   * Returns the ids that this result may cover. A tombstone has no id, so it may come from any delete. If
+   * dead objects are purged, a later write may also have found the key empty.
    */
   coveredBy(found: Found): Set<string> {
     const covered = new Set<string>()
@@ -117,7 +123,7 @@ export class Oracle {
     return covered
   }
 
-  /** True when this write may be the reason that a value is absent. */
+  /** Whether this write may be the reason that a value is absent. */
   mayBeDead(write: SimWritten): boolean {
     if (write.fate === 'refused') return false
     return write.isDelete || (write.expires !== 0 && write.expires <= this.wallMax)
@@ -127,27 +133,30 @@ export class Oracle {
     return key.includes(exactPrefix)
   }
 
-  /** True for keys of last-write-wins buckets. */
+  /** Whether the key belongs to a last-write-wins bucket. */
   static isLatest(key: string): boolean {
     return key.startsWith('l.')
   }
 }
 
-/** The field by which ranges sort values. */
+/** The field by which range queries sort values. A value's "place" is its number in this field. */
 export const placeField = 'p'
-/** MessagePack of `{ p: place, t: text }`, up to the place. No text begins so. */
+/**
+ * The MessagePack encoding of `{ p: place, t: text }`, up to the place. No plain string value starts with
+ * these bytes.
+ */
 const placedHead = [0x82, 0xa1, placeField.charCodeAt(0)]
-/** Place, name of the text, and its length. */
+/** The length of the header, including the place, the field name `t` and the string's length. */
 const placedBytes = placedHead.length + 6
 
-/** A value with a place below 128 in the order of ranges. */
+/** Encodes a value with a place below 128, which determines its order in range queries. */
 export function placedValue(place: number, text: string): Buffer {
   const bytes = Buffer.from(text)
   const head = [...placedHead, place, 0xa1, 't'.charCodeAt(0), 0xda, bytes.length >>> 8, bytes.length & 0xff]
   return Buffer.concat([Buffer.from(head), bytes])
 }
 
-/** The id is the first word of a value; the rest belongs to the workload. */
+/** The id is the first word of a value. The rest belongs to the workload. */
 export function idOf(value: Uint8Array): string {
   const start = value[0] === placedHead[0] ? placedBytes : 0
   const text = Buffer.from(value.subarray(start, start + 40)).toString('latin1')

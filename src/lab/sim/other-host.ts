@@ -1,5 +1,6 @@
-// What another host has written, for the workload `merging`: it knew what this client has read here. Its version comes as a whole object, and the
-// cluster merges it with its own (`change: 'merge'` of a put).
+// Simulates the writes of another host, for the `merging` workload. That host knows the versions that this
+// client has read. Its version arrives as a complete object, which the cluster merges with its own (a put
+// with `change: 'merge'`).
 
 import type { Millis } from '../../base/units.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
@@ -13,7 +14,7 @@ import { Oracle, type SimWritten } from './oracle.js'
 
 export class OtherHost {
   private readonly ring: Ring
-  /** Each write has an actor of its own, as if each came from another life of a node. */
+  /** Each write gets its own actor, as if each came from a different incarnation of a node. */
   private writes = 0
   private lastStamp: Timestamp = 0
 
@@ -21,7 +22,7 @@ export class OtherHost {
     this.ring = ring
   }
 
-  /** The encoded object. */
+  /** Returns the encoded object that the other host would write. */
   write(written: SimWritten, text: string, context: Context | undefined, wall: Millis): Uint8Array {
     const { key, isDelete, expires } = written
     const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
@@ -39,5 +40,5 @@ export class OtherHost {
   }
 }
 
-/** Nodes draw theirs from all 53 bits. */
+/** The first actor id of the other host. Nodes draw their ids from all 53 bits. */
 const firstActor = 2 ** 40

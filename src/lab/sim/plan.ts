@@ -1,10 +1,11 @@
-// Draws the plan of a run from its seed: the cluster, the faults and their times, and the operations of the clients. Each seed
-// leaves out some kinds of faults and has more of others (swarm testing; Groce et al., ISSTA 2012). A plan is data, so a run
-// can be repeated, and shrunk by leaving out faults and operations. Each of them has a random stream of its own, so leaving one
-// out does not change the others.
+// Generates the plan of a run from its seed: the cluster, the faults and their times, and the client
+// operations. Each seed omits some kinds of faults and favors others (swarm testing; Groce et al., ISSTA
+// 2012). A plan is plain data, so a run can be repeated, and shrunk by omitting faults and operations. Each
+// of those has its own random stream, so omitting one does not change the others.
 //
-// New kinds of faults (`faultKinds`) and workloads (`styles`) begin here. Both lists are drawn from: a longer list gives every
-// seed another plan. To keep the plans of known seeds, draw a new kind from `laterRandom`, as `damage` and `restore` are.
+// New kinds of faults (`faultKinds`) and workloads (`styles`) start here. Plans draw from both lists, so
+// making a list longer changes the plan of every seed. To preserve the plans of known seeds, draw a new kind
+// from `laterRandom`, as `damage` and `restore` do.
 
 import { type Random, randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -14,17 +15,20 @@ import type { Conflicts } from '../../core/versions/object.js'
 import { exactPrefix } from './client.js'
 import { threadNetwork } from './network.js'
 
-/** The worst damage that a run may do. It decides which acknowledged writes must survive (`Oracle.survives`). */
+/**
+ * The worst data loss that a run may cause. It determines which acknowledged writes must survive
+ * (`Oracle.survives`).
+ */
 export type Budget =
-  /** Threads, links and disks fail for a while; no data are destroyed. */
+  /** Threads, links and disks fail temporarily, but no data is destroyed. */
   | 'threads'
-  /** The process may die as well. */
+  /** The process may also die. */
   | 'process'
-  /** The power may fail as well. */
+  /** The power may also fail. */
   | 'power'
   /** One node loses all its data, once. */
   | 'wipe'
-  /** The disk of one node returns flipped bits and errors. */
+  /** One node's disk returns flipped bits and errors. */
   | 'rot'
 
 export const faultKinds = [
@@ -58,7 +62,7 @@ export const faultKinds = [
   'clear',
 ] as const
 
-/** Faults, and requests of operators at the worst moment. */
+/** The kinds of faults, including operator requests that arrive at the worst possible moment. */
 export type FaultKind = (typeof faultKinds)[number]
 
 export interface SimFault {
@@ -67,15 +71,16 @@ export interface SimFault {
   readonly kind: FaultKind
   readonly node: NodeId
   readonly other: NodeId
-  /** Duration; 0 for an instantaneous fault. */
+  /** The duration, or 0 for an instantaneous fault. */
   readonly ms: Millis
   /** Severity, in [0, 1). */
   readonly amount: number
 }
 
 /**
- * Workloads (workload.ts). Others come beside them: `ranging` asks for ranges (ranging.ts), `application` runs the data of `RunOptions.application`, and `counting` changes
- * counters and sets by operations (counting.ts).
+ * The workloads that a plan mixes (workload.ts). Three others are added separately: `ranging` runs range
+ * queries (ranging.ts), `application` uses the data of `RunOptions.application`, and `counting` updates
+ * counters and sets (counting.ts).
  */
 export const styles = [
   'register',
@@ -90,7 +95,7 @@ export const styles = [
   'listing',
 ] as const
 
-/** `exact` comes beside the others, in some runs (`drawExact`). `merging` comes only in runs of its own. */
+/** Some runs add `exact` to the other styles (`drawExact`). `merging` runs only on its own. */
 export type Style = (typeof styles)[number] | 'exact' | 'merging' | 'application' | 'counting' | 'ranging'
 
 export interface SimOperation {
@@ -103,22 +108,22 @@ export interface SimOperation {
   readonly r: number
   readonly dw: number
   readonly level: Level
-  /** Quorums count primaries only (pr = r, pw = w), not hints. */
+  /** Whether the quorums count only primaries (pr = r, pw = w), and not hints. */
   readonly isStrict: boolean
   readonly timeoutMs: Millis
-  /** Thread of the gateway; 0 is the client's own. */
+  /** The gateway's thread. 0 is the client's own thread. */
   readonly via: NodeId
-  /** For random choices while the operation runs. */
+  /** The seed for random choices while the operation runs. */
   readonly seed: number
 }
 
-/** The exact bucket of a run. */
+/** The settings of a run's exact bucket. */
 export interface ExactPlan {
   readonly w: number
   readonly level: Level
-  /** Probability that a thread is interrupted when it looks at the table of deciders (deciders.ts). */
+  /** The probability that a thread is interrupted when it accesses the decider table (deciders.ts). */
   readonly interruptions: number
-  /** If false, gateways read the replicas by messages, as in a process that cannot map their memory. */
+  /** If false, gateways read the replicas through messages, as in a process that cannot map their memory. */
   readonly readsMemory: boolean
 }
 
@@ -134,16 +139,18 @@ export interface SimPlan {
   readonly budget: Budget
   readonly seconds: number
   readonly paddingBytes: number
-  /** The longest delay of a healthy network. */
+  /** The maximum delay of a healthy network. */
   readonly delayMsMax: Millis
-  /** The longest commit of a healthy disk. */
+  /** The maximum duration of a commit on a healthy disk. */
   readonly commitMsMax: Millis
-  /** As in `PlanOptions`. */
+  /** An extra disk delay for each page of objects. See `PlanOptions.pageMs`. */
   readonly pageMs?: Millis | undefined
-  /** True when the acknowledgements of a turn travel as one message, as between threads. */
+  /**
+   * Whether the acknowledgements of a turn are batched into one message, as they are between real threads.
+   */
   readonly gathers: boolean
   readonly hash: RingHash
-  /** Probability of a rare branch (`Turn.rarely`); 0 for never. */
+  /** The probability of taking a rare branch (`Turn.rarely`), or 0 for never. */
   readonly rare: number
   readonly exact: ExactPlan | undefined
   readonly faults: readonly SimFault[]
@@ -151,27 +158,33 @@ export interface SimPlan {
 }
 
 export interface PlanOptions {
-  /** 2 to 16. Default: drawn from the seed, 3 to 6. */
+  /** The number of nodes, from 2 to 16. By default, the seed picks 3 to 6. */
   readonly nodes?: number | undefined
-  /** Copies of each key, at most `nodes`. Default: drawn, mostly 3. */
+  /** The number of replicas of each key, at most `nodes`. By default, the seed picks it, usually 3. */
   readonly copies?: number | undefined
-  /** Virtual time with faults. Default: drawn, 60 to 180. */
+  /** The virtual time during which faults occur. By default, the seed picks 60 to 180 seconds. */
   readonly seconds?: number | undefined
-  /** Indexes of the faults and operations to keep. Default: all. */
+  /** The indexes of the faults and operations to keep. By default, all are kept. */
   readonly faults?: ReadonlySet<number> | undefined
   readonly operations?: ReadonlySet<number> | undefined
-  /** How long a disk takes for each page of objects, even after the faults have ended. Default: no extra time. */
+  /**
+   * An extra disk delay for each page of objects, which continues after the faults have ended. By default,
+   * there is none.
+   */
   readonly pageMs?: Millis | undefined
-  /** The kinds of faults. Default: drawn. */
+  /** The kinds of faults to inject. By default, the seed picks them. */
   readonly kinds?: readonly FaultKind[] | undefined
-  /** One style for all operations, and the options of its bucket. Default: a mix, with options drawn for each operation. */
+  /**
+   * A single style for all operations, with the options of its bucket in `bucket`. By default, styles are
+   * mixed and each operation draws its own options.
+   */
   readonly style?: Style | undefined
   readonly bucket?: BucketSettings | undefined
-  /** See `ExactPlan.readsMemory`. Default: true in three runs of four. */
+  /** See `ExactPlan.readsMemory`. By default, it is true in three of four runs. */
   readonly readsMemory?: boolean | undefined
 }
 
-/** As in the options of a bucket (Dynamo 4.5, 6). */
+/** The quorums and conflict mode, with the same meaning as in a bucket's options (Dynamo 4.5, 6). */
 export interface BucketSettings {
   readonly r?: number | undefined
   readonly w?: number | undefined
@@ -189,10 +202,10 @@ const budgetOfKind: Readonly<Partial<Record<FaultKind, Budget>>> = {
 
 export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const random = seededRandom(seed, 1)
-  // For whatever was added later, so that older seeds keep their plans.
+  // Features that were added later draw from this stream, so that existing seeds keep their plans.
   const laterRandom = seededRandom(seed, 4)
   const budget = budgetOf(random(), options.kinds)
-  // Drawn even when an option replaces it, so that the following draws stay the same.
+  // The value is drawn even if an option overrides it, so that the following draws stay the same.
   const nodesDrawn = 3 + randomBelow(random, 4)
   // A single copy cannot survive the loss of a node or of a row.
   const copiesAt = random()
@@ -214,7 +227,8 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
     gossipEveryMs: random() < 0.5 ? 0 : 500 + randomBelow(random, 1_000),
     budget,
     seconds,
-    // Large values, so that memory evicts objects and reads reach the rotten disk. Twenty siblings still fit.
+    // Large values cause evictions from memory, so that reads reach the corrupt disk. Twenty siblings still
+    // fit.
     paddingBytes:
       random() < 0.3 || budget === 'rot'
         ? Math.floor((memoryBytes / 180) * random())
@@ -231,7 +245,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const bold = random() < 0.2 ? 0.9 : 0
   const kindsDrawn = kindsOf(plan.budget, random, laterRandom)
   const kinds = options.kinds ?? kindsDrawn
-  // Some runs begin without faults: until the first one the checks demand far more.
+  // Some runs start without faults, because the checks are much stricter until the first fault.
   const peaceMs = random() < 0.25 ? seconds * 500 : 0
   const faults = drawFaults(plan, kinds, bursts, 4 + randomBelow(random, 20))
   if (options.kinds === undefined && options.style !== 'application') faults.push(...drawClears(plan, bursts))
@@ -253,7 +267,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   }
 }
 
-/** The worst of the given kinds decides; without kinds it is drawn. */
+/** Returns the budget for the worst of the given kinds. Without kinds, the random number `at` selects it. */
 function budgetOf(at: number, kinds: readonly FaultKind[] | undefined): Budget {
   if (kinds !== undefined) {
     const worst = (['wipe', 'rot', 'power', 'process'] as const).find((kind) => kinds.includes(kind))
@@ -265,7 +279,10 @@ function budgetOf(at: number, kinds: readonly FaultKind[] | undefined): Budget {
   return at < 0.92 ? 'wipe' : 'rot'
 }
 
-/** The kinds to draw from; a kind that is listed twice is twice as likely. Each is left out of every third run. */
+/**
+ * Returns the kinds of faults to draw from. A kind that is listed twice is twice as likely. Each kind is
+ * omitted from about a third of the runs.
+ */
 function kindsOf(budget: Budget, random: Random, laterRandom: Random): FaultKind[] {
   const kinds: FaultKind[] = []
   for (const kind of faultKinds) {
@@ -300,21 +317,21 @@ function drawFaults(
   for (let index = 0; index < count; index++) {
     const random = seededRandom(plan.seed, 10_000 + index)
     const burst = bursts[randomBelow(random, bursts.length)] as Millis
-    // Mostly within a burst of operations.
+    // Most faults occur during a burst of operations.
     const at =
       random() < 0.8 ? Math.max(0, burst + random() * random() * 500 - 30) : random() * plan.seconds * 1_000
     const kind = kinds[randomBelow(random, kinds.length)] as FaultKind
     const node = 1 + randomBelow(random, plan.nodes)
     const other = randomBelow(random, plan.nodes + 1)
     const ms = random() < 0.5 ? random() * 500 : random() * random() * 30_000
-    // Faults that destroy data or make it unreadable all hit one node.
+    // All faults that destroy data or make it unreadable hit the same node.
     const isOne = kind === 'wipe' || kind === 'rot' || kind === 'restore'
     faults.push({ index, at, kind, node: isOne ? sick : node, other, ms, amount: random() })
   }
   return faults
 }
 
-/** Clears come beside the other faults of a seed: every fourth run has some. */
+/** A quarter of the runs also have clears, in addition to their other faults. */
 function drawClears({ seed }: Drawn, bursts: readonly Millis[]): SimFault[] {
   const random = seededRandom(seed, 5)
   const count = random() < 0.25 ? 1 + randomBelow(random, 6) : 0
@@ -329,7 +346,7 @@ function drawClears({ seed }: Drawn, bursts: readonly Millis[]): SimFault[] {
   }))
 }
 
-/** Operations on counters and sets come beside the others of a seed: every third run has some, and each with an exact bucket. */
+/** Adds operations on counters and sets to a third of the runs, and to every run that has an exact bucket. */
 function drawCounting(plan: Drawn, bursts: readonly Millis[], isExact: boolean): SimOperation[] {
   const random = seededRandom(plan.seed, 6)
   if (random() >= 1 / 3 && !isExact) return []
@@ -338,7 +355,7 @@ function drawCounting(plan: Drawn, bursts: readonly Millis[], isExact: boolean):
   return operations.map((operation) => ({ ...operation, index: firstCounting + operation.index }))
 }
 
-/** Every fourth seed has ranges. */
+/** Every fourth seed has range queries. */
 function drawRanging(plan: Drawn, bursts: readonly Millis[]): SimOperation[] {
   const random = seededRandom(plan.seed, 9)
   if (plan.seed % 4 !== 2) return []
@@ -348,11 +365,11 @@ function drawRanging(plan: Drawn, bursts: readonly Millis[]): SimOperation[] {
   return operations.map((operation) => ({ ...operation, index: firstRanging + operation.index }))
 }
 
-/** Behind the indexes of all other operations. */
+/** The first indexes of the added workloads, which come after those of all regular operations. */
 const firstRanging = 3_000
 const firstCounting = 1_000
 
-/** Behind the indexes of all other faults. */
+/** The first index of a clear, which comes after those of all other faults. */
 const firstClear = 1_000
 
 const keysOf: Readonly<Record<Style, number>> = {
@@ -373,7 +390,7 @@ const keysOf: Readonly<Record<Style, number>> = {
   ranging: 12,
 }
 
-/** Every fourth seed has an exact bucket. It promises nothing when w copies are lost at once. */
+/** Every fourth seed has an exact bucket. It guarantees nothing if w replicas are lost at once. */
 function drawExact({ seed, copies, budget }: Drawn, options: PlanOptions): ExactPlan | undefined {
   const { style, kinds, readsMemory } = options
   const random = seededRandom(seed, 8)
@@ -390,16 +407,22 @@ function drawExact({ seed, copies, budget }: Drawn, options: PlanOptions): Exact
   }
 }
 
-/** Behind the indexes of all other operations. */
+/** The first index of an exact operation, which comes after those of all regular operations. */
 const firstExact = 2_000
 const exactCount = 160
-/** Few, so that their order can be searched for. */
+/** The number of operations per key is small, so that the linearizability search stays feasible. */
 const exactPerKey = 10
-/** Requests for a key come within so long: for one that is mostly read, over most of the faults that meet its few writes. */
+/**
+ * The period over which the requests for one key are spread. For a mostly read key, it is long enough to
+ * outlast most of the faults that hit its few writes.
+ */
 const exactSpreadMs: Millis = 600
 const exactSpreadMsRead: Millis = 10_000
 
-/** Every second exact key is mostly read. Otherwise a later write soon hides what becomes of an indeterminate one. */
+/**
+ * Every second exact key is mostly read. Otherwise, a later write would soon hide the outcome of an
+ * indeterminate write.
+ */
 export function isMostlyRead(key: string): boolean {
   return Number(key.slice(exactPrefix.length)) % 2 === 1
 }
@@ -436,7 +459,7 @@ interface Pace {
   readonly bursts: readonly Millis[]
   readonly strict: number
   readonly served: number
-  /** Share of writes with w = 1. */
+  /** The fraction of writes with w = 1. */
   readonly bold: number
 }
 

@@ -1,5 +1,6 @@
-// Ranges (core/protocol/range.ts) as a workload: values with a place in an order, written, deleted and left to expire, while clients ask for all
-// keys by key or by place. A range must propose each key at the place of a write that a get could return.
+// A workload of range queries (core/protocol/range.ts). Each value has a place, a number by which it can be
+// sorted. Values are written, deleted and left to expire while clients query all keys, ordered by key or by
+// place. A range query must return each key at the place of a write that a get could return.
 
 import { type Random, randomBelow } from '../../base/random.js'
 import type { Key, Millis } from '../../base/units.js'
@@ -12,7 +13,7 @@ import { placeField, type SimWritten } from './oracle.js'
 import type { SimOperation } from './plan.js'
 import { nothingSeen, type Sessions } from './sessions.js'
 
-/** What the names of the keys begin with. */
+/** The prefix of this workload's keys. */
 const name = 'l.range'
 const placesMax = 100
 const end = '\u0100'
@@ -20,7 +21,7 @@ const end = '\u0100'
 export class Ranging {
   private readonly sessions: Sessions
   private readonly checks: Checks
-  /** The place of each write. */
+  /** The place of each write, by its id. */
   private readonly places = new Map<string, number>()
 
   constructor(sessions: Sessions, checks: Checks) {
@@ -53,7 +54,7 @@ export class Ranging {
       type: 'range',
       prefix: internalKey(present).slice(0, internalKey(present).indexOf('\0') + 1),
       fields,
-      // By key, other keys of the bucket are in between.
+      // A query in key order must be limited to the prefix, because the bucket also has other keys.
       from: fields.length === 0 ? name : '',
       to: fields.length === 0 ? name + end : end,
       limit: random() < 0.5 ? 100 : 1 + randomBelow(random, 4),
@@ -104,7 +105,10 @@ export class Ranging {
       )
   }
 
-  /** What the range has proposed of a key must be its latest acknowledged write, or one that may have replaced it. */
+  /**
+   * The entry that the query returned for a key must come from its latest acknowledged write, or from a write
+   * that may have replaced it.
+   */
   private compare({ fields }: Range, { due, begunAt, proposed, pages }: Asked): void {
     const { sessions, checks, places } = this
     const { oracle } = sessions
@@ -112,7 +116,7 @@ export class Ranging {
     for (const [key, mustSee] of due) {
       const writes = oracle.writesOf(key)
       if (oracle.isCleared(key) || writes.some(({ at }) => at >= begunAt)) continue
-      // A write that has not reached all replicas may have moved the key over the end of a page.
+      // A write that has not reached all replicas may have moved the key across a page boundary.
       const latest = mustSee.at(-1)?.at ?? 0
       const isSpreading = (write: SimWritten) => write.at > latest && write.fate !== 'refused'
       if (pages > 1 && writes.some(isSpreading)) continue
@@ -120,7 +124,8 @@ export class Ranging {
       const isProposed = ({ id }: SimWritten) =>
         entries.some((entry) => fields.length === 0 || entry.startsWith(termsOf([places.get(id)]) as string))
       const ids = writes.filter((write) => !write.isDelete && isProposed(write)).map(({ id }) => id)
-      // A replica that has not heard of a delete may propose the key all the same, and a get decides.
+      // A replica that has not received a delete may still return the key. A subsequent get decides whether
+      // it exists.
       const found = { key, ids, isDead: true }
       const missing = mustSee.filter(
         (write) => !write.isDelete && oracle.survives(write) && checks.isMissing(write, found),

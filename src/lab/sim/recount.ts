@@ -1,5 +1,5 @@
-// Counts the objects of a node anew, from its memory and its disk, and compares that with the accounts that the node keeps of them
-// (runtime/accounts).
+// Recounts a node's objects from its memory and its disk, and compares the result with the node's key
+// statistics (runtime/accounts).
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
@@ -17,7 +17,10 @@ import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 
 const accountFields = Object.keys(new Account()) as (keyof Account)[]
 
-/** All objects of a node: those in memory, and the rows of the others. The bytes hold until the node's next turn. */
+/**
+ * Returns all objects of a node, from memory if they are there and otherwise from disk. The bytes are valid
+ * until the node's next turn.
+ */
 export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Uint8Array> {
   const objects = new Map<Key, Uint8Array>()
   const after = partitionBounds(0).after
@@ -38,11 +41,11 @@ export interface Held {
   readonly key: Key
   readonly hash: number
   readonly object: Uint8Array
-  /** When its last value expires. */
+  /** When the object's last value expires. */
   readonly ends: Millis
 }
 
-/** The objects of a running node, read once for its accounts and all its lists. */
+/** Reads the objects of a running node, once for checking both its key statistics and all its lists. */
 export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
   const held: Held[] = []
   if (node.host === undefined) return held
@@ -53,7 +56,7 @@ export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
   return held
 }
 
-/** Describes the first account of the node that is wrong, in memory or on its disk. */
+/** Describes the node's first incorrect key statistics, in memory or on disk. */
 export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
   const accounts = node.host?.accounts
   if (accounts === undefined) return undefined
@@ -74,7 +77,7 @@ export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring
       if (kept === undefined) continue
       const right = counted.get(prefix)?.at(partition) ?? new Account()
       right.knownUntil = kept.knownUntil
-      // Sums of doubles depend on their order.
+      // A floating-point sum depends on the order of its terms.
       if (Math.abs(right.expirySum - kept.expirySum) < 1) right.expirySum = kept.expirySum
       if (accountFields.every((field) => kept[field] === right[field])) continue
       const place = `node ${node.node}, ${prefix.slice(0, -1)}, partition ${partition}`
@@ -84,11 +87,11 @@ export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring
   return wrongDerivedRow(node, ring)
 }
 
-// Judges what a read has found, or what is left in the end, by the oracle's history of writes.
+// Checks the result of a read, or the final state of a key, against the oracle's history of writes.
 
 export class Judge {
   private readonly oracle: Oracle
-  /** False once a fault has moved a wall clock. */
+  /** Returns false once a fault has moved a wall clock. */
   private readonly isClockTrue: () => boolean
   private readonly fail: (check: CheckName, text: string) => void
 
@@ -98,10 +101,10 @@ export class Judge {
     this.fail = fail
   }
 
-  /** True when a read found neither the write nor a version that replaces it. */
+  /** Whether a read found neither the write nor a version that replaces it. */
   isMissing(write: SimWritten, found: Found): boolean {
     if (!Oracle.isLatest(write.key)) return !this.oracle.coveredBy(found).has(write.id)
-    // Last-write-wins: any concurrent write may have won, but no earlier one.
+    // With last-write-wins, any concurrent write may have won, but an earlier write may not.
     const candidates: SimWritten[] = []
     for (const id of found.ids) {
       const other = this.oracle.writes.get(id)
@@ -115,11 +118,14 @@ export class Judge {
   private isBefore(earlier: SimWritten, later: SimWritten): boolean {
     if (earlier === later) return false
     if (later.history.has(earlier.id)) return true
-    // By the common wall clock, unless a fault has moved it.
+    // Compare by the shared wall clock, unless a fault has moved it.
     return this.isClockTrue() && earlier.fate === 'ok' && earlier.answeredAt + 1 < later.at
   }
 
-  /** Each value was written to this key, was not refused, appears once, and replaces none of its siblings. */
+  /**
+   * Checks that each value was written to this key, was not refused, appears only once, and replaces none of
+   * its siblings.
+   */
   checkFound(found: Found, object: StoredObject | undefined): void {
     const { oracle } = this
     const { key, ids } = found

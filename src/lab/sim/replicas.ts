@@ -1,4 +1,4 @@
-// What the replicas of a key hold, read without their help.
+// Inspects the replicas of a key directly, without sending messages to their nodes.
 
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf } from '../../core/ring/ring.js'
@@ -8,10 +8,10 @@ import { objectRow } from '../../storage/row-keys.js'
 import { internalKey } from './client.js'
 import type { World } from './world.js'
 
-/** Stands for a copy that fails its checksum. */
+/** Stands for a replica that fails its checksum. */
 export const damaged = 'damaged'
 
-/** The object at each replica, read from memory, or from disk where memory has evicted it. */
+/** Returns the object at each replica, read from memory, or from disk if it was evicted. */
 export function copiesOf(world: World, key: string): (StoredObject | undefined | typeof damaged)[] {
   const internal = internalKey(key)
   const hash = hashOf(world.ring, internal)
@@ -19,7 +19,7 @@ export function copiesOf(world: World, key: string): (StoredObject | undefined |
   const replicas = preferenceList(world.ring, partition).slice(0, world.copies)
   return replicas.map((number) => {
     const node = world.nodes.get(number)
-    // The row of a key that was forgotten goes with the next batch.
+    // The row of a purged key stays on disk until the next batch.
     const stored = node?.host?.journal?.isDeleted(internal)
       ? undefined
       : node?.disk.peek(objectRow(partition, internal))

@@ -1,14 +1,14 @@
-// Runs one plan in a world of its own and returns the violations. The same plan gives the same run, event for event; two
-// different digests are a bug of the simulation.
+// Runs one plan in a new simulated world, and returns the violations. The same plan produces the same run,
+// event for event. If two runs of a plan have different digests, the simulation has a bug.
 //
-//   plan.ts       draws cluster, faults and operations from a seed
-//   world.ts      the real actors, with simulated clock, network.ts, disk.ts and node.ts
-//   nemesis.ts    injects the faults                              to add a fault, begin there
-//   workload.ts   what clients do, through sessions.ts            to add a workload, begin there
-//   oracle.ts     the true history of all writes
-//   checks.ts     compares answers and nodes with it              to add an invariant, begin there
-//   ending.ts     heals all faults and checks the final state
-//   shrink.ts       makes a failing plan smaller
+//     plan.ts       generates the cluster, faults and operations from a seed
+//     world.ts      the real actors, with a simulated clock, network.ts, disk.ts and node.ts
+//     nemesis.ts    injects the faults (start here to add a fault)
+//     workload.ts   the client operations, sent through sessions.ts (start here to add a workload)
+//     oracle.ts     the true history of all writes
+//     checks.ts     compares responses and nodes with that history (start here to add an invariant)
+//     ending.ts     heals all faults and checks the final state
+//     shrink.ts     minimizes a failing plan
 
 import type { RareBranch } from '../../actors/actor.js'
 import { randomBelow, seededRandom } from '../../base/random.js'
@@ -34,22 +34,24 @@ export interface RunOutcome {
   readonly virtualMs: Millis
   readonly events: number
   readonly faults: ReadonlyMap<FaultKind, number>
-  /** How often each rare branch was taken, and could have been. */
+  /** For each rare branch, how often it was taken and how often it was reached. */
   readonly rare: ReadonlyMap<RareBranch, { taken: number; seen: number }>
   readonly outcomes: Sessions['outcomes']
-  /** The transcript, with `trace`. */
+  /** The transcript, if `trace` was set. */
   readonly lines: readonly string[]
 }
 
-/** Interval of `Checks.checkLimits`. */
+/** The interval between calls of `Checks.checkLimits`. */
 const limitsEveryMs: Millis = 1_000
 
 export interface RunOptions {
-  /** Keep the transcript as readable lines. */
+  /** Whether to keep the transcript as readable lines. */
   readonly trace?: boolean
-  /** The data for operations of style `application`. */
+  /** The data model for operations of the `application` style. */
   readonly application?: Application | undefined
-  /** The run ends early when such a violation is found while the faults go on. */
+  /**
+   * Ends the run early if it returns true for a violation that is found while the faults are still active.
+   */
   readonly endsAt?: (violation: Violation) => boolean
 }
 
@@ -66,7 +68,7 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
     memoryBytes: plan.memoryBytes,
     network: { delayMsMax: plan.delayMsMax, gathers: plan.gathers },
     hash: plan.hash,
-    // Every fourth seed has an exact bucket, and every second one of those spreads its deciders.
+    // Every fourth seed has an exact bucket, and half of those seeds spread its deciders over the nodes.
     cores: plan.seed % 8 < 4 ? 2 : 8,
     antiEntropyEveryMs: plan.antiEntropyEveryMs,
     reapAfterMs: plan.reapAfterMs,
@@ -118,10 +120,10 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
   }
 }
 
-/** The longest time for which a thread stands still in the middle of a turn. */
+/** The maximum time for which a thread stalls in the middle of a turn. */
 const stallMsMax: Millis = 900
 
-/** With the plan's probability until the faults end, then never. */
+/** Draws interruptions with the plan's probability until the faults end, and none after that. */
 function interruptions(
   { seed, exact, nodes }: SimPlan,
   isOver: () => boolean,
@@ -135,7 +137,10 @@ function interruptions(
   }
 }
 
-/** Decides `Turn.rarely`: with the plan's probability until the faults end, then never. */
+/**
+ * Implements `Turn.rarely`. A rare branch is taken with the plan's probability until the faults end, and
+ * never after that.
+ */
 function rareBranches(
   plan: SimPlan,
   counts: Map<RareBranch, { taken: number; seen: number }>,

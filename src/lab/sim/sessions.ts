@@ -1,5 +1,6 @@
-// The clients of a run. Each remembers the context of its last read of a key and writes with it, or without. The oracle records
-// every write before it is sent, and the checks see every answer first. Workloads (workload.ts) use `read`, `write` and `list`.
+// The client sessions of a run. Each client remembers the context of its last read of a key, and may write
+// with or without it. The oracle records every write before it is sent, and the checks see every response
+// before the workload does. Workloads (workload.ts) call `read`, `write` and `list`.
 
 import { errorTable } from '../../base/errors.js'
 import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
@@ -22,7 +23,7 @@ import type { SimOperation } from './plan.js'
 import { throughToken } from './tokens.js'
 import type { World } from './world.js'
 
-/** What a client knows of a key. */
+/** A client's knowledge of one key. */
 export interface Memory {
   readonly context: Context | undefined
   /** The ids that the context certainly covers, and those that it may cover. */
@@ -32,7 +33,10 @@ export interface Memory {
 
 export const nothingSeen: Memory = { context: undefined, history: new Set(), covered: new Set() }
 
-/** After a node has lost its data: how many keys are read again, how often, and at which interval. */
+/**
+ * After a node has lost its data, the latest `rereadsMax` keys are each read `rereadsMax` times, at intervals
+ * of `rereadEveryMs`.
+ */
 const looksMax = 10
 const lookMs: Millis = 3
 const rereadMsMax: Millis = 60_000
@@ -52,7 +56,7 @@ const looking: SimOperation = {
   seed: 0,
 }
 
-/** A client remembers a key over the clears of its bucket: its contexts stay valid. */
+/** A client remembers a key across clears of its bucket, because its contexts stay valid. */
 function placeOf({ client }: SimOperation, key: string): string {
   return `${client} ${keyIn(0, key)}`
 }
@@ -64,11 +68,11 @@ export interface Writing {
   readonly isDelete?: boolean
   readonly condition?: SimWrite['condition']
   readonly expires?: Millis
-  /** In the order of ranges. */
+  /** The value's sort position in range queries. */
   readonly place?: number
   readonly seen: Memory
   readonly isExact?: boolean
-  /** Another host makes the version. */
+  /** Whether another host creates the version. */
   readonly isElsewhere?: boolean
   readonly done?: (write: SimWritten, answer: ClientMessage) => void
 }
@@ -76,7 +80,7 @@ export interface Writing {
 export class Sessions {
   readonly world: World
   readonly oracle: Oracle
-  /** Requests without an answer. */
+  /** The requests that have no response yet. */
   readonly open = new Map<SimRequest, SimOperation>()
   readonly outcomes = { ok: 0, refused: 0, unknown: 0, reads: 0, failedReads: 0, glances: 0 }
   readonly exact = new ExactHistories()
@@ -99,7 +103,7 @@ export class Sessions {
     return this.memories.get(placeOf(operation, key)) ?? nothingSeen
   }
 
-  /** The key in the present generation of the bucket, which every request that begins uses. */
+  /** Returns the key in the bucket's current generation, which every new request uses. */
   private present(key: string): string {
     return keyIn(this.world.generations.of(simBucket), key)
   }
@@ -153,13 +157,13 @@ export class Sessions {
       this.noteOutcome(request, write, answer, via)
       this.readSharedMemory(operation, key)
       if (answer.type === 'put-answered') {
-        // Without a new event the context does not cover the write itself.
+        // If the clock has no new event, the context does not cover the write itself.
         const isNew = JSON.stringify(answer.context.clock) !== JSON.stringify(seen.context?.clock ?? [])
         const known = isNew ? { history, covered } : { history: seen.history, covered }
         this.memories.set(placeOf(operation, key), { context: answer.context, ...known })
       }
       writing.done?.(write, answer)
-      // Some clients read back at once: an acknowledged write must be visible.
+      // Some clients read the key back immediately, because an acknowledged write must be visible.
       if (write.fate === 'ok' && operation.index % 3 === 0) this.read(operation, key, () => {})
     }
     return write
@@ -217,7 +221,7 @@ export class Sessions {
     }
   }
 
-  /** Has the decider of its partition read an exact key. */
+  /** Reads an exact key through the decider of its partition. */
   readExact(
     operation: SimOperation,
     named: string,
@@ -249,7 +253,7 @@ export class Sessions {
     }
   }
 
-  /** `unchanged` means: since this client has read or written the key. */
+  /** The condition `unchanged` means unchanged since this client last read or wrote the key. */
   writeExact(
     operation: SimOperation,
     named: string,
@@ -273,14 +277,18 @@ export class Sessions {
         exact.end(request, answer, fate === 'open' ? 'unknown' : fate)
         if (answer.type === 'put-answered')
           exact.noteSeen(client, key, { id: isDelete ? '' : id, context: answer.context })
-        // What this read finds holds for all later ones.
+        // Read after an indeterminate write, because all later reads must agree with the outcome that this
+        // one observes.
         if (fate === 'unknown' && !exact.isFull(key)) this.readExact(operation, named)
       },
     })
     request.id = write.id
   }
 
-  /** In the end: what was lost shows, and each key must have a decider. A node may still pause. */
+  /**
+   * Reads all exact keys at the end of the run. This reveals lost writes, and checks that each key has a
+   * decider. The timeout is long, because a node may still be paused.
+   */
   rereadExact(): void {
     for (const [key, operation] of this.exactOperations) {
       if (this.oracle.isCleared(key)) continue
@@ -290,7 +298,10 @@ export class Sessions {
     }
   }
 
-  /** Reads all pages of a partition, with objects or keys alone. Every object that was stored at the beginning must appear. */
+  /**
+   * Reads all pages of a partition, either with objects or with keys only. Every object that was stored when
+   * the listing started must appear.
+   */
   list(operation: SimOperation, partition: Partition, limit: number): void {
     const { world, checks, oracle } = this
     const prefix = internalKey(this.present(operation.key.slice(0, 2)))
@@ -305,7 +316,7 @@ export class Sessions {
     this.page(operation, { form, partition, prefix, after: '', limit, begunAt }, due, new Set())
   }
 
-  /** Each row is checked as a read of its key, and so is each key that is missing. */
+  /** Reads one page. Each returned object is checked like a read of its key, and so is each missing key. */
   private page(
     operation: SimOperation,
     at: PageAt,
@@ -366,14 +377,14 @@ export class Sessions {
         object = merge(undefined, decodeObject(Buffer.from(world.shared.copy.value), hash), conflicts)
       }
     } catch {
-      // A wrong checksum: a client then sends a message.
+      // The checksum is wrong, so a real client would fall back to a message.
       return
     }
     const due = checks.mustSee({ r: operation.r, isStrict: true }, key)
     checks.checkRead(foundOf(key, object), object, due, true)
   }
 
-  /** Reads the latest keys again and again, also through nodes that have just begun. */
+  /** Reads the latest keys repeatedly, so that some reads go to nodes that have just restarted. */
   rereadLatestKeys(): void {
     const { world, oracle } = this
     const keys = [...oracle.keys].slice(-looksMax)
@@ -386,7 +397,7 @@ export class Sessions {
     }
   }
 
-  /** The process has died: the outcome of open requests stays unknown. */
+  /** Handles the death of the process. The outcome of all pending requests stays unknown. */
   processDied(): void {
     for (const request of this.open.keys()) if (request.forgotten) this.open.delete(request)
     for (const write of this.oracle.writes.values()) if (write.fate === 'open') write.fate = 'unknown'

@@ -1,5 +1,5 @@
-// Makes a failing run smaller by delta debugging (Zeller and Hildebrandt, 2002): fewer faults, operations, nodes and seconds,
-// as long as the same check fails.
+// Minimizes a failing run by delta debugging (Zeller and Hildebrandt, 2002). It removes faults, operations,
+// nodes and seconds for as long as the same check still fails.
 
 import { type PlanOptions, planOf, type SimPlan } from './plan.js'
 import { type RunOptions, runPlan } from './run.js'
@@ -12,7 +12,7 @@ export interface Shrunk {
 
 const runsMax = 400
 
-/** The smallest failing plan that was found; undefined when the seed does not fail. */
+/** Returns the smallest failing plan that was found, or undefined if the seed does not fail. */
 export function shrink(seed: number, given: PlanOptions = {}, run: RunOptions = {}): Shrunk | undefined {
   const whole = planOf(seed, given)
   const check = runPlan(whole, run).violations[0]?.check
@@ -39,7 +39,7 @@ export function shrink(seed: number, given: PlanOptions = {}, run: RunOptions = 
   return { plan: planOf(seed, options), options, runs }
 }
 
-/** Leaves out halves, then quarters, down to single indexes, as long as the rest still fails. */
+/** Removes halves, then quarters, and so on down to single indexes, as long as the remainder still fails. */
 function least(all: readonly number[], fails: (left: readonly number[]) => boolean): void {
   let left = all
   for (let size = Math.ceil(left.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
@@ -51,7 +51,7 @@ function least(all: readonly number[], fails: (left: readonly number[]) => boole
   }
 }
 
-/** The command that repeats a run. */
+/** Returns the command that reproduces a run. */
 export function commandOf(seed: number, options: PlanOptions): string {
   const words = [`ringspun sim --seeds ${seed}`]
   if (options.nodes !== undefined) words.push(`--nodes ${options.nodes}`)
@@ -62,7 +62,7 @@ export function commandOf(seed: number, options: PlanOptions): string {
   return words.join(' ')
 }
 
-/** For example `1-3,7`; `none` for an empty set. */
+/** Formats indexes as ranges, such as `1-3,7`. An empty set is `none`. */
 export function rangesOf(indexes: ReadonlySet<number>): string {
   const sorted = [...indexes].sort((a, b) => a - b)
   const words: string[] = []
@@ -75,7 +75,7 @@ export function rangesOf(indexes: ReadonlySet<number>): string {
   return words.join(',') || 'none'
 }
 
-/** The inverse; undefined for a malformed text. */
+/** The inverse of `rangesOf`. Returns undefined for a malformed string. */
 export function indexesOf(text: string): Set<number> | undefined {
   const indexes = new Set<number>()
   if (text === 'none') return indexes

@@ -1,5 +1,6 @@
-// The module `ringspun/sim`: the whole cluster in an invented world, for an application that wants to know what
-// becomes of its data. Everything is drawn from a seed: the same seed is the same run, on every machine.
+// The `ringspun/sim` module. It runs the whole cluster in a simulated world, so that an application can test
+// what faults do to its data. Everything is derived from a seed, and the same seed produces the same run on
+// every machine.
 //
 //     import { simulate } from 'ringspun/sim'
 //     const report = simulate({ seeds: 200, application: cart, bucket: { r: 2, w: 2, dw: 1 } })

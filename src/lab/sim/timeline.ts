@@ -1,5 +1,6 @@
-// The clock, event queue and threads of a simulated world. Events run in the order of their time, then of their scheduling. Nothing else
-// moves the clock, so the same schedule gives the same run.
+// The clock, event queue and threads of a simulated world. Events run in time order, and ties run in the
+// order in which they were scheduled. Nothing else advances the clock, so the same schedule produces the same
+// run.
 
 import { Heap } from '../../base/heap.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -15,7 +16,7 @@ interface Event {
 
 export class Timeline {
   now: Millis = 0
-  /** Events so far. */
+  /** The number of events that have run. */
   happened = 0
   private order = 0
   private readonly events = new Heap<Event>((a, b) => a.at < b.at || (a.at === b.at && a.order < b.order))
@@ -24,13 +25,16 @@ export class Timeline {
     this.events.push({ at: this.now + Math.max(0, delay), order: this.order++, run })
   }
 
-  /** Runs events until `done` returns true, or for `msMax` of virtual time. Returns the last result of `done`. */
+  /**
+   * Runs events until `done` returns true, or until `msMax` of virtual time has passed. Returns the last
+   * result of `done`.
+   */
   runUntil(done: () => boolean, msMax: Millis): boolean {
     const end = this.now + msMax
     while (!done()) {
       const event = this.events.peek()
       if (event === undefined || event.at > end) {
-        // An event may itself have let time pass.
+        // An event may itself have advanced the clock.
         this.now = Math.max(this.now, end)
         return done()
       }
@@ -43,26 +47,30 @@ export class Timeline {
   }
 }
 
-// Schedules the turns of simulated threads. A host with work takes a turn soon; a paused thread takes none, and its messages
-// wait.
+// Schedules the turns of simulated threads. A dispatcher that has work gets a turn soon. A paused thread gets
+// none, and its messages wait.
 
-/** Thrown in a turn whose thread has ended. */
+/** Thrown inside a turn whose thread has died. */
 export class ThreadEnded extends Error {}
 
-/** From the arrival of a message to the turn that handles it. */
+/** The time from a message's arrival to the turn that handles it. */
 const wakeMs: Millis = 0.002
-/** After so long a pause the supervisor is told. */
+/** The supervisor is notified when a pause has lasted this long. */
 export const noticeMs: Millis = 300
 
 export class Threads {
-  /** Threads with a scheduled turn. A test can stop a thread for good by adding it. */
+  /**
+   * The threads that have a turn scheduled. A test can stop a thread permanently by adding it to this set.
+   */
   readonly awake = new Set<NodeId>()
   private readonly timerAt = new Map<NodeId, Millis>()
-  /** Paused threads, and until when. */
+  /** The paused threads, with the time at which each resumes. */
   private readonly paused = new Map<NodeId, Millis>()
-  /** Threads that stand still in the middle of a turn, with what waits for its end. */
+  /**
+   * The threads that are stalled in the middle of a turn, with the callbacks that wait for that turn to end.
+   */
   private readonly midTurn = new Map<NodeId, (() => void)[]>()
-  /** Paused threads that the supervisor knows of. */
+  /** The paused threads of which the supervisor has been notified. */
   private readonly noticed = new Set<NodeId>()
   private readonly timeline: Timeline
   private readonly dispatcherOf: (thread: NodeId) => Dispatcher | undefined
@@ -101,7 +109,10 @@ export class Threads {
     })
   }
 
-  /** Pauses a thread for `ms`, or until an earlier pause ends, if that is later. `notice` gets what the supervisor would. */
+  /**
+   * Pauses a thread for `ms`, or until an earlier pause ends if that is later. `notice` receives the events
+   * that the supervisor would.
+   */
   pause(thread: NodeId, ms: Millis, notice: (event: 'node-slow' | 'node-responsive') => void): void {
     const { timeline } = this
     const until = Math.max(timeline.now + ms, this.paused.get(thread) ?? 0)
@@ -120,7 +131,10 @@ export class Threads {
     })
   }
 
-  /** Stops a thread in the middle of its turn, while `others` runs. False: it stands still already. */
+  /**
+   * Stalls a thread in the middle of its turn while `others` runs. Returns false if the thread is already
+   * stalled.
+   */
   holdTurn(thread: NodeId, others: () => void): boolean {
     if (this.midTurn.has(thread)) return false
     const waiting: (() => void)[] = []
@@ -133,14 +147,14 @@ export class Threads {
     return true
   }
 
-  /** Runs at once what a thread hears from its disk, or after its turn. */
+  /** Runs a thread's disk callback immediately, or after the current turn if the thread is stalled in one. */
   betweenTurns(thread: NodeId, run: () => void): void {
     const waiting = this.midTurn.get(thread)
     if (waiting === undefined) run()
     else waiting.push(run)
   }
 
-  /** A new life is not paused. */
+  /** Clears a thread's pause, which must not carry over to a new incarnation. */
   resume(thread: NodeId): void {
     this.paused.delete(thread)
     this.noticed.delete(thread)
@@ -153,7 +167,7 @@ export class Threads {
   }
 }
 
-// The lives of simulated nodes, in the form of the status table that threads share.
+// Presents the incarnations of the simulated nodes through the interface of the shared status table.
 
 export function livesOf(
   nodes: ReadonlyMap<NodeId, Pick<SimNode, 'generation' | 'alive'>>,
@@ -163,7 +177,7 @@ export function livesOf(
       const life = nodes.get(node)
       return life === undefined || !life.alive || life.generation !== generation
     },
-    // Changes with each death and each new life.
+    // The value changes whenever a node dies or restarts.
     fences: () => {
       let moves = 0
       for (const { generation, alive } of nodes.values()) moves += 2 * generation + (alive ? 0 : 1)

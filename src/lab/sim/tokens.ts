@@ -1,5 +1,5 @@
-// Passes contexts through their signed text, as applications do (Dynamo 4.1: "opaque"). Now and then a damaged text, or one of
-// another key, is tried first, and must be refused.
+// Passes contexts through their signed string form, as applications do (Dynamo 4.1: "opaque"). Occasionally,
+// a corrupted token or a token for another key is tried first, and must be rejected.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -8,10 +8,10 @@ import { decodeContext, encodeContext } from '../../core/versions/context-codec.
 import type { Context } from '../../core/versions/object.js'
 import { internalKey } from './client.js'
 
-/** One forgery in so many contexts. */
+/** One forgery is attempted for every this many contexts. */
 const forgedEvery = 5
 
-/** Returns the decoded context. `complain` gets a forged text that was accepted. */
+/** Returns the decoded context. `complain` is called if a forged token is accepted. */
 export function throughToken(
   ring: Ring,
   key: string,
@@ -34,7 +34,7 @@ export function throughToken(
   return decodeContext(token, hash, ring.seed)
 }
 
-/** A damaged token, or the token itself, to be tried with another key. */
+/** Returns a corrupted token, or the unchanged token, which the caller then tries with another key. */
 function forgedOf(token: string, index: number): unknown {
   const at = index % token.length
   switch (Math.floor(index / forgedEvery) % 5) {

@@ -1,5 +1,5 @@
-// Records a run as readable lines, and as a digest that two runs of a seed must share. The digest also covers lines that are
-// not kept.
+// Records a run as readable lines, and as a digest that must be identical for two runs of the same seed. The
+// digest also covers the lines that are not kept.
 
 import { crc32 } from 'node:zlib'
 import { describeEnvelope } from '../../core/protocol/describe.js'
@@ -21,7 +21,8 @@ export class Transcript {
     if (this.kept === 'lines') return this.note(at, describeEnvelope(envelope))
     const { from, to, request, message } = envelope
     this.count++
-    // Addresses, time and length of the type: cheap, and different as soon as two runs differ.
+    // Hash only the addresses, the time and the length of the type. That is cheap, and differs as soon as two
+    // runs diverge.
     const sum = Math.imul(this.sum ^ (at * 1000), 0x01000193) ^ (from.node * 256 + to.node)
     this.sum = Math.imul(sum ^ request ^ (message.type.length << 16), 0x85ebca6b) >>> 0
   }
@@ -33,7 +34,7 @@ export class Transcript {
     if (this.kept === 'lines' && this.lines.length < linesMax) this.lines.push(text)
   }
 
-  /** Equal for equal runs. */
+  /** The digest, which is the same for identical runs. */
   get digest(): string {
     return `${this.count}:${this.sum.toString(16).padStart(8, '0')}`
   }

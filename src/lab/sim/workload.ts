@@ -1,9 +1,11 @@
-// What clients do in a run: registers, carts and counters that are read, merged and written; deletes whose values must not come
-// back; a hot key; last-write-wins values; conditional writes; expiring values; batches; listings.
+// The client workloads of a run: registers, carts and counters that are read, merged and written; deletes
+// whose values must not be resurrected; a hot key; last-write-wins values; conditional writes; expiring
+// values; batches; and listings.
 //
-// To add a workload: add its name to `styles` and its number of keys to `keysOf` in plan.ts, and its function here to `acts`.
-// The function reads and writes through `Sessions`, which checks every answer; it draws all choices from its own `random`. Keys
-// that begin with `l.` are last-write-wins, others keep siblings.
+// To add a workload, add its name to `styles` and its number of keys to `keysOf` in plan.ts, and add its
+// function to `acts` here. The function must read and write through `Sessions`, which checks every response,
+// and draw all choices from its own `random`. Keys that start with `l.` are last-write-wins, and all others
+// keep siblings.
 
 import { type Random, randomBelow, seededRandom } from '../../base/random.js'
 import type { NodeId } from '../../base/units.js'
@@ -47,7 +49,7 @@ export function perform(
   else acts[operation.style](sessions, operation, random)
 }
 
-/** Reads, or writes with the context of its last read, or without one. */
+/** Reads, or writes either with the context of the client's last read or without a context. */
 function register(sessions: Sessions, operation: SimOperation, random: Random): void {
   const { key } = operation
   const what = random()
@@ -56,7 +58,7 @@ function register(sessions: Sessions, operation: SimOperation, random: Random): 
   sessions.write(operation, key, { seen })
 }
 
-/** Adds an item to the merge of all values: no acknowledged item is ever lost (Dynamo 4.4). */
+/** Adds an item to the merge of all values. No acknowledged item may ever be lost (Dynamo 4.4). */
 function cart(sessions: Sessions, operation: SimOperation): void {
   sessions.read(operation, operation.key, (object, seen) => {
     const items = new Set<string>()
@@ -68,11 +70,14 @@ function cart(sessions: Sessions, operation: SimOperation): void {
   })
 }
 
-/** A counter as a map: each operation has an entry of its own, merging takes the greatest, and the sum is the value. */
+/**
+ * A counter represented as a map. Each operation has its own entry, a merge takes the maximum of each entry,
+ * and the value is the sum.
+ */
 function counter(sessions: Sessions, operation: SimOperation): void {
   sessions.read(operation, operation.key, (object, seen) => {
     const counts = countsOf(wordsOf(sessions, object))
-    // By operation: two of one client can run at once.
+    // The entry is per operation rather than per client, because one client can run two operations at once.
     counts.set(`o${operation.index}`, 1)
     const body = [...counts].map(([name, count]) => `${name}:${count}`).join(',')
     sessions.write(operation, operation.key, { body, seen })
@@ -90,7 +95,10 @@ function countsOf(values: readonly (readonly string[])[]): Map<string, number> {
   return counts
 }
 
-/** Writes, deletes what it has written, and sometimes writes again: a deleted value must not come back. */
+/**
+ * Writes a value and usually deletes it again, and later operations may rewrite the key. A deleted value must
+ * not be resurrected.
+ */
 function bait(sessions: Sessions, operation: SimOperation, random: Random): void {
   const { key } = operation
   if (random() < 0.3) return sessions.read(operation, key, () => {})
@@ -111,7 +119,7 @@ function latest(sessions: Sessions, operation: SimOperation, random: Random): vo
   sessions.write(operation, key, { isDelete: what > 0.9, seen })
 }
 
-/** With a sloppy quorum two `absent` puts may both succeed; a refused one must still have no effect. */
+/** With a sloppy quorum, two `absent` puts may both succeed. A refused put must still have no effect. */
 function conditional(sessions: Sessions, operation: SimOperation, random: Random): void {
   const { key } = operation
   const what = random()
@@ -126,7 +134,9 @@ function conditional(sessions: Sessions, operation: SimOperation, random: Random
 const rounds = 16
 const roundMs = 60
 
-/** Three clients create the same key at once, through different gateways, which may know different rings. */
+/**
+ * Three clients create the same key concurrently through different gateways, which may know different rings.
+ */
 function race(sessions: Sessions, operation: SimOperation, round = 0): void {
   const { world } = sessions
   const key = `s.race${operation.index}-${round}`
@@ -145,7 +155,10 @@ function expiry(sessions: Sessions, operation: SimOperation, random: Random): vo
   sessions.write(operation, key, { expires, seen: sessions.memoryOf(operation) })
 }
 
-/** Many keys at once, one request each, as putMany and getMany do. Together they exceed the memory of a node. */
+/**
+ * Reads or writes many keys at once, with one request each, as putMany and getMany do. Together, the keys
+ * exceed a node's memory.
+ */
 function batch(sessions: Sessions, operation: SimOperation, random: Random): void {
   const isRead = random() < 0.4
   const first = randomBelow(random, wideKeys)
@@ -156,7 +169,7 @@ function batch(sessions: Sessions, operation: SimOperation, random: Random): voi
   }
 }
 
-/** Two hosts write one key: this one, and another whose versions come as objects. */
+/** Two hosts write the same key: this host, and another whose versions arrive as complete objects. */
 function merging(sessions: Sessions, operation: SimOperation, random: Random): void {
   const { key } = operation
   const what = random()
@@ -165,13 +178,15 @@ function merging(sessions: Sessions, operation: SimOperation, random: Random): v
   sessions.write(operation, key, { isDelete: what > 0.9, isElsewhere: random() < 0.6, seen })
 }
 
-/** All pages of a partition while it changes. */
+/** Lists all pages of a partition while it is changing. */
 function listing(sessions: Sessions, operation: SimOperation, random: Random): void {
   const { ring } = sessions.world
   sessions.list(operation, randomBelow(random, ring.partitions), 1 + randomBelow(random, 20))
 }
 
-/** Reads, or writes an exact key on condition of what it has seen, or without one. */
+/**
+ * Reads an exact key, or writes it either unconditionally or on the condition of what the client has seen.
+ */
 function exact(sessions: Sessions, operation: SimOperation, random: Random): void {
   const { key, client } = operation
   if (sessions.exact.isFull(key)) return
@@ -186,10 +201,10 @@ function exact(sessions: Sessions, operation: SimOperation, random: Random): voi
   else sessions.writeExact(operation, key, 'absent')
 }
 
-/** Number of keys that batches use. */
+/** The number of keys that batches use. */
 const wideKeys = 300
 
-/** The live values, split into words. */
+/** Returns the live values, each split into words. */
 function wordsOf(sessions: Sessions, object: StoredObject | undefined): string[][] {
   if (object === undefined) return []
   return liveSiblings(object, sessions.world.wall()).map(({ value }) =>

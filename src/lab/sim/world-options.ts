@@ -1,4 +1,4 @@
-// Options of a simulated world. Everything that is left out is off.
+// The options of a simulated world. A feature whose option is omitted is disabled.
 
 import type { RareBranch } from '../../actors/actor.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -15,30 +15,32 @@ export interface WorldOptions {
   readonly partitions?: number
   readonly memoryBytes?: number
   readonly network?: Partial<NetworkOptions>
-  /** Pause between two comparisons of replicas. Default: never. */
+  /** The pause between two comparisons of replicas. By default, they are never compared. */
   readonly antiEntropyEveryMs?: Millis
-  /** How long dead objects are kept at least. Default: for ever. */
+  /** The minimum time for which dead objects are kept. By default, they are kept forever. */
   readonly reapAfterMs?: Millis
-  /** Interval of a node's gossip. Default: never. */
+  /** The interval at which a node gossips. By default, it never does. */
   readonly gossipEveryMs?: Millis
-  /** Default: 'halfsip'. */
+  /** The ring's hash function. The default is 'halfsip'. */
   readonly hash?: RingHash
-  /** False: the client's thread has no ring until `tellRing`. */
+  /** If false, the client's thread has no ring until `tellRing` is called. */
   readonly knowsRing?: boolean
-  /** Plants a bug: nodes keep their incarnation over restarts. */
+  /** Plants a bug: nodes keep their incarnation number across restarts. */
   readonly sameIncarnation?: boolean
-  /** False: memory is not filled from disk after a restart. */
+  /** If false, memory is not warmed from disk after a restart. */
   readonly warms?: boolean
   /** The number of cores that the client's thread assumes when it chooses deciders. Default: 1. */
   readonly cores?: number
-  /** Wraps the store of a node, for example with faults. */
+  /** Wraps a node's store, for example to inject faults. */
   readonly wrapStore?: (node: NodeId, store: Store) => Store
-  /** Readable lines, or only a digest, which costs far less. */
+  /** Whether to keep readable lines or only a digest, which is much cheaper. */
   readonly transcript?: 'lines' | 'digest'
-  /** What happens when a thread looks at the table of deciders. Default: nothing. */
+  /**
+   * Returns the interruption, if any, for a thread's access to the decider table. By default, there are none.
+   */
   readonly interrupts?: () => Interruption | undefined
-  /** Decides `Turn.rarely`. Default: never. */
+  /** Implements `Turn.rarely`. By default, no rare branch is taken. */
   readonly rarely?: (branch: RareBranch) => boolean
-  /** Worlds with one timeline live at the same time. Default: one of its own. */
+  /** Worlds that share a timeline run concurrently. By default, a world has its own timeline. */
   readonly timeline?: Timeline
 }

@@ -1,6 +1,6 @@
-// The simulated world: real actors, hosts, buffers and recovery on one thread, with a clock, a network and disks that are drawn
-// from a seed. Two runs of a seed are equal, event for event. The world also does the work of the machine: it starts and ends
-// nodes for the supervisor.
+// The simulated world. It runs the real actors, dispatchers, buffers and recovery code on one thread, with a
+// clock, a network and disks that are driven by a seed. Two runs of a seed are identical, event for event.
+// The world also plays the role of the `machine`: it starts and stops nodes for the supervisor.
 
 import type { RareBranch } from '../../actors/actor.js'
 import type { TransferState } from '../../actors/claimant/claimant.js'
@@ -29,14 +29,16 @@ import { livesOf, noticeMs, ThreadEnded, Threads, Timeline } from './timeline.js
 import { Transcript } from './transcript.js'
 import type { WorldOptions } from './world-options.js'
 
-/** The wall clock at the beginning of every world. */
+/** The wall clock time at which every world starts. */
 export const beginning: Millis = 1_700_000_000_000
-/** From `spawn` to the first step of the node. */
+/** The time from `spawn` to the node's first step. */
 const spawnMs: Millis = 5
-/** From a full disk to the supervisor's notice, and to the node's next life. */
+/**
+ * The time from a full disk until the supervisor is notified. `fullMs` is the time until the node restarts.
+ */
 const fullNoticeMs: Millis = 50
 const fullMs: Millis = 2_000
-/** Duration of writing ring.json. */
+/** The time that it takes to write ring.json. */
 const keepMs: Millis = 2
 
 export class World implements SimNodeWorld {
@@ -55,35 +57,35 @@ export class World implements SimNodeWorld {
   readonly network: Network
   readonly nodes = new Map<NodeId, SimNode>()
   readonly client: SimClient
-  /** What clients may read in the memory of each node, and the reader. */
+  /** The table of what clients may read from each node's memory. `shared` is the reader that uses it. */
   readonly serving: ServingTable
   shared: SharedReads
   readonly deciders: DeciderTable
   private readonly interrupts: () => Interruption | undefined
   readonly generations = new Generations(createGenerations())
-  /** Which buckets have a home: none, unless a test says so. */
+  /** The buckets that have a home. There are none unless a test adds them. */
   readonly homes = new Homes(createHomes())
-  /** The generation in buckets.json. */
+  /** The generation that is stored in buckets.json. */
   private storedGeneration = 0
   readonly members: SimMembership
-  /** Added to the wall clock, by faults and tests. */
+  /** An offset that faults and tests add to the wall clock. */
   wallOffset: Millis = 0
-  /** Seconds that the wall clock gains in a second of virtual time. */
+  /** The seconds that the wall clock gains per second of virtual time. */
   wallDrift = 0
   /** Called with every envelope that arrives. */
   watch: ((envelope: Envelope) => void) | undefined
-  /** Called with the news of nodes and ring that the client's thread gets. */
+  /** Called with the node and ring updates that the client's thread receives. */
   news: DispatcherPorts['news'] | undefined
-  /** The n of all buckets, for anti-entropy; undefined when they never change. */
+  /** The n of all buckets, for anti-entropy. It is undefined if n has never changed. */
   copiesWanted: CopiesChanged | undefined
   readonly threads: Threads
   private readonly timeline: Timeline
-  /** Nodes with full mailboxes, and until when. */
+  /** The nodes whose mailboxes are full, with the time until which they stay full. */
   private readonly jammed = new Map<NodeId, Millis>()
-  /** Counts the lives of the process: a scheduled start of an earlier one is void. */
+  /** Counts the restarts of the process. A node start that was scheduled before a restart is ignored. */
   private processLife = 0
   private readonly wrap: (node: NodeId, store: Store) => Store
-  /** The host of the clients' thread. */
+  /** The dispatcher of the clients' thread. */
   host: Dispatcher
 
   constructor(options: WorldOptions) {
@@ -147,7 +149,7 @@ export class World implements SimNodeWorld {
     })
   }
 
-  /** Tells the client's thread the ring. */
+  /** Sends the ring to the client's thread. */
   tellRing(): void {
     const self = singleAddress('host', supervisorThread)
     const message = { type: 'ring-changed', ring: this.ring } as const
@@ -182,7 +184,10 @@ export class World implements SimNodeWorld {
     }
   }
 
-  /** As this thread sees them; undefined: that of the client, which never stands still. */
+  /**
+   * Returns the decider table as a node's thread sees it. Undefined selects the client's thread, which never
+   * stalls.
+   */
   decidersOf(node: SimNode | undefined): Deciders {
     const stall = (ms: Millis) => node && this.stall(node, ms)
     return new InterruptedDeciders(this.deciders, this.interrupts, stall)
@@ -204,24 +209,27 @@ export class World implements SimNodeWorld {
     this.schedule(delay, () => this.threads.betweenTurns(node, run))
   }
 
-  /** Events so far. */
+  /** The number of events that have run. */
   get happened(): number {
     return this.timeline.happened
   }
 
   // -- time ---------------------------------------------------------------------------------------------
 
-  /** Runs events until `done` returns true, or for `msMax` of virtual time. Returns the last result of `done`. */
+  /**
+   * Runs events until `done` returns true, or until `msMax` of virtual time has passed. Returns the last
+   * result of `done`.
+   */
   runUntil(done: () => boolean, msMax: Millis = 60_000): boolean {
     return this.timeline.runUntil(done, msMax)
   }
 
-  /** Lets virtual time pass. */
+  /** Advances virtual time. */
   pass(ms: Millis): void {
     this.runUntil(() => false, ms)
   }
 
-  // -- lives --------------------------------------------------------------------------------------------
+  // -- starting and stopping nodes ----------------------------------------------------------------------
 
   /** Starts every node that is down, and waits until all are up. */
   start(): this {
@@ -257,7 +265,7 @@ export class World implements SimNodeWorld {
     this.tellSupervisor({ type: 'node-exited', node: node.node, generation, reason, failure: true })
   }
 
-  /** A node with a full disk answers reads, and ends after a while to try again. */
+  /** A node with a full disk keeps serving reads, and exits after a while so that it can try again. */
   full(node: SimNode, reason: string): void {
     const { generation } = node
     const isSame = () => node.alive && node.generation === generation
@@ -270,12 +278,12 @@ export class World implements SimNodeWorld {
     })
   }
 
-  /** Ends the thread of a node; the supervisor starts it again. */
+  /** Kills a node's thread. The supervisor restarts it. */
   kill(node: NodeId): void {
     this.died(this.nodes.get(node) as SimNode, 'killed')
   }
 
-  /** The whole process dies and loses its memory. `start` begins it again. */
+  /** Kills the whole process, which loses its memory. `start` restarts it. */
   crash(kind: 'process' | 'power', keep = 0): void {
     this.note(`the ${kind} fails`)
     this.processLife++
@@ -292,8 +300,8 @@ export class World implements SimNodeWorld {
   }
 
   /**
-   * The whole process dies, with clients and supervisor, and begins again. `keep`: how much of the data that was not fsynced
-   * had reached the disk, 0 to 1. `awayMs`: until it begins again.
+   * Kills the whole process, including its clients and supervisor, and restarts it after `awayMs`. `keep` is
+   * the fraction, from 0 to 1, of the data that had reached the disk without being fsynced.
    */
   crashAndRestart(kind: 'process' | 'power', keep: number, awayMs: Millis = 0): void {
     this.note(`the ${kind} fails`)
@@ -320,7 +328,7 @@ export class World implements SimNodeWorld {
     else this.schedule(awayMs, begin)
   }
 
-  /** Stops the thread of a node for `ms`; the supervisor notices after a while. */
+  /** Pauses a node's thread for `ms`. The supervisor notices after a while. */
   pause(node: NodeId, ms: Millis): void {
     const life = this.nodes.get(node)
     const generation = life?.generation
@@ -330,7 +338,7 @@ export class World implements SimNodeWorld {
     })
   }
 
-  /** The thread stands still in the middle of its turn, while all others go on. It may end meanwhile. */
+  /** Stalls the thread in the middle of its turn while all others continue. It may die in the meantime. */
   private stall(node: SimNode, ms: Millis): void {
     const { generation } = node
     const others = () => {
@@ -341,7 +349,7 @@ export class World implements SimNodeWorld {
     if (!node.alive || node.generation !== generation) throw new ThreadEnded()
   }
 
-  /** The node's mailboxes are full for `ms`. */
+  /** Makes the node's mailboxes full for `ms`. */
   jam(node: NodeId, ms: Millis): void {
     this.jammed.set(node, this.now() + ms)
   }
@@ -362,14 +370,17 @@ export class World implements SimNodeWorld {
     const to = envelope.to.node
     const node = this.nodes.get(to)
     if (to !== supervisorThread && (node === undefined || !node.alive)) return 'dead'
-    // As on threads, a message that cannot be refused waits for room.
+    // As with real threads, a message that cannot be refused waits for space instead.
     const isJammed = this.jammed.size > 0 && (this.jammed.get(to) ?? 0) > this.now()
     if (isJammed && refusalOf(envelope.message, 'overloaded') !== undefined) return 'full'
     this.network.send({ envelope, from, fromGeneration, toGeneration: node?.generation ?? 1 })
     return 'sent'
   }
 
-  /** The fence: drops messages from a dead life, and those for another life of the addressee. */
+  /**
+   * Delivers a message, subject to the fence: messages from a dead incarnation, or for a different
+   * incarnation of the recipient, are dropped.
+   */
   private arrive(delivery: Delivery): void {
     const { envelope, from, fromGeneration, toGeneration } = delivery
     const sender = this.nodes.get(from)
@@ -386,7 +397,7 @@ export class World implements SimNodeWorld {
     }
   }
 
-  /** An envelope arrives at the clients' thread, whatever the network does. */
+  /** Delivers an envelope to the clients' thread, bypassing the network. */
   deliverHere(envelope: Envelope): void {
     this.host.receive(envelope)
     this.threads.wake(supervisorThread)
@@ -411,7 +422,7 @@ export class World implements SimNodeWorld {
     }
   }
 
-  /** Clears the bucket of all keys, as the opener does: first on disk, then in shared memory. */
+  /** Clears the simulation's bucket as the owning thread does: first on disk, then in shared memory. */
   clear(): void {
     const { processLife } = this
     this.schedule(keepMs, () => {
@@ -436,7 +447,7 @@ export class World implements SimNodeWorld {
     for (const node of this.nodes.values()) node.wantCopies()
   }
 
-  // -- members ------------------------------------------------------------------------------------------
+  // -- membership ---------------------------------------------------------------------------------------
 
   /** Starts a new, empty node. */
   begin(node: NodeId): void {
@@ -444,7 +455,7 @@ export class World implements SimNodeWorld {
     this.spawn(node)
   }
 
-  /** The same, and waits until it is up. It owns nothing until the ring changes. */
+  /** Starts a new, empty node and waits until it is up. It owns nothing until the ring changes. */
   add(node: NodeId): void {
     this.begin(node)
     this.runUntil(() => this.nodes.get(node)?.host !== undefined)
@@ -459,7 +470,7 @@ export class World implements SimNodeWorld {
     this.deliverHere({ to, from, request: 0, deadline: 0, message })
   }
 
-  /** The transfers of the present ring change. */
+  /** The transfers of the current ring change. */
   get transfers(): readonly TransferState[] {
     return this.host.transfers
   }
@@ -472,7 +483,7 @@ export class World implements SimNodeWorld {
     return thread === supervisorThread ? this.host : this.nodes.get(thread)?.host
   }
 
-  // -- what nodes ask -----------------------------------------------------------------------------------
+  // -- services for nodes -------------------------------------------------------------------------------
 
   sequences(): readonly number[] {
     const known: number[] = []

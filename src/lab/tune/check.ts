@@ -1,4 +1,4 @@
-// Compares the staleness that was predicted with the one that a second thread has met.
+// Compares the predicted staleness with the staleness that a second thread observed.
 
 import type { Millis } from '../../base/units.js'
 import type { MatrixRow, QuorumMatrix } from './matrix.js'
@@ -8,14 +8,14 @@ import { isStrict, type Latencies, latenciesOf, type Setting } from './settings.
 import type { ReadsSeen } from './stale-reads.js'
 
 interface StaleShare {
-  /** Since the acknowledgement. */
+  /** The time since the acknowledgement. */
   readonly afterMs: Millis
   readonly reads: number
   readonly stale: number
-  /** Of all reads, from 0 to 1. */
+  /** The predicted and measured fractions of reads that are stale, from 0 to 1. */
   readonly predicted: number
   readonly measured: number
-  /** The measured share lies in it with a probability of 95 %. */
+  /** The 95% confidence interval of the measured fraction. */
   readonly interval: readonly [number, number]
 }
 
@@ -24,7 +24,7 @@ export interface StalenessCheck extends Setting {
   readonly shares: readonly StaleShare[]
 }
 
-/** No put from which the prediction is made was read. */
+/** The prediction uses only the puts that were not read, so it is independent of the measurement. */
 export function checkOf(setting: Setting, runs: readonly Measured[]): StalenessCheck {
   const missed = missedTimes(
     runs.flatMap(({ putsNotRead }) => putsNotRead),
@@ -41,7 +41,9 @@ export function checkOf(setting: Setting, runs: readonly Measured[]): StalenessC
   return { ...setting, writes: latenciesOf(puts.map(({ acknowledged }) => acknowledged)), shares }
 }
 
-/** The prediction is for the instants at which the reads began, not for those at which they were due. */
+/**
+ * The prediction uses the times at which the reads actually started, not the times at which they were due.
+ */
 function shareOf({ dueMs, beganMs, stale }: ReadsSeen, missed: Float64Array): StaleShare {
   const reads = beganMs.length
   const predicted = beganMs.reduce((sum, ms) => sum + shareAbove(missed, ms), 0)
@@ -55,7 +57,7 @@ function shareOf({ dueMs, beganMs, stale }: ReadsSeen, missed: Float64Array): St
   }
 }
 
-/** Wilson's interval for a share, with a probability of 95 %. */
+/** Returns the 95% Wilson score interval for a proportion. */
 function intervalOf(hits: number, all: number): readonly [number, number] {
   if (all === 0) return [0, 1]
   const z = 1.96
@@ -63,42 +65,52 @@ function intervalOf(hits: number, all: number): readonly [number, number] {
   const middle = share + (z * z) / (2 * all)
   const reach = z * Math.sqrt((share * (1 - share)) / all + (z * z) / (4 * all * all))
   const scale = 1 + (z * z) / all
-  // At the ends the formula gives 0 and 1, but for the rounding.
+  // At the extremes, the formula gives 0 and 1 only up to a rounding error.
   return [hits === 0 ? 0 : (middle - reach) / scale, hits === all ? 1 : (middle + reach) / scale]
 }
 
-// Chooses the setting that suits an application's wishes. Where none does, it says how near one can come to each wish.
+// Chooses the setting that meets an application's targets. If none does, it reports how close one can get to
+// each target.
 
 export interface Wishes {
-  /** 99.9 % of reads, and of writes, take no longer. */
+  /** The maximum p99.9 latency, for both reads and writes. */
   readonly p999Ms?: Millis | undefined
-  /** At most this share of reads, from 0 to 1, misses a write that was acknowledged so long before. */
+  /**
+   * The maximum fraction of reads, from 0 to 1, that may miss a write that was acknowledged `afterMs`
+   * earlier.
+   */
   readonly stale?: { readonly share: number; readonly afterMs: Millis } | undefined
-  /** Reads and writes go on while so many nodes are down. */
+  /** The number of nodes that may be down while reads and writes stay available. */
   readonly survive: number
 }
 
 type Wish = keyof Wishes
 
-/** The setting that comes nearest to one wish. */
+/** The setting that comes closest to one target. */
 export interface Nearest {
   readonly wish: Wish
   readonly row: MatrixRow
 }
 
 export interface Choice {
-  /** Undefined: no setting meets all wishes. */
+  /** The chosen setting, or undefined if no setting meets all targets. */
   readonly row: MatrixRow | undefined
-  /** For each wish that could be given up to have the others met; if that helps for none, for each wish alone. */
+  /**
+   * The closest setting for each target that could be relaxed to meet the others. If relaxing one is never
+   * enough, the closest setting for each target alone.
+   */
   readonly nearest: readonly Nearest[]
-  /** Whether the settings of `nearest` meet the other wishes. */
+  /** Whether the settings in `nearest` meet the other targets. */
   readonly keepsOthers: boolean
 }
 
-/** Latencies of two measurements differ by more: within it the preferred setting counts as the nearest. */
+/**
+ * Repeated latency measurements vary by more than this factor, so within it the preferred setting counts as
+ * the closest.
+ */
 const nearEnough = 1.25
 
-/** How far a setting is from a wish, in the unit of the wish; 0: it meets it. */
+/** Returns how far a setting is from a target, in the target's unit. 0 means that the target is met. */
 function missing(wish: Wish, row: MatrixRow, wishes: Wishes, staleAfterMs: readonly Millis[]): number {
   if (wish === 'p999Ms') return Math.max(0, slowest(row) - (wishes.p999Ms ?? Number.POSITIVE_INFINITY))
   if (wish === 'survive') return Math.max(0, wishes.survive - survivedNodes(row))
@@ -107,7 +119,7 @@ function missing(wish: Wish, row: MatrixRow, wishes: Wishes, staleAfterMs: reado
   return Math.max(0, (row.stale[staleAfterMs.indexOf(stale.afterMs)] as number) - stale.share)
 }
 
-/** p99.9 of reads or of writes, whichever is longer. */
+/** Returns the p99.9 latency of reads or of writes, whichever is higher. */
 export function slowest({ reads, writes }: MatrixRow): Millis {
   return Math.max(reads.p999, writes.p999)
 }
@@ -116,7 +128,7 @@ export function survivedNodes({ survived }: MatrixRow): number {
   return Math.min(survived.reads, survived.writes)
 }
 
-/** `staleAfterMs` of the matrix must have the time of the wish. */
+/** The matrix's `staleAfterMs` must include the time of the staleness target. */
 export function choose({ rows, staleAfterMs }: QuorumMatrix, wishes: Wishes): Choice {
   const given: readonly Wish[] = (['p999Ms', 'stale', 'survive'] as const).filter(
     (wish) => wishes[wish] !== undefined,
@@ -145,8 +157,8 @@ export function choose({ rows, staleAfterMs }: QuorumMatrix, wishes: Wishes): Ch
 }
 
 /**
- * What the wishes leave open is decided in this order: no stale reads; three copies, as most services of Dynamo have; a copy on disk;
- * then quorums of equal size, and small ones.
+ * Ranks the settings that meet the targets. In order, it prefers: no stale reads, three replicas (as most
+ * Dynamo services use), a replica on disk, quorums of equal size, and small quorums.
  */
 function byPreference(a: MatrixRow, b: MatrixRow): number {
   return (

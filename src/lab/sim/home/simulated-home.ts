@@ -1,27 +1,29 @@
-// A home in memory, for several simulated hosts. It can be well-behaved, or do all the bad things that the port allows: lose
-// answers, accept two puts for one revision, fall silent, be set back.
+// An in-memory home that several simulated hosts share. It can behave well, or show every failure that the
+// `Home` interface permits: it may lose responses, accept two puts for one revision, stop responding, or be
+// rolled back.
 
 import type { Random } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../../../replication/home.js'
 import type { ReplicatorClock } from '../../../replication/owed-keys.js'
 
-// What a simulated home does wrong, each as the probability that it happens to one call. All of it was seen on real engines.
+// The faults of a simulated home, each given as a probability per call. All of them have been observed in
+// real engines.
 
 export interface HomeFaults {
-  /** The longest way to the home, and the longest way back. */
+  /** The maximum one-way latency, to the home or back. */
   readonly latencyMsMax: Millis
-  /** The home does what it was asked, and the answer is lost. */
+  /** The home executes the call, but the response is lost. */
   readonly lost: number
-  /** The call fails without effect. */
+  /** The call fails without any effect. */
   readonly failed: number
-  /** A put is refused although it names the right revision. */
+  /** A put is refused although it names the correct revision. */
   readonly refused: number
-  /** A second put for a revision that was replaced just now is accepted too. */
+  /** A second put for a revision that was just replaced is also accepted. */
   readonly twice: number
-  /** `get` answers with the entry that was replaced just now. */
+  /** `get` returns the entry that was just replaced. */
   readonly late: number
-  /** A watch falls silent for ever, without a word. */
+  /** A watch silently stops delivering updates, and never resumes. */
   readonly deadWatch: number
 }
 
@@ -35,7 +37,7 @@ export const noHomeFaults: HomeFaults = {
   deadWatch: 0,
 }
 
-/** Some of the faults, each as often as the seed says. */
+/** Draws a random subset of the faults, each with a random probability. */
 export function drawHomeFaults(random: Random): HomeFaults {
   const some = (most: number) => (random() < 0.5 ? 0 : random() * most)
   return {
@@ -49,7 +51,9 @@ export function drawHomeFaults(random: Random): HomeFaults {
   }
 }
 
-/** What was replaced within this time may still be named, and replaced a second time. */
+/**
+ * For this long after an entry is replaced, `get` may still return it and a second put may replace it again.
+ */
 const justMs: Millis = 2_000
 const retryMs: Millis = 50
 
@@ -79,12 +83,12 @@ export class SimulatedHome {
     this.entryBytesMax = entryBytesMax
   }
 
-  /** The home as one host sees it. */
+  /** Returns one host's connection to the home. */
   connect(host: string): Home {
     return new Connection(this, host)
   }
 
-  /** Nothing passes between this host and the home until `mend`. */
+  /** Blocks all traffic between this host and the home until `reconnect`. */
   cutOff(host: string): void {
     this.cut.add(host)
   }
@@ -93,26 +97,29 @@ export class SimulatedHome {
     this.cut.delete(host)
   }
 
-  /** The home answers nothing for a while, or its watches alone tell nothing. */
+  /** Makes the home unresponsive for `ms`. With `watchesOnly`, only its watches stop delivering. */
   silence(ms: Millis, watchesOnly = false): void {
     const until = this.clock.now() + ms
     if (!watchesOnly) this.silentUntil = until
     this.watchesSilentUntil = until
   }
 
-  /** For a while after a restart `get` names earlier entries, and puts that replace the last one are refused. */
+  /**
+   * Models the time after a restart, in which `get` returns earlier entries and puts that replace the latest
+   * entry are refused.
+   */
   confuse(ms: Millis): void {
     this.confusedUntil = this.clock.now() + ms
   }
 
-  /** The home loses all that it has stored after this revision, and is away meanwhile. 0: it is empty. */
+  /** Rolls the home back to a revision, and makes it unreachable for `awayMs`. Revision 0 leaves it empty. */
   setBack(revision: Revision, awayMs: Millis): void {
     this.stored.setBack(revision)
     for (const watch of this.watches) watch.isInterrupted = true
     this.silence(awayMs)
   }
 
-  /** From now on it behaves. Watches that are dead stay so. */
+  /** Ends all faults. Watches that have died stay dead. */
   heal(): void {
     this.faults = noHomeFaults
     this.cut.clear()
@@ -137,12 +144,12 @@ export class SimulatedHome {
     return this.reaches(host) && this.clock.now() >= this.watchesSilentUntil
   }
 
-  /** Runs when a message has arrived. */
+  /** Runs `run` after a random one-way latency. */
   afterWay(run: () => void): void {
     this.clock.after(this.random() * this.faults.latencyMsMax, run)
   }
 
-  /** A call that fails because there is no connection; or that has no answer at all. */
+  /** Simulates a lost connection: the call either fails or never gets a response. */
   fail(reject: (error: Error) => void): void {
     if (this.random() < 0.5) this.afterWay(() => reject(new Error('no connection to the home')))
   }
@@ -256,9 +263,9 @@ class Connection implements Home {
   }
 }
 
-/** Tells one entry after the other. It goes on after an outage, unless it has died. */
+/** Delivers entries one at a time. It resumes after an outage, unless it has died. */
 class SimulatedWatch implements HomeWatch {
-  /** The connection was lost, and the host has not been told. */
+  /** Set when the connection was lost and the host has not yet been notified. */
   isInterrupted = false
   private readonly home: SimulatedHome
   private readonly host: string
@@ -321,10 +328,11 @@ function newsOf({ subject, revision, bytes, at }: Stored, pending: number): Home
   return { type: 'beat', host: id, text: Buffer.from(bytes).toString(), revision, at, pending }
 }
 
-// What a simulated home has stored: the last entry of each key and the last beat of each host, under one sequence of revisions. It remembers
-// what was replaced, so that it can be set back to any earlier state.
+// The contents of a simulated home: the latest entry of each key and the latest heartbeat of each host, with
+// a single sequence of revisions. Replaced entries are kept, so that the home can be rolled back to any
+// earlier state.
 
-/** Of a key, or of a host. */
+/** Identifies a key's entry or a host's heartbeat. */
 export type Subject = `key ${HomeKey}` | `host ${string}`
 
 export interface Stored {
@@ -332,18 +340,18 @@ export interface Stored {
   readonly revision: Revision
   readonly bytes: Uint8Array
   readonly at: Millis
-  /** What it has replaced. */
+  /** The entry that this one replaced. */
   readonly previous: Stored | undefined
-  /** The home was at this revision when the entry was replaced or forgotten. */
+  /** The home's revision at the time when this entry was replaced or purged. */
   goneAt: Revision | undefined
 }
 
 class StoredHome {
-  /** The text that describes the home. */
+  /** The description of the home that the first host to join proposed. */
   text: string | undefined
   private latest: Revision = 0
   private textAt: Revision = 0
-  /** By revision. */
+  /** All entries ever stored, ordered by revision. */
   private all: Stored[] = []
   private readonly last = new Map<Subject, Stored>()
 
@@ -363,7 +371,7 @@ class StoredHome {
     return this.last.get(subject)
   }
 
-  /** The entries of all keys. */
+  /** The current entries of all keys. */
   get entries(): readonly Stored[] {
     return this.all.filter(({ subject, goneAt }) => goneAt === undefined && subject.startsWith('key '))
   }
@@ -392,7 +400,7 @@ class StoredHome {
     this.last.delete(subject)
   }
 
-  /** The first entry or beat after this revision, and how many others there are. */
+  /** Returns the first entry or heartbeat after this revision, and the number of later ones. */
   after(revision: Revision): { readonly next: Stored; readonly others: number } | undefined {
     let next: Stored | undefined
     let others = 0
@@ -416,7 +424,7 @@ class StoredHome {
     return low
   }
 
-  /** As after the loss of all that was stored since. 0: of everything. */
+  /** Discards everything that was stored after the revision. Revision 0 discards all data. */
   setBack(revision: Revision): void {
     this.latest = Math.min(this.latest, revision)
     if (this.textAt > revision) this.text = undefined

@@ -1,5 +1,5 @@
-// Clients of several hosts. They wander from one to the other and take the contexts of their reads along, as browsers behind a load balancer
-// do. The oracle records every write before it is sent.
+// The clients of a multi-host run. They move between hosts and keep the contexts of their reads, as browsers
+// behind a load balancer do. The oracle records every write before it is sent.
 
 import { errorTable } from '../../../base/errors.js'
 import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
@@ -39,7 +39,7 @@ export class HostClients {
     faults.hostDied = (host) => this.hostDied(host)
   }
 
-  /** Writes that have no answer yet. */
+  /** The number of writes that have no response yet. */
   get unanswered(): number {
     return this.open.size
   }
@@ -47,7 +47,7 @@ export class HostClients {
   perform(operation: HostOperation): void {
     const random = seededRandom(this.seed, 50_000 + operation.index)
     const host = this.hosts[operation.host] as SimHost
-    // The cluster of this host is not open.
+    // This host's cluster is not open.
     if (host.replicator === undefined) return
     if (operation.style === 'cart')
       return this.read(host, operation, (seen) => this.write(host, operation, { seen }))
@@ -115,7 +115,7 @@ export class HostClients {
     }
   }
 
-  /** The rest of a put with `home: true`. */
+  /** Waits for the upload, as a put with `home: true` does. */
   private waitForHome(host: SimHost, write: SimWritten): void {
     host.carried(write.key)?.then(
       () => {

@@ -1,5 +1,6 @@
-// Injects the faults of a plan into hosts and their home, ends them, and heals everything at the end of the run. It also records what may
-// have destroyed data, because that decides what the checks may demand.
+// Injects the faults of a plan into the hosts and their home, ends each fault, and heals everything at the
+// end of the run. It also records the faults that may have destroyed data, because they determine what the
+// checks can require.
 
 import { randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis, NodeId } from '../../../base/units.js'
@@ -13,26 +14,26 @@ import type { WaitingTimeline } from './waiting-timeline.js'
 
 const hour: Millis = 3_600_000
 const clockJumps: readonly Millis[] = [hour, -hour, 600_000, -600_000, 5_000, -5_000, 0]
-/** A home that was restored from a backup was away for some seconds. */
+/** Restoring a home from a backup makes it unreachable for at least this long. */
 const restoreMsMin: Millis = 7_000
 const pauseMsMax: Millis = 5_000
-/** The oldest backup of the home, as a part of the time for which deleted keys leave a tombstone. */
+/** The maximum age of the home's backup, as a fraction of the time for which tombstones are kept. */
 const backupAge = 0.5
 const noteMs: Millis = 250
 
 export class HostFaults {
   readonly counts = new Map<HostFaultKind, number>()
   clockIsTrue = true
-  /** The home answers with what it has stored last, and has lost nothing. */
+  /** True while the home always returns its latest entries and has lost no data. */
   homeIsTrue: boolean
   isOver = false
-  /** Called when the process of a host has died. */
+  /** Called when a host's process has died. */
   hostDied: (host: SimHost) => void = () => {}
   private readonly plan: HostsPlan
   private readonly hosts: readonly SimHost[]
   private readonly home: SimulatedHome
   private readonly timeline: WaitingTimeline
-  /** Of the home, one after the other. */
+  /** The home's revision, sampled at regular intervals. */
   private readonly revisions: Revision[] = []
   private readonly deaths: {
     readonly host: SimHost
@@ -55,12 +56,14 @@ export class HostFaults {
     this.timeline.schedule(noteMs, () => this.isOver || this.noteRevision())
   }
 
-  /** Until a node has died or stood still alone: then its host's reads and writes may miss each other for a while. */
+  /**
+   * True until a single node has died or paused. After that, reads on its host may miss writes for a while.
+   */
   get nodesAreUp(): boolean {
     return !this.counts.has('node-dies') && !this.counts.has('node-pauses')
   }
 
-  /** True when the disks of this host must still have an acknowledged write. */
+  /** Whether an acknowledged write must still be on this host's disks. */
   isKept(host: SimHost, { at, dw, level }: SimWritten): boolean {
     const deaths = this.deaths.filter((death) => death.host === host && death.at >= at)
     if (deaths.length === 0) return true
@@ -116,7 +119,7 @@ export class HostFaults {
         return true
       case 'home-set-back': {
         this.homeIsTrue = false
-        // From an older backup, values return whose deletion all hosts have forgotten.
+        // An older backup would resurrect values whose tombstones all hosts have purged.
         const ageMs = amount * backupAge * this.plan.forgetAfterMs
         const noted = this.revisions.at(-1 - Math.ceil(ageMs / noteMs)) ?? 0
         home.setBack(amount < 0.2 ? 0 : noted, restoreMsMin + ms / 5)
@@ -133,7 +136,7 @@ export class HostFaults {
     this.hostDied(host)
   }
 
-  /** All clocks are right again. Nodes that are down come back by themselves. */
+  /** Heals the home and corrects all clocks. Nodes that are down restart by themselves. */
   heal(): void {
     this.isOver = true
     this.home.heal()
@@ -144,7 +147,7 @@ export class HostFaults {
   }
 }
 
-/** The clock goes on from where it is. */
+/** Changes the clock's drift without making it jump. */
 function setDrift(world: World, drift: number): void {
   world.wallOffset -= world.now() * (drift - world.wallDrift)
   world.wallDrift = drift

@@ -1,4 +1,4 @@
-// What must hold for clients of several hosts, by the oracle's history of all writes.
+// Checks the guarantees for clients of several hosts against the oracle's history of all writes.
 
 import type { Millis } from '../../../base/units.js'
 import type { StoredObject } from '../../../core/versions/object.js'
@@ -29,7 +29,7 @@ export class HostJudge {
   private readonly now: () => Millis
   private readonly judge: Judge
   private readonly hostOf = new Map<SimWritten, SimHost>()
-  /** Writes that the home had when their put with `home: true` ended. */
+  /** The writes that were in the home when their put with `home: true` completed. */
   private readonly inHome = new Set<SimWritten>()
 
   constructor(oracle: Oracle, faults: HostFaults, now: () => Millis) {
@@ -55,14 +55,14 @@ export class HostJudge {
     this.inHome.add(write)
   }
 
-  /** True when an acknowledged write must still exist on the hosts. */
+  /** Whether an acknowledged write must still exist on the hosts. */
   private survives(write: SimWritten): boolean {
     if (write.fate !== 'ok') return false
     if (this.faults.homeIsTrue && this.inHome.has(write)) return true
     return this.faults.isKept(this.hostOf.get(write) as SimHost, write)
   }
 
-  /** What a read with `home: true` that begins now must see, on every host. */
+  /** Returns the writes that a read with `home: true` must see on any host, if it starts now. */
   dueEverywhere(key: string): SimWritten[] {
     if (!this.faults.homeIsTrue) return []
     return this.oracle.writesOf(key).filter((write) => this.inHome.has(write))
@@ -76,7 +76,7 @@ export class HostJudge {
         this.fail('a read missed what it must see', `${found.key}: ${describe(found)} lacks ${write.id}`)
   }
 
-  /** In the end, when all hosts are equal. */
+  /** Checks a key's final state, once all hosts have converged. */
   checkHistory(found: Found, object: StoredObject | undefined): void {
     const { oracle, judge } = this
     const { key, ids } = found

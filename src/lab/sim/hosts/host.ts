@@ -1,4 +1,5 @@
-// A simulated host: a whole cluster with a real carrier. Its process can die at any moment, and begins again with what its disks have.
+// A simulated host: a complete cluster with the real replicator. Its process can die at any moment, and then
+// restarts from the data on its disks.
 
 import type { ErrorCode, ErrorDetails } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
@@ -33,9 +34,9 @@ interface SimHostOptions {
   readonly hostAwayMs: Millis
 }
 
-/** The host looks so often whether its nodes are up. */
+/** How often the host checks whether its nodes are up. */
 const lookMs: Millis = 50
-/** The application opens its cluster again when the home did not answer the first time. */
+/** How long the application waits before it reopens its cluster, if the home did not respond. */
 const againMs: Millis = 1_000
 
 export class SimHost {
@@ -45,7 +46,7 @@ export class SimHost {
   replicator: Replicator | undefined
   private readonly options: SimHostOptions
   private life: Life
-  /** The content of home.json. */
+  /** The contents of home.json. */
   private file: string | undefined
 
   constructor(options: SimHostOptions) {
@@ -61,7 +62,7 @@ export class SimHost {
     return this.replicator?.status()
   }
 
-  /** Opens the cluster as soon as all nodes are up. Clients may use it when the carrier has begun. */
+  /** Opens the cluster as soon as all nodes are up. Clients may use it once the replicator has started. */
   private open(): void {
     const { world, options, life } = this
     const { timeline } = options
@@ -121,7 +122,10 @@ export class SimHost {
     }
   }
 
-  /** The process dies or the power fails. `keep`: how much of the data that was not fsynced had reached the disk, 0 to 1. */
+  /**
+   * Simulates a process crash or a power failure. `keep` is the fraction, from 0 to 1, of the data that had
+   * reached the disk without being fsynced.
+   */
   die(kind: 'process' | 'power', keep: number, awayMs: Millis): void {
     this.life.isOver = true
     this.replicator = undefined
@@ -130,7 +134,7 @@ export class SimHost {
     this.open()
   }
 
-  /** The process begins again, as if it had last compared itself with the home long ago. */
+  /** Restarts the process as if its last full comparison with the home had been long ago. */
   restartToCompare(): void {
     if (this.file !== undefined) this.file = hostText({ ...parseHostText(this.file), comparedAt: 0 })
     this.die('process', 1, 0)
@@ -149,7 +153,10 @@ export function homedKey(key: string): HomedKey {
   return `${simBucket}\0${key}`
 }
 
-/** Says when the carrier hears of something: clients look for that every 50 ms, and mostly find nothing. */
+/**
+ * Notifies the timeline only when the replicator receives something. Clients poll every 50 ms, and usually
+ * find nothing.
+ */
 class WakingCopies extends ClusterCopies {
   private readonly timeline: WaitingTimeline
 
@@ -189,7 +196,10 @@ class Life implements HostLife {
   }
 }
 
-/** After the end of the life no answer reaches its carrier, and no call leaves it. */
+/**
+ * Wraps the home so that, once the incarnation has ended, its replicator can neither send calls nor receive
+ * responses.
+ */
 function whileAlive(life: HostLife, home: Home): Home {
   const passed = <A extends unknown[], R>(call: (...all: A) => Promise<R>) => {
     return (...all: A) =>
@@ -223,21 +233,24 @@ function whileAlive(life: HostLife, home: Home): Home {
   }
 }
 
-// The cluster of a simulated host, in the form that the client's part for homes takes (client/home/local-copies.ts). So that part runs here as it
-// is: the same requests, events and walks as in the product.
+// Presents a simulated host's cluster through the interface that client/home/local-copies.ts expects. That
+// code therefore runs here unchanged, with the same requests, events and scans as in production.
 
-/** One run of a host's process. After its end nothing of it acts. */
+/** One run of a host's process. None of its code runs after it has ended. */
 export interface HostLife {
   readonly isOver: boolean
-  /** Runs what may resolve promises of this life. */
+  /** Runs a callback that may resolve promises of this incarnation. */
   wake(run: () => void): void
 }
 
-/** Requests are late for so long, again and again. */
+/** Requests are reported as late for this long, once every `lateEveryMs`. */
 const lateMs: Millis = 3_000
 const lateEveryMs: Millis = 10_000
 
-/** A put with a context must find what it replaces, however many lives have written the key. */
+/**
+ * A put with a context must find the versions that it replaces, however many incarnations have written the
+ * key.
+ */
 export const clockEntries = 32
 
 function clusterOf(world: World, life: HostLife, timing: Timing): HostCluster {
@@ -250,7 +263,7 @@ function clusterOf(world: World, life: HostLife, timing: Timing): HostCluster {
   const events = new ClientEvents({
     thread: supervisorThread,
     send: (envelope) => world.client.sendTo(envelope),
-    // For messages of channels.
+    // This is needed only for channel messages, which the simulation does not send.
     requests: undefined as never,
     generations,
     rOf: () => properties.r,
@@ -281,7 +294,7 @@ const passAtOnce = <R>(
   send: (timeoutMs: Millis) => Promise<R>,
 ): Promise<R> => send(timeoutMs)
 
-/** The requests of a life, through the gateway of the client's thread. */
+/** Sends the requests of one incarnation through the gateway of the client's thread. */
 class SimRequests {
   private readonly world: World
   private readonly life: HostLife

@@ -1,5 +1,6 @@
-// The end of a run of several hosts. All faults are healed. Then, within a bounded time, hosts and home must be equal, and every acknowledged
-// write present or replaced. At last all of them must forget what is dead.
+// The final phase of a multi-host run. All faults are healed. Within a bounded time, the hosts and the home
+// must then be equal, and every acknowledged write either present or replaced. Finally, all of them must
+// purge their tombstones and expired values.
 
 import type { StoredObject } from '../../../core/versions/object.js'
 import { liveSiblings, sameObject } from '../../../core/versions/read.js'
@@ -15,9 +16,9 @@ import type { HostJudge } from './host-judge.js'
 import type { WaitingTimeline } from './waiting-timeline.js'
 
 const secondsMax = 180
-/** Mostly hosts forget within this time. */
+/** Hosts usually purge their dead objects within this time. */
 const forgetSecondsMax = 40
-/** Without a write, no host has anything to carry. */
+/** How long to verify that no host uploads anything while there are no writes. */
 const restMs = 3_000
 
 interface Ended {
@@ -40,7 +41,7 @@ export async function endHosts(ended: Ended): Promise<void> {
   const needless = home.stored.entries.filter((entry) => entry.revision > revision)
   if (needless.length > 0) judge.fail('a host carries what the home has', `${needless.length} entries`)
   checkHistory(ended)
-  // A clock that was ahead has made tombstones that die later.
+  // A clock that was ahead has created tombstones that will not be due for purging in time.
   if (faults.clockIsTrue) await forget(ended)
   const later = await waitWhile(ended, () => differenceOf(ended))
   if (later !== undefined) judge.fail('hosts do not become equal', `at the end: ${later}`)
@@ -51,13 +52,15 @@ export async function endHosts(ended: Ended): Promise<void> {
 async function forget(ended: Ended): Promise<void> {
   const look = () => firstDead(ended)
   if ((await waitWhile(ended, look, forgetSecondsMax)) === undefined) return
-  // What a host had to forget in the home when it died, it finds by its weekly comparison.
+  // If a host died before it purged an entry from the home, its weekly comparison finds that entry.
   for (const host of ended.hosts) host.restartToCompare()
   const dead = await waitWhile(ended, look)
   if (dead !== undefined) ended.judge.fail('what is dead is never forgotten', dead)
 }
 
-/** Undefined as soon as nothing is wrong. */
+/**
+ * Waits until `wrong` reports no problem, and then returns undefined. Returns the last problem on a timeout.
+ */
 async function waitWhile(
   { timeline, oracle }: Ended,
   wrong: () => string | undefined,
@@ -84,7 +87,7 @@ function heldBy({ world }: SimHost, key: string): StoredObject | undefined {
   return copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
 }
 
-/** The first thing that is not as it should be. */
+/** Describes the first way in which the hosts and the home have not converged. */
 function differenceOf(ended: Ended): string | undefined {
   const { hosts, home, oracle, clients } = ended
   if (clients.unanswered > 0) return `${clients.unanswered} writes have no answer`
@@ -126,7 +129,7 @@ function entriesOf({ stored }: SimulatedHome): Map<string, StoredObject> {
   return objects
 }
 
-/** The first key of which only dead values are left, on a host or in the home. */
+/** Describes the first key that has only tombstones or expired values left, on a host or in the home. */
 function firstDead({ hosts, home, oracle, timeline }: Ended): string | undefined {
   const isDead = (object: StoredObject | undefined) =>
     object !== undefined && liveSiblings(object, beginning + timeline.now).length === 0

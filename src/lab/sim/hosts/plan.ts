@@ -1,5 +1,6 @@
-// Draws the plan of a run of several hosts from its seed: the hosts, what happens to them and to their home, and what their clients do. A plan
-// is data. Each fault and operation has a random stream of its own, so that leaving one out does not change the others.
+// Generates the plan of a multi-host run from its seed: the hosts, the faults of the hosts and their home,
+// and the client operations. A plan is plain data. Each fault and operation has its own random stream, so
+// omitting one does not change the others.
 
 import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
@@ -27,27 +28,30 @@ export interface HostFault {
   readonly index: number
   readonly at: Millis
   readonly kind: HostFaultKind
-  /** From 0. */
+  /** The index of the host, from 0. */
   readonly host: number
   readonly ms: Millis
   /** Severity, in [0, 1). */
   readonly amount: number
 }
 
-/** cart: reads, and writes the merge of all values with an item more. latest: last write wins, as all keys that begin with `l.`. */
+/**
+ * 'cart' reads a key, and writes back the merge of its values with one more item. 'latest' uses
+ * last-write-wins, as do all keys that start with `l.`.
+ */
 export type HostStyle = 'register' | 'cart' | 'latest' | 'expiry'
 
 export interface HostOperation {
   readonly index: number
   readonly at: Millis
   readonly host: number
-  /** Clients wander from host to host, and keep their contexts. */
+  /** The client. Clients move between hosts and keep their contexts. */
   readonly client: number
   readonly style: HostStyle
   readonly key: string
   readonly dw: number
   readonly level: Level
-  /** Writes wait until the home has them, reads ask the home first. */
+  /** Whether a write waits until the home has it, and a read checks the home first. */
   readonly isHomed: boolean
 }
 
@@ -59,7 +63,7 @@ export interface HostsPlan {
   readonly forgetAfterMs: Millis
   readonly hostAwayMs: Millis
   readonly seconds: number
-  /** Probability of a rare branch (`Turn.rarely`). */
+  /** The probability of taking a rare branch (`Turn.rarely`). */
   readonly rare: number
   readonly homeFaults: HomeFaults
   readonly faults: readonly HostFault[]
@@ -67,16 +71,16 @@ export interface HostsPlan {
 }
 
 export interface HostsPlanOptions {
-  /** 2 to 4. */
+  /** The number of hosts, from 2 to 4. */
   readonly hosts: number
-  /** Of each host. Default: drawn, 1 to 3. */
+  /** The number of nodes per host. By default, the seed picks 1 to 3. */
   readonly nodes?: number | undefined
-  /** Virtual time with faults. Default: drawn. */
+  /** The virtual time during which faults occur. By default, the seed picks it. */
   readonly seconds?: number | undefined
-  /** Indexes of the faults and operations to keep. Default: all. */
+  /** The indexes of the faults and operations to keep. By default, all are kept. */
   readonly faults?: ReadonlySet<number> | undefined
   readonly operations?: ReadonlySet<number> | undefined
-  /** The kinds of faults. Default: drawn. */
+  /** The kinds of faults to inject. By default, the seed picks them. */
   readonly kinds?: readonly HostFaultKind[] | undefined
 }
 
@@ -131,7 +135,7 @@ function drawFaults(plan: Drawn, kinds: readonly HostFaultKind[], count: number)
 
 function durationOf(kind: HostFaultKind, random: Random): Millis {
   const short = random() * random() * 15_000
-  // Minutes of virtual time take long: few seeds have them.
+  // Minutes of virtual time are slow to simulate, so few seeds have such long faults.
   return kind === 'cut-off' && random() < 0.01 ? minute * (1 + 4 * random()) : short
 }
 

@@ -1,12 +1,13 @@
-// Runs one plan of several hosts with one home, and returns the violations. The same plan gives the same run, event for event.
+// Runs one plan for several hosts that share a home, and returns the violations. The same plan produces the
+// same run, event for event.
 //
-//   plan.ts              draws hosts, faults and operations from a seed
-//   host.ts              a whole cluster (world.ts) with the real carrier, over the client's real part for homes
-//   waiting-timeline.ts  one clock for all, and promises that settle between events
-//   host-faults.ts       what happens to hosts and home            to add a fault, begin there
-//   host-clients.ts      what clients do                           to add a workload, begin there
-//   host-judge.ts        what must hold for them                   to add an invariant, begin there
-//   hosts-ending.ts      heals all faults and checks the final state
+//     plan.ts              generates the hosts, faults and operations from a seed
+//     host.ts              a complete cluster (world.ts) with the real replicator and client code
+//     waiting-timeline.ts  the shared clock, which settles promises between events
+//     host-faults.ts       injects faults into the hosts and the home (start here to add a fault)
+//     host-clients.ts      the client operations (start here to add a workload)
+//     host-judge.ts        the guarantees for clients (start here to add an invariant)
+//     hosts-ending.ts      heals all faults and checks the final state
 
 import type { RareBranch } from '../../../actors/actor.js'
 import { type Random, seededRandom } from '../../../base/random.js'
@@ -30,18 +31,18 @@ export interface HostsOutcome {
   readonly events: number
   readonly faults: ReadonlyMap<HostFaultKind, number>
   readonly outcomes: HostClients['outcomes']
-  /** The transcripts of all hosts, with `trace`. */
+  /** The transcripts of all hosts, if `trace` was set. */
   readonly lines: readonly string[]
 }
 
 interface HostsRunOptions {
-  /** Resolves when no promise can go on by itself. */
+  /** Resolves when all pending microtasks have run. */
   readonly settle: () => Promise<void>
-  /** Keep the transcripts as readable lines. */
+  /** Whether to keep the transcripts as readable lines. */
   readonly trace?: boolean
 }
 
-/** All hosts meet the home before the first fault. */
+/** The time in which all hosts complete their handshake with the home, before the first fault. */
 const peaceMs: Millis = 1_500
 const partitions = 4
 const memoryBytes = 512 * 1024
@@ -108,7 +109,7 @@ function worldOf(
   const random: Random = seededRandom(seed, 200 + at)
   const rarely = (_branch: RareBranch) => !isOver() && random() < rare
   return new World({
-    // Other lives of nodes, and other seeds of rings, than on the other hosts.
+    // Each host needs different node incarnations and a different ring seed.
     seed: seed * 8 + at,
     ...{ nodes, partitions, memoryBytes, reapAfterMs, timeline },
     antiEntropyEveryMs: 1_000,
@@ -117,7 +118,7 @@ function worldOf(
   })
 }
 
-/** The transcripts by time, each line with its host. */
+/** Merges the transcripts in time order, and prefixes each line with its host. */
 function storyOf(hosts: readonly SimHost[]): string[] {
   const all = hosts.flatMap(({ name, world }) =>
     world.transcript.lines.map((line) => ({ at: Number.parseFloat(line), text: `${name} ${line}` })),

@@ -1,5 +1,6 @@
-// One timeline for all hosts of a run. Carriers and the home speak by promises: whatever wakes one says so, and all promises settle before
-// the next event. So the same seed gives the same run, and events that wake none cost no more than in a single world.
+// The timeline that all hosts of a run share. The replicators and the home communicate through promises. An
+// event that may resolve a promise says so, and all promises then settle before the next event. This keeps a
+// run deterministic, and events that resolve no promise cost no more than in a single world.
 
 import type { Millis } from '../../../base/units.js'
 import { Timeline } from '../timeline.js'
@@ -8,18 +9,18 @@ export class WaitingTimeline extends Timeline {
   private readonly settle: () => Promise<void>
   private hasWoken = false
 
-  /** `settle` resolves when no promise can go on by itself. */
+  /** `settle` must resolve when all pending microtasks have run. */
   constructor(settle: () => Promise<void>) {
     super()
     this.settle = settle
   }
 
-  /** To be called where an event resolves a promise. */
+  /** An event must call this if it resolves a promise. */
   wakes(): void {
     this.hasWoken = true
   }
 
-  /** Runs `run` later, which may resolve promises. */
+  /** Schedules a callback that may resolve promises. */
   after(ms: Millis, run: () => void): { cancel(): void } {
     let isCancelled = false
     this.schedule(ms, () => {
