@@ -1,5 +1,5 @@
-// The actors of a thread. Every thread has a gateway; nodes also have hinted handoff, anti-entropy, reaper and
-// gossip; the thread that opened the cluster has the supervisor, the claimant and gossip. Nodes have a vnode for each partition.
+// The actors of a thread. Every thread has a gateway. A node also has hinted handoff, anti-entropy, a reaper,
+// gossip, and one vnode per partition. The owning thread has the supervisor, the claimant and gossip.
 
 import type { Actor } from '../actors/actor.js'
 import { antiEntropyActor } from '../actors/anti-entropy/anti-entropy.js'
@@ -31,14 +31,14 @@ import type { Journal } from './commit/journal.js'
 import type { DispatcherPorts } from './ports.js'
 import type { DispatcherTurn } from './turn.js'
 
-/** The hints that a node keeps for one owner. */
+/** A summary of the hints that a node stores for one owner. */
 export interface KeptHints {
   readonly owner: NodeId
   readonly count: number
   readonly bytes: number
   /** The age of the oldest hint. */
   readonly ageMs: Millis
-  /** An operator has paused their delivery. */
+  /** True if an operator has paused their delivery. */
   readonly paused: boolean
 }
 
@@ -51,7 +51,7 @@ export class NodeActors {
   readonly claimant: ClaimantState | undefined
   readonly membership: Membership | undefined
   private readonly turn: DispatcherTurn
-  /** By kind of actor. */
+  /** Keyed by kind of actor. */
   private readonly receivers = new Map<string, (envelope: Envelope) => void>()
 
   constructor(
@@ -84,12 +84,12 @@ export class NodeActors {
     if (isSupervisor) this.claimant = start(claimantActor, 'claimant')
   }
 
-  /** False when this thread has no such actor. */
+  /** Returns false if this thread has no such actor. */
   receive(envelope: Envelope): boolean {
     const { turn } = this
     const { kind } = envelope.to
     turn.self = envelope.to
-    // Most messages are for gateways. A call that names the actor is faster than one of the table.
+    // Most messages are for gateways, and a direct call is faster than one through the table.
     if (kind === 'gateway') {
       gatewayActor.receive(this.gateway, envelope as Envelope<GatewayMessage>, turn)
       return true
@@ -99,7 +99,7 @@ export class NodeActors {
     return receive !== undefined
   }
 
-  /** Delivers news to all actors. */
+  /** Broadcasts a change of the nodes or the ring to all actors. */
   tell(news: Envelope<News>): void {
     for (const state of [this.gateway, this.hintedHandoff, this.antiEntropy, this.reaper, this.claimant]) {
       if (state !== undefined) this.receive({ ...news, to: state.self })
@@ -108,7 +108,8 @@ export class NodeActors {
   }
 
   /**
-   * The hints that this node keeps, by owner. A new life lists every possible owner, with a count of 0, until it has looked for hints.
+   * Returns the hints that this node stores, by owner. Until a new incarnation has searched for hints, it
+   * lists every possible owner with a count of 0.
    */
   hints(at: Millis): KeptHints[] {
     const { hintedHandoff } = this
@@ -121,7 +122,7 @@ export class NodeActors {
     })
   }
 
-  /** Hints that were refused, damaged or dropped. Only a comparison of replicas restores these writes. */
+  /** The number of hints that were refused, corrupt or dropped. Only anti-entropy restores these writes. */
   get hintsLost(): number {
     const { hintedHandoff } = this
     return hintedHandoff === undefined
@@ -130,10 +131,10 @@ export class NodeActors {
   }
 }
 
-// Runs the gossip actor of a host and keeps the history of membership that this actor has merged.
+// Runs a dispatcher's gossip actor, and holds the membership history that the actor has merged.
 //
-// Invariant: a node reports the history as kept only after it is in the node's store. On other threads the owner of the ports
-// stores it (`membershipHeard`).
+// Invariant: a node reports the history as persisted only once it is in the node's store. On other threads,
+// the provider of the ports persists it (`membershipHeard`).
 
 export class Membership {
   history: History
@@ -161,7 +162,7 @@ export class Membership {
     this.actor.receive(this.state, envelope, this.turn)
   }
 
-  /** Delivers news of nodes or the ring. */
+  /** Delivers a change of the nodes or the ring. */
   tell(news: Envelope<News>): void {
     this.receive({ ...news, to: this.state.self })
   }
@@ -178,8 +179,9 @@ export class Membership {
   }
 }
 
-// The vnodes of a node. A vnode is made when it gets its first message, and learns the latest news of nodes and ring before it.
-// After each message a vnode says in the serving table whether other threads may read it without a message.
+// A node's vnodes. A vnode is created when its first message arrives, and receives the latest state of the
+// nodes and the ring before that message. After each message, the serving table is updated to show whether
+// other threads may read the vnode's partition from shared memory.
 
 export class Vnodes {
   private readonly states: (VnodeState | undefined)[] = []
@@ -200,7 +202,7 @@ export class Vnodes {
     this.ports.serving?.serve(partition, isServing(state))
   }
 
-  /** The vnode of a partition; makes it if necessary. */
+  /** Returns a partition's vnode, creating it if necessary. */
   get(partition: Partition): VnodeState {
     const known = this.states[partition]
     if (known !== undefined) return known
@@ -215,14 +217,14 @@ export class Vnodes {
     return state
   }
 
-  /** True when this node lacks no write of the partition. */
+  /** True if this node is not missing any write in the partition. */
   isServing(partition: Partition): boolean {
     const state = this.states[partition]
-    // A vnode that was never needed lacks nothing.
+    // A vnode that was never needed is not missing anything.
     return state === undefined || isServing(state)
   }
 
-  /** Partitions of which this node may lack writes. */
+  /** The partitions in which this node may be missing writes. */
   get lacking(): readonly Partition[] {
     const lacking: Partition[] = []
     for (const state of this.states)
@@ -230,7 +232,7 @@ export class Vnodes {
     return lacking
   }
 
-  /** Delivers news to all vnodes. */
+  /** Broadcasts a change of the nodes or the ring to all vnodes. */
   tell(news: Envelope<News>): void {
     const { turn, ports } = this
     for (const state of this.states) {
@@ -241,7 +243,8 @@ export class Vnodes {
     }
     const { message } = news
     if (message.type !== 'ring-changed' || ports.storage === undefined) return
-    // All vnodes must be there to catch up, or to find out whether a transfer in this ring has reached this node.
+    // All vnodes must exist in order to catch up, or to determine whether a transfer in this ring has reached
+    // this node.
     const needsAll = ports.life.catchUp !== undefined || message.ring.epoch === turn.bornInChange
     for (let partition = 0; partition < message.ring.partitions; partition++) {
       if (needsAll) this.get(partition)
@@ -249,10 +252,10 @@ export class Vnodes {
     }
   }
 
-  /** True while a vnode of this node catches up. */
+  /** True while any vnode of this node is catching up. */
   get areCatchingUp(): boolean {
     const { catchUp } = this.ports.life
-    // A complete node may still find a damaged copy, and repair that partition.
+    // A complete node may still find a corrupt replica, and repair that partition.
     if (catchUp === undefined) return this.states.some((state) => state?.catchingUp !== undefined)
     return this.states.some((state) => state !== undefined && isCatchingUp(state, catchUp.copies))
   }

@@ -1,5 +1,6 @@
-// Holds messages whose object is not in memory, until the store has answered. Messages for the same key wait behind them, in order;
-// messages for other keys do not wait. Each turn reads the store once for all its keys.
+// Holds back messages whose object is not in memory until the store has returned its row. Later messages for
+// the same key queue behind them, in order. Messages for other keys do not wait. Each turn issues one store
+// read for all its keys.
 
 import type { Key, Partition } from '../base/units.js'
 import type { Envelope } from '../core/protocol/envelope.js'
@@ -40,7 +41,10 @@ export class PendingReads {
     return this.messageCount
   }
 
-  /** Keeps the envelope here, and answers true, when its key is not in memory or other messages for it wait already. */
+  /**
+   * Holds the envelope and returns true if its key is not in memory, or if other messages for the key are
+   * already waiting.
+   */
   holdIfMissing(key: Key, partition: Partition, envelope: Envelope): boolean {
     // A lookup in an empty Map still hashes the key.
     const waiting = this.keys.size === 0 ? undefined : this.keys.get(key)
@@ -80,7 +84,7 @@ export class PendingReads {
     })
   }
 
-  /** Hands over the envelopes whose rows have arrived, in order. */
+  /** Releases the envelopes whose rows have arrived, in order. */
   releaseReady(take: (envelope: Envelope, fetched: FetchedRows) => void): void {
     if (this.readyKeys.length === 0) return
     const { memory } = this.storage
@@ -89,7 +93,8 @@ export class PendingReads {
       this.keys.delete(key)
       const { hash } = waiting
       const row = this.isDeleted(key) ? undefined : waiting.row
-      // A message from another thread may have brought a newer object meanwhile. A damaged row is not kept in memory.
+      // A message from another thread may have delivered a newer object in the meantime. A corrupt row is not
+      // cached in memory.
       if (row instanceof Uint8Array && !memory.has(key, hash) && hasValidChecksum(row, hash))
         memory.put(key, hash, row, 'flushed')
       const fetched: FetchedRows = new Map([[key, row]])

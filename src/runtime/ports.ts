@@ -1,5 +1,5 @@
-// What a host needs from its surroundings, which are a worker thread or the simulated world: time, randomness, other threads,
-// memory and store.
+// The dependencies that a dispatcher gets from its environment, which is either a worker thread or the
+// simulator: time, randomness, other threads, memory and the store.
 
 import type { CatchUp, Counted, RareBranch, Turn } from '../actors/actor.js'
 import type { Deciders } from '../actors/deciders.js'
@@ -29,9 +29,9 @@ export interface DispatcherCounters {
   replications: number
 }
 
-/** Remembers the last batch outside the store, to notice when the store has lost batches. */
+/** Records the last batch outside the store, to detect when the store has lost batches. */
 export interface HighWater {
-  /** `isOnDisk`: this batch is fsynced, and all before it. */
+  /** `isOnDisk` is true if this batch and all earlier ones are fsynced. */
   note(incarnation: Incarnation, sequence: number, isOnDisk: boolean): void
 }
 
@@ -41,23 +41,28 @@ export interface DispatcherStorage {
   readonly highWater: HighWater
   /** The hash trees of the node's objects. */
   readonly trees: Trees
-  /** The first batch of this life, which recovery has written; on a full disk the last one of the life before. */
+  /**
+   * This incarnation's first batch, which recovery wrote. On a full disk, it is the previous incarnation's
+   * last batch.
+   */
   readonly sequence: number
-  /** What the last life has left of its accounts, if it ended in order. */
+  /** The accounts that the previous incarnation saved, if it shut down gracefully. */
   readonly accounts?: StoredAccounts | undefined
-  /** The accounts of the rows that no object in memory replaces, if memory holds only the restored redo log. */
+  /**
+   * The accounts of the rows that no object in memory replaces, if memory holds only the restored redo log.
+   */
   readonly rowAccounts?: RowAccounts | undefined
   /** The totals, the expiry index and the recent keys. */
   readonly derived?: DerivedRows
   /** The sorted lists that the store holds. Undefined if the node has no disk. */
   readonly lists?: readonly List[] | undefined
-  /** All unflushed objects in memory are in the redo log of the store. */
+  /** True if every unflushed object in memory is in the store's redo log. */
   readonly logged: boolean
-  /** Why the store takes no writes in this life: the disk was full when it began. */
+  /** Set if the disk was full when this incarnation started. The store then accepts no writes. */
   readonly full?: Error | undefined
 }
 
-/** One life of a node, as recovery has found it (storage/recovery.ts). */
+/** One incarnation of a node, as determined by recovery (storage/recovery.ts). */
 export interface Life {
   readonly incarnation: Incarnation
   readonly stampFloor: Timestamp
@@ -76,56 +81,70 @@ export interface DispatcherPorts {
   readonly post: (envelope: Envelope) => Posted
   /** Receives envelopes for a client or the machine on this thread. */
   readonly outside: (envelope: Envelope) => void
-  /** Asks for a turn without a message, for example when a disk has answered. */
+  /** Requests a turn without a message, for example when disk I/O has completed. */
   readonly wake: () => void
-  /** The store has failed. This life ends, or only answers reads if the disk is full. */
+  /** Reports that the store has failed. The incarnation exits, or only serves reads if the disk is full. */
   readonly fatal: (error: Error) => void
-  /** Part of the store cannot be read. Left out where a damaged store cannot be replaced. */
+  /** Reports that part of the store cannot be read. Omitted where a corrupt store cannot be replaced. */
   readonly damaged?: (error: Error) => void
-  /** The host has received this version of the supervisor's news, and acts by it from now on. */
+  /**
+   * Reports that the dispatcher has received this version of the supervisor's node states, and uses it from
+   * now on.
+   */
   readonly heard: (version: number) => void
-  /** Adds to a counter of this thread. Left out where no operator looks. */
+  /** Adds to one of this thread's counters. Omitted where there is no operator. */
   readonly count?: (what: Counted, by: number) => void
-  /** Notes the messages for one key. Left out where no client asks for it. */
+  /** Records the messages for one key. Omitted where no client can request that. */
   readonly record?: (wanted: Explain) => readonly Step[]
-  /** Keeps a decision for the operator. Left out where no operator looks. */
+  /** Logs a decision for the operator. Omitted where there is no operator. */
   readonly note?: (text: string, detail?: string) => void
-  /** The longest time that a copy may travel from one store to another. The same on all threads. */
+  /**
+   * The longest time that a replica's data may be in transit from one store to another. It is the same on all
+   * threads.
+   */
   readonly travelMsMax: Millis
-  /** How long tombstones and expired objects are kept at least (actors/reaper); 0: for ever. */
+  /** The minimum time for which tombstones and expired objects are kept (actors/reaper). 0 means forever. */
   readonly reapAfterMs: Millis
-  /** The pause between two comparisons of replicas (actors/anti-entropy); 0: only on request. */
+  /**
+   * The pause between two replica comparisons (actors/anti-entropy). 0 means that they run only on request.
+   */
   readonly antiEntropyEveryMs: Millis
-  /** True after a minute without requests. Left out where nodes never rest. */
+  /**
+   * Returns true while the cluster is idle, which takes a minute without writes. Omitted where nodes are
+   * never idle.
+   */
   readonly isResting?: () => boolean
   readonly life: Life
   readonly storage: DispatcherStorage | undefined
-  /** The last batch that each node has reported. This node stores them, in case a node loses its own record. */
+  /**
+   * Returns the last batch that each node has reported. This node stores the numbers, in case a node loses
+   * its own record.
+   */
   readonly peers: () => readonly number[]
-  /** Receives news of nodes and ring, for other threads of the application. */
+  /** Receives changes of the nodes and the ring, to pass on to the application's other threads. */
   readonly news?: (message: NodesChanged | RingChanged) => void
-  /** This node's entries in the serving table. Left out where no thread reads its memory. */
+  /** This node's entries in the serving table. Omitted where no thread reads the node's memory. */
   readonly serving?: ServingEntries
-  /** Which node decides about each partition. */
+  /** The decider of each partition. */
   readonly deciders: Deciders
   /** The number of cores that the threads can use. Default: 1. */
   readonly cores?: number
-  /** Left out where the thread cannot read the memory of other nodes. */
+  /** Omitted where the thread cannot read other nodes' memory. */
   readonly primaryCopies?: Turn['primaryCopies']
-  /** The generations of buckets that were cleared. Left out where none ever is. */
+  /** The generations of buckets that were cleared. Omitted where no bucket is ever cleared. */
   readonly generations?: Generations
-  /** Which buckets have a home. Left out where none ever has. */
+  /** The buckets that have a home. Omitted where no bucket ever has one. */
   readonly homes?: Pick<Homes, 'keeps'>
-  /** Tells which nodes keep hints. Left out where no table says so. */
+  /** Reports which nodes store hints. Omitted where there is no serving table. */
   readonly keepers?: Pick<ServingTable, 'hasHintsBeside'>
-  /** How late requests are on all nodes. Left out where requests never wait for a thread. */
+  /** Whether requests are late on any node. Omitted where requests never wait for a thread. */
   readonly lateness?: Lateness
-  /** False: memory is not filled from the store. For simulations of reads from disks. */
+  /** If false, memory is not warmed from the store. Used to simulate reads from disk. */
   readonly warms?: boolean
-  /** Left out where the nodes never change. */
+  /** Omitted where the membership never changes. */
   readonly gossip?: GossipOptions
-  /** Makes rare branches likely. Only for the simulated world. */
+  /** Makes rare branches likely. Only the simulator provides it. */
   readonly rarely?: (branch: RareBranch) => boolean
-  /** Receives a history of membership that has grown. It must be stored when this returns. */
+  /** Receives the membership history whenever it has grown. It must persist the history before returning. */
   readonly membershipHeard?: (history: History) => void
 }

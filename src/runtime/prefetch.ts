@@ -1,14 +1,14 @@
-// Loads the memory that the messages of one turn will read, before the first of them is decided. Objects lie far apart, so each
-// lookup would wait for main memory several times. Loaded together they wait once, since a processor starts the next load while
-// one is under way.
+// Prefetches the memory that one turn's messages will read, before the first of them is handled. Objects are
+// far apart, so each lookup would otherwise stall on main memory several times. Prefetched together, they
+// stall only once, because a CPU starts the next load while one is in flight.
 //
-// Invariant: it writes nothing and decides nothing.
+// Invariant: prefetching writes nothing and affects no decision.
 
 import { limits } from '../base/limits.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import type { DispatcherStorage } from './ports.js'
 
-/** Lookups that are loaded together: more would push the first out of the processor's cache. */
+/** The most lookups that are prefetched together. More would evict the first from the CPU cache. */
 export const prefetchMax = limits.turnMessagesMax
 
 export class TurnPrefetch {
@@ -19,7 +19,7 @@ export class TurnPrefetch {
     this.storage = storage
   }
 
-  /** Loads for all messages of a turn. */
+  /** Prefetches for all messages of a turn. */
   load(gathered: readonly Envelope[]): void {
     const { hashes, storage } = this
     let count = 0

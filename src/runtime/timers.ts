@@ -1,5 +1,5 @@
-// Messages that a host delivers to its actors later. Timers that are due at the same time fire in the order in which they were
-// armed. The host supplies the time.
+// Messages that a dispatcher delivers to its actors later. Timers that are due at the same time fire in the
+// order in which they were armed. The dispatcher supplies the time.
 
 import { Heap } from '../base/heap.js'
 import type { Millis } from '../base/units.js'
@@ -19,7 +19,7 @@ export class Timers {
     this.heap.push({ due, order: this.armed++, envelope })
   }
 
-  /** Removes the next timer that is due; undefined when there is none. */
+  /** Removes and returns the next timer that is due, or undefined if there is none. */
   next(now: Millis): Envelope | undefined {
     const first = this.heap.peek()
     if (first === undefined || first.due > now) return undefined
@@ -32,13 +32,13 @@ export class Timers {
   }
 }
 
-// The queue of messages that a host has received and not yet decided.
+// The queue of messages that a dispatcher has received but not yet handled.
 //
-// Invariant: `take(k)` is O(k), whatever the queue's length, and releases what it returns.
+// Invariant: `take(k)` is O(k) regardless of the queue's length, and releases the messages that it returns.
 
 export class Inbox {
   private envelopes: Envelope[] = []
-  /** How many of them were taken already. */
+  /** How many of the envelopes have already been taken. */
   private taken = 0
 
   get length(): number {
@@ -49,7 +49,7 @@ export class Inbox {
     this.envelopes.push(envelope)
   }
 
-  /** Removes the oldest messages, at most `countMax`. */
+  /** Removes and returns the oldest messages, up to the given number. */
   take(most: number): readonly Envelope[] {
     const { envelopes, taken } = this
     const end = taken + most

@@ -1,7 +1,8 @@
-// The turn as actors see it: they read and write objects through it, and it notes what they send. The host runs it (host.ts).
+// The turn as actors see it. Actors read and write objects through it, and it collects the messages that they
+// send. The dispatcher runs it (dispatcher.ts).
 //
-// Invariant: a message leaves only after the writes before it are in the object buffer ('memory'), or after the batch that makes
-// them durable (commit/journal.ts).
+// Invariant: a message is sent only after the preceding writes are in the object buffer ('memory'), or after
+// the batch that makes them durable (commit/journal.ts).
 
 import {
   type Counted,
@@ -41,10 +42,13 @@ import { ClearedKeys } from './shared/generations.js'
 import type { Timers } from './timers.js'
 import type { ChangeLog } from './watch/change-log.js'
 
-/** Rows that the store has answered for keys that are not in memory. They hold for one turn. */
+/** The rows that the store returned for keys that are not in memory. They are valid for one turn. */
 export type FetchedRows = Map<Key, Uint8Array | Error | undefined>
 
-/** What the turn has found under one key. An actor reads a key before it writes it, so the write need not look for it again. */
+/**
+ * Caches the result of the turn's last lookup. An actor reads a key before writing it, so the write does not
+ * need a second lookup.
+ */
 class LastRead implements Located {
   /** Undefined after a write, which may move any object in memory. */
   key: Key | undefined
@@ -62,9 +66,9 @@ class LastRead implements Located {
 export class DispatcherTurn implements Turn {
   now: Millis = 0
   wall: Millis = 0
-  /** The actor that is deciding, and so the sender of its messages. */
+  /** The actor that is currently running, and therefore the sender of outgoing messages. */
   self!: Address
-  /** Messages of this turn, in order. */
+  /** This turn's outgoing messages, in order. */
   readonly outbox: Envelope[] = []
   fetched: FetchedRows | undefined
   private readonly lastRead = new LastRead()
@@ -84,7 +88,7 @@ export class DispatcherTurn implements Turn {
   bornInChange = 0
   /** Undefined while no client watches a bucket. */
   changes: ChangeLog | undefined
-  /** Undefined without storage. */
+  /** Undefined on a thread without storage. */
   lists: Lists | undefined
   deadObjects: DeadObjects | undefined
 
@@ -152,7 +156,7 @@ export class DispatcherTurn implements Turn {
   get overloaded(): boolean {
     const memory = this.ports.storage?.memory
     if (memory === undefined) return false
-    // The disk is full, or this life is about to end.
+    // The disk is full, or this incarnation is about to exit.
     if (this.journal?.failed !== undefined) return true
     return memory.unflushedBytes > Math.min(limits.dirtyBytesMax, memory.capacityBytes / 2)
   }
@@ -235,7 +239,7 @@ export class DispatcherTurn implements Turn {
     return read.found === 'unreadable' ? unreadable : read.object
   }
 
-  /** `isUse`: memory counts it as a use of the object. */
+  /** If `isUse` is true, the object buffer counts the read as a use of the object. */
   private read(key: Key, hash: number, isUse: boolean): LastRead {
     const read = this.lastRead
     read.key = key
@@ -282,7 +286,7 @@ export class DispatcherTurn implements Turn {
   ): void {
     const { storage } = this.ports
     if (storage === undefined) throw new Error('invariant broken: a host without storage was asked to store')
-    // A write that was called before the clear. It counts as stored, and no request reads it.
+    // This write was issued before the clear. It counts as stored, and no request will read it.
     if (this.isCleared(key)) return
     const { memory, trees } = storage
     const isHint = isHintKey(key)
@@ -312,8 +316,8 @@ export class DispatcherTurn implements Turn {
   }
 
   /**
-   * A volatile object (kept in memory only) has replaced one that is in the store or its log. The old object must be deleted there,
-   * or it would come back when memory is lost or the new one is evicted.
+   * Called when a volatile (memory-only) object has replaced one that is in the store or its log. The old
+   * object must be deleted there, or it would reappear when memory is lost or the new object is evicted.
    */
   private deleteStored(partition: Partition, key: Key, hash: number, wasDurable: boolean): void {
     const { memory, trees, derived } = this.ports.storage as DispatcherStorage
@@ -324,13 +328,13 @@ export class DispatcherTurn implements Turn {
       trees.deleteStored(hash, held)
       derived?.deleting(key, hash, held)
     }
-    // The key has no row any more that would list it.
+    // The key no longer has a row through which walks would find it.
     this.walks?.volatileKeys.add(partition, key, hash)
     this.journal?.delete(partition, key)
     memory.markVolatile(key, hash)
   }
 
-  /** The object that is about to be replaced. */
+  /** Reads the object that is about to be replaced. */
   private readBeforeWrite(key: Key, hash: number): LastRead {
     const read = this.lastRead.key === key ? this.lastRead : this.read(key, hash, false)
     read.key = undefined
@@ -341,7 +345,7 @@ export class DispatcherTurn implements Turn {
       this.accounts?.markUnknown(trees.partitionOf(hash))
       this.lists?.replacesCorrupt(key)
     }
-    // The bytes of a corrupt row do not say how the derived rows have counted it.
+    // A corrupt row's bytes do not reveal how the derived rows counted it.
     if (read.found === 'unreadable' || (read.found === 'fetched' && !hasValidChecksum(read.bytes, hash))) {
       const { trees, derived } = this.ports.storage as DispatcherStorage
       derived?.markUnknown(trees.partitionOf(hash))
@@ -370,7 +374,8 @@ export class DispatcherTurn implements Turn {
         storage.derived?.deleting(key, hash, row)
       }
     }
-    // In this order: a life that ends between the two steps has only logged a deletion too early.
+    // The order matters: an incarnation that crashes between these two steps has merely logged a deletion too
+    // early.
     this.journal?.delete(partition, key)
     storage?.memory.remove(key, hash)
     this.fetched?.delete(key)
@@ -432,7 +437,7 @@ export class DispatcherTurn implements Turn {
   }
 }
 
-/** True when the object is in the store or its log. An unreadable one is a row. */
+/** True if the object is in the store or its log. An unreadable object is always a row. */
 function isDurable({ found, object }: LastRead): boolean {
   return object === undefined
     ? found === 'unreadable'

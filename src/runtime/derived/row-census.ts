@@ -1,8 +1,9 @@
-// Builds the totals and the expiry index of partitions that have none, or wrong ones: after an earlier release
-// has written to the store, or after corruption. It reads one partition at a time, when requests leave time.
+// Rebuilds the totals and the expiry index of partitions where they are missing or wrong, which happens after
+// an earlier release has written to the store, or after corruption. It reads one partition at a time, when
+// requests leave time.
 //
-// Invariant: the totals of a partition are stored last, so a start that finds them valid also finds a complete
-// expiry index. A census that is interrupted repeats only the partition that it was reading.
+// Invariant: a partition's totals are stored last, so a restart that finds them valid also finds a complete
+// expiry index. An interrupted census repeats only the partition that it was reading.
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
@@ -22,7 +23,10 @@ export interface RowCensusParts {
   readonly derived: DerivedRows
   readonly admission: Admission
   readonly hashOf: (key: Key) => number
-  /** False while the census must wait: memory is being warmed, or the store takes no more writes. */
+  /**
+   * Returns false while the census must wait, because memory is being warmed or the store accepts no more
+   * writes.
+   */
   readonly mayRun: () => boolean
 }
 
@@ -31,7 +35,7 @@ export class RowCensus {
   private readonly parts: RowCensusParts
   private isRunning = false
   private due: Millis = 0
-  /** Few at first, because rows can be large. */
+  /** Starts small, because rows can be large. */
   private pageRows = 16
 
   constructor(ports: DispatcherPorts, parts: RowCensusParts) {
@@ -78,7 +82,8 @@ export class RowCensus {
     for (const { row, value } of rows) {
       const key = keyOfRow(row)
       const hash = hashOf(key)
-      // Without a corrupt row the totals do not match the hash tree, so the next start does not trust them.
+      // Skip a corrupt row. The totals then do not match the hash tree, so the next restart does not trust
+      // them.
       if (hasValidChecksum(value, hash)) derived.countRow(key, hash, value)
       largest = Math.max(largest, value.length)
     }

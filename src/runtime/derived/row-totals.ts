@@ -13,7 +13,7 @@ import type { RowKey, Write } from '../../storage/store.js'
 import { decodeTotals, encodeTotals, Totals } from '../accounts/account.js'
 
 export class RowTotals {
-  /** By partition, then by the prefix of the bucket. */
+  /** Keyed by partition, then by bucket prefix. */
   private readonly partitions = new Map<Partition, Map<string, Totals>>()
   /** The rows that the next batch writes or deletes. */
   private readonly changed = new Map<Totals, RowKey>()
@@ -56,7 +56,7 @@ export class RowTotals {
     if (isStored && !this.changed.has(totals)) this.changed.set(totals, totalsRow(partition, prefix))
   }
 
-  /** Forgets the totals of a partition, and deletes their rows with the next batch. */
+  /** Discards a partition's totals, and deletes their rows in the next batch. */
   discard(partition: Partition): void {
     for (const [prefix, totals] of this.of(partition)) {
       this.changed.delete(totals)

@@ -19,16 +19,18 @@ import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import { type List, locate } from './list.js'
 import type { Lists } from './lists.js'
 
-/** Slots of the object buffer's index that one step visits. */
+/** The number of slots in the object buffer's index that one step visits. */
 const placesMax = 4096
 const pageRowsFirst = 16
 const pageRowsMax = 1024
-/** The pause after an object that cannot be read. Meanwhile other nodes serve ranges, and repair the object. */
+/**
+ * The pause after an object that cannot be read. Meanwhile other nodes serve ranges, and repair the object.
+ */
 const retryMs: Millis = 10_000
 /** A build does not yield to requests for this long after a range has asked for its list. */
 const awaitedMs: Millis = 1_000
 
-/** One pass over a bucket, for all of its lists that are equally far. */
+/** One pass over a bucket, for all of its lists that have reached the same partition. */
 interface Pass {
   readonly prefix: string
   readonly isStored: boolean
@@ -36,10 +38,10 @@ interface Pass {
   /** The position in memory; undefined once rows are read. */
   cursor: number | undefined
   partition: number
-  /** The last row of the partition that is done. */
+  /** The last row processed in the current partition. */
   after: RowKey | undefined
   pageRows: number
-  /** The keys that batches have written or deleted since the present page was requested. */
+  /** The keys that batches have written or deleted since the current page was requested. */
   rewritten: Set<Key> | undefined
   /** A page that waits for the next batch. */
   page: readonly Row[] | undefined
@@ -67,7 +69,10 @@ export class ListMaker implements JournalFollower {
     this.parts = parts
   }
 
-  /** A journal that has failed is ending too, but its node may go on serving reads. */
+  /**
+   * True if the node is shutting down. A failed journal also reports `isEnding`, but its node may continue to
+   * serve reads.
+   */
   private get isClosing(): boolean {
     const { journal } = this.parts
     return journal.isEnding && journal.failed === undefined
@@ -148,7 +153,7 @@ export class ListMaker implements JournalFollower {
     this.ports.wake()
   }
 
-  /** Continues the present pass, unless a range waits for a list of another one. */
+  /** Continues the current pass, unless a range is waiting for a list in another pass. */
   private choosePass(): Pass | undefined {
     const building = [...this.parts.lists.building]
     const since = this.ports.now() - awaitedMs
@@ -186,7 +191,10 @@ export class ListMaker implements JournalFollower {
     this.pass = undefined
   }
 
-  /** An object cannot be read, and it may belong to the lists. They are built after those of other buckets. */
+  /**
+   * Called when an object that may belong to the lists cannot be read. Moves the lists behind those of other
+   * buckets.
+   */
   private postpone({ lists }: Pass): void {
     const { building } = this.parts.lists
     for (const list of lists) if (building.delete(list)) building.add(list)

@@ -1,7 +1,7 @@
-// Limits the heap that the lists of a node take. Entries that have rows are only a cache: when they exceed their
-// share, a sweep unloads the pieces that no read has used since the previous sweep (the CLOCK algorithm).
-// Entries without rows cannot be unloaded. Many of them cause a flush, and if they still exceed their limit,
-// the largest list is dropped.
+// Limits the heap that the lists of a node take. Entries that have rows are only a cache: when they exceed
+// their share, a sweep unloads the pieces that no read has used since the previous sweep (the CLOCK
+// algorithm). Entries without rows cannot be unloaded. Many of them cause a flush, and if they still exceed
+// their limit, the largest list is dropped.
 
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
@@ -15,11 +15,13 @@ import type { Lists } from './lists.js'
 const cacheShare = 1 / 4
 /** The sizes are measured again after this many changes. */
 const measuredEvery = 64
-/** Entries that one turn visits. */
+/** The most entries that one turn visits. */
 const sweptMax = 4096
 /** The pause between two sweeps. */
 const pauseMs: Millis = 20
-/** After this many sweeps in a row that freed too little, a sweep also merges pieces with tallies. */
+/**
+ * After this many sweeps in a row that freed too little, a sweep also merges pieces that have cached counts.
+ */
 const gentleSweeps = 3
 
 export interface ListMemoryParts {
@@ -41,7 +43,7 @@ export class ListMemory {
   private lastingBytes = 0
   private isFlushing = false
   private measuredAt = 0
-  /** The lists that the present sweep has yet to finish, and the position in the last of them. */
+  /** The lists that the current sweep has yet to finish, and the position in the last of them. */
   private left: List[] = []
   private position = 0
   /** The last read of each list when a sweep last finished it. */

@@ -1,7 +1,7 @@
-// Answers a gateway that asks for a page or a count of a range (core/protocol/range.ts). A request that reaches a
-// part of a list that is not in memory waits until those rows are loaded, and then starts over.
+// Responds to a gateway that asks for a page or a count of a range (core/protocol/range.ts). A request that
+// reaches a part of a list that is not in memory waits until those rows are loaded, and then starts over.
 //
-// Invariant: an answer is computed from memory in one step, so it shows the list as it was at one instant.
+// Invariant: a response is computed from memory in one step, so it shows the list as it was at one instant.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
@@ -18,7 +18,10 @@ import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { List } from './list.js'
 import { type Lists, percentBuilt } from './lists.js'
 
-/** Pieces whose tallies one call computes, which takes some milliseconds. Fewer if keys must be hashed. */
+/**
+ * The most pieces that one call counts, which takes a few milliseconds. The limit is lower if keys must be
+ * hashed.
+ */
 const piecesMax = 256
 const piecesMaxHashed = 32
 const loadRowsMin = 64
@@ -26,12 +29,12 @@ const loadRowsMax = 4096
 
 export interface EntriesRequest {
   readonly wanted: EntriesWanted
-  /** 0 for none. */
+  /** 0 means no deadline. */
   readonly deadline: Millis
   readonly answer: (message: EntriesFetched | EntriesFailed) => void
 }
 
-/** What the host knows at the moment of an answer. */
+/** The dispatcher's view of this replica at the time of a response. */
 export interface Replica {
   readonly ring: Ring
   /** The partitions in which this node may be missing writes. */
@@ -118,7 +121,7 @@ export class ListReader {
       ring.nodes.length <= n ? { name, slots: 1, slotOf: () => 0 } : { name, slots: n, slotOf }
     const sum = list.sorted.tally(wanted, slots, slots.slots === 1 ? piecesMax : piecesMaxHashed)
     if (sum === undefined || 'gap' in sum) return sum
-    // A tally includes expired entries, so the client has to count if any entry expires.
+    // The counts include expired entries, so the client has to count for itself if any entry can expire.
     return sum.at(-1) === 0 ? { ...nothing, tally: [...sum.subarray(0, -1)] } : nothing
   }
 

@@ -1,8 +1,9 @@
 // One sorted list of a node: the keys of a bucket, or one index of it. Its rows are written in the same batch
-// as the rows of its objects. Until then, a change is pending: it is visible in memory, and the list remembers
-// which row it replaces.
+// as the rows of its objects. Until then, a change is pending: it is visible in memory, and the list
+// remembers which row it replaces.
 //
-//     write --> dirty --batch composed--> written --batch committed--> committed --no load running--> forgotten
+//     write --> dirty --batch composed--> written --batch committed--> committed --no load running-->
+//     forgotten
 //
 // Invariants: after every batch, the rows of a list are exactly the entries of the object rows, in all
 // partitions that were built. For a key with a pending change, memory holds its entry and its row is ignored.
@@ -16,7 +17,7 @@ import { endOf } from '../../core/versions/lifetime.js'
 import { entryDeletion, entryOfRow, entryWrite, type ListHeader, listRow } from '../../storage/list-rows.js'
 import type { Row, RowKey, Write } from '../../storage/store.js'
 
-/** The end of a deleted or absent object. */
+/** The expiry time of a deleted or absent object. */
 const gone: Millis = Number.NEGATIVE_INFINITY
 /** Estimated heap bytes of a pending change, without its key and entry. */
 const pendingBytes = 128
@@ -25,7 +26,7 @@ interface Pending {
   readonly key: Key
   /** The entry that has a row once the batches composed so far are committed. */
   stored: string | undefined
-  /** The entry of the present object. */
+  /** The entry of the current object. */
   entry: string | undefined
   ends: Millis
   /** A volatile object never gets a row, so its change stays pending as long as it exists. */
@@ -85,7 +86,9 @@ export class List implements ListHeader {
     return this.pending.has(key)
   }
 
-  /** Returns undefined for an object that is not in the list. An expired object is in it until it is reaped. */
+  /**
+   * Returns undefined for an object that is not in the list. An expired object is in it until it is reaped.
+   */
   entryOf(key: Key, object: Located | undefined): string | undefined {
     if (object === undefined || endsOf(object) === gone) return undefined
     const { paths, prefix } = this
@@ -95,7 +98,7 @@ export class List implements ListHeader {
 
   // -- changes of objects ---------------------------------------------------------------------------------
 
-  /** The object of a key changes. Undefined stands for no object. */
+  /** Records a change to a key's object. Undefined means that the object does not exist. */
   change(key: Key, before: Located | undefined, after: Located | undefined): void {
     let pending = this.pending.get(key)
     const old = pending === undefined ? this.entryOf(key, before) : pending.entry
@@ -107,7 +110,7 @@ export class List implements ListHeader {
     const isInMemory = pending !== undefined || (!this.isStored && this.isReady)
     if (this.isStored) {
       if (pending === undefined) {
-        // The row of the entry, if there is one, stays right.
+        // The entry's row, if there is one, remains correct.
         if (isSame && this.isReady && (entry === undefined || !isVolatile(after))) return
         // During a build, a volatile object may not have been visited yet.
         const stored = !this.isReady && isVolatile(before) ? undefined : old
@@ -126,7 +129,9 @@ export class List implements ListHeader {
     if (entry !== undefined) this.sorted.add(entry, ends)
   }
 
-  /** A volatile object was evicted. Returns false if an older row of the key is left in the store. */
+  /**
+   * Handles the eviction of a volatile object. Returns false if an older row of the key is left in the store.
+   */
   evict(key: Key, object: Located): boolean {
     this.change(key, object, undefined)
     const pending = this.pending.get(key)
@@ -137,7 +142,7 @@ export class List implements ListHeader {
 
   // -- batches --------------------------------------------------------------------------------------------
 
-  /** A build has found the row of an object. The next batch writes its entry. */
+  /** Called when a build finds an object's row. The next batch writes its entry. */
   addRow(key: Key, object: Located, writes: Write[]): void {
     const entry = this.entryOf(key, object)
     const pending = this.pending.get(key)
@@ -145,7 +150,7 @@ export class List implements ListHeader {
     if (entry !== undefined) writes.push(entryWrite(this.firstRow, entry, endsOf(object)))
   }
 
-  /** The next batch deletes the row of an object. */
+  /** Called when the next batch deletes an object's row. */
   deleteRow(key: Key, writes: Write[]): void {
     const pending = this.pending.get(key)
     if (pending === undefined) return
@@ -154,7 +159,7 @@ export class List implements ListHeader {
     if (pending.object === 'absent') this.settle(pending)
   }
 
-  /** The next batch writes the present object of a key to its row. */
+  /** Called when the next batch writes a key's current object to its row. */
   writeRow(key: Key, writes: Write[]): void {
     const pending = this.pending.get(key)
     if (pending === undefined) return
@@ -170,7 +175,7 @@ export class List implements ListHeader {
     this.written.push(pending)
   }
 
-  /** All batches composed so far are committed. */
+  /** Called when all batches composed so far are committed. */
   commit(): void {
     for (const pending of this.written) {
       if (pending.phase !== 'written') continue
@@ -198,7 +203,9 @@ export class List implements ListHeader {
     this.isLoading = true
   }
 
-  /** `rows` holds all rows within the bounds, in ascending order. Undefined bounds mean that the load failed. */
+  /**
+   * `rows` holds all rows within the bounds, in ascending order. Undefined bounds mean that the load failed.
+   */
   endLoad(bounds: Bounds | undefined, rows: readonly Row[]): void {
     const current = rows.map(entryOfRow).filter(({ entry }) => !this.isPending(this.keyOf(entry)))
     if (bounds !== undefined) this.sorted.fill(bounds, current)

@@ -1,6 +1,6 @@
-// The sorted lists of a node, which serve ranges. There is one list per declared index, and one for the keys of
-// each bucket that a range has read in key order. This file decides which lists exist, and passes each change
-// of an object and each batch of the journal on to them.
+// The sorted lists of a node, which serve ranges. There is one list per declared index, and one for the keys
+// of each bucket that a range has read in key order. This file decides which lists exist, and passes each
+// change of an object and each batch of the journal on to them.
 //
 // Invariant: a list that is ready holds exactly the entries of the node's objects. If the old entry of an
 // object cannot be determined, because the object is corrupt, the lists of its bucket are rebuilt.
@@ -51,15 +51,15 @@ export class Lists {
   private lastLists = none
   private lastId = 0
   private declared: DeclaredIndexes = []
-  /** When each list that is not declared was first seen to be so. */
+  /** When each undeclared list was first found to be undeclared. */
   private readonly undeclaredSince = new WeakMap<List, Millis>()
-  /** By prefix and name: until when a list is refused. */
+  /** Until when each list is refused, keyed by prefix and name. */
   private readonly tooLargeUntil = new Map<string, Millis>()
   private clears = 0
   private reviewAt: Millis = never
   /** Lists whose header the next batch writes. */
   private readonly unsaved = new Set<List>()
-  /** Lists with changes that are forgotten after the next commit. */
+  /** Lists with pending changes that are discarded after the next commit. */
   private readonly settling = new Set<List>()
 
   constructor(ports: DispatcherPorts, storage: DispatcherStorage, journal: Journal, accounts: Accounts) {
@@ -137,7 +137,7 @@ export class Lists {
     this.changes++
   }
 
-  /** Has the next batch write the header of a list. */
+  /** Writes a list's header in the next batch. */
   save(list: List): void {
     if (list.isStored) this.unsaved.add(list)
   }
@@ -208,7 +208,10 @@ export class Lists {
     return this.lastLists
   }
 
-  /** The object of a key changes. Undefined stands for no object. Called before the write is acknowledged. */
+  /**
+   * Records a change to a key's object, where undefined means that it does not exist. Called before the write
+   * is acknowledged.
+   */
   update(key: Key, hash: number, before: Located | undefined, after: Uint8Array | undefined): void {
     if (this.listsOf(key).length === 0) return
     const isIntact =
@@ -219,13 +222,13 @@ export class Lists {
     this.changes++
   }
 
-  /** An object is about to be replaced or deleted, and its old value cannot be read. */
+  /** Called before an object whose old value cannot be read is replaced or deleted. */
   replacesCorrupt(key: Key): void {
     for (const list of this.listsOf(key))
       if (!list.isPending(key)) this.rebuild(list, 'a corrupt object was replaced')
   }
 
-  /** A volatile object has left memory. */
+  /** Handles the eviction of a volatile object. */
   evicted(place: EntryPlace): void {
     if (this.byPrefix.size === 0) return
     const { bytes, keyAt, valueAt } = place
@@ -263,7 +266,7 @@ export class Lists {
     }
   }
 
-  /** No batch is in flight. */
+  /** Settles the committed changes. Call it only while no batch is in flight. */
   commit(): void {
     if (this.settling.size === 0) return
     for (const list of this.settling) list.commit()

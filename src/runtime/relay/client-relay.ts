@@ -1,7 +1,8 @@
-// The client's side where it has no part of the cluster's memory: a copy of what threads share, kept up to date by the holder. Transport,
-// gateway and caches of this thread work on the copy as on the memory itself. Objects are not copied: reads go to the nodes.
+// The client's side of the relay, used when a process cannot map the cluster's memory. It maintains a copy of
+// the shared state, which the holder process keeps up to date. This thread's transport, gateway and caches
+// use the copy as they would the real memory. Objects are not copied, so reads go to the nodes.
 //
-// Invariant: changes of the tables are applied before the frames that came with them.
+// Invariant: table changes are applied before the frames that arrived with them.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -45,7 +46,7 @@ export class ClientRelay {
   readonly cacheOptions: RelayedCacheOptions
   /** Called when frames have arrived. */
   arrived: () => void = () => {}
-  /** Called for a node that has joined. */
+  /** Called when a node has joined. */
   joined: (wire: Wire) => void = () => {}
   private readonly options: ClientRelayOptions
   private readonly status: StatusTable
@@ -102,7 +103,7 @@ export class ClientRelay {
     return wire
   }
 
-  /** Sends what this thread has published. */
+  /** Sends the frames that this thread has published. */
   private passFrames(): void {
     const frames = this.mailboxes.take()
     if (frames === undefined || this.isClosed) return
@@ -156,7 +157,7 @@ export class ClientRelay {
     this.clock[0] = news.clockMovedMs
   }
 
-  /** What a bucket with a `memory` of its own used a moment ago. */
+  /** Returns the recent memory usage of a bucket that has its own `memory` budget. */
   memoryOf(bucket: string): PoolUse | undefined {
     return this.memoryUses.get(bucket)
   }
@@ -167,14 +168,17 @@ export class ClientRelay {
     this.options.post({ type: 'relay-ask', call, ask })
     return new Promise((resolve) => {
       this.asks.set(call, (answer) => {
-        // At once, since the next message may tell that the lease has ended.
+        // Record the lease synchronously, because the next message may report that it has ended.
         if (ask.type === 'take' && answer !== undefined) this.leases.taken(answer as Lease)
         resolve(answer)
       })
     })
   }
 
-  /** Resolves when the holder has done what this thread has told it, and this thread knows all changes from before the call. */
+  /**
+   * Resolves once the holder process has applied all of this thread's earlier messages, and this thread has
+   * received all changes made before the call.
+   */
   async sync(): Promise<void> {
     await this.ask({ type: 'sync' })
     if (this.isClosed) throw new RingspunError('closed', 'the cluster was closed before it responded')
@@ -186,12 +190,12 @@ export class ClientRelay {
     if (counters.length > 0) post({ type: 'relay-counters', counters })
   }
 
-  /** Before this thread closes the channel. */
+  /** Call this before this thread closes the channel. */
   leave(): void {
     if (!this.isClosed) this.tellCounters()
   }
 
-  /** The channel is closed. */
+  /** Call this once the channel has closed. */
   close(): void {
     this.isClosed = true
     clearInterval(this.counting)
@@ -200,7 +204,7 @@ export class ClientRelay {
   }
 }
 
-/** Sends at once what a turn has published. */
+/** A transport that relays each turn's frames as soon as they are published. */
 class RelayedTransport extends Transport {
   private readonly published: () => void
 
@@ -222,10 +226,10 @@ class RelayedTransport extends Transport {
   }
 }
 
-/** Memory of this process in place of the cluster's. */
+/** Allocates local memory that stands in for the cluster's. */
 function createCopy(partitions: number): SharedState {
   const shared = createTables(partitions)
-  // Unknown here. A gateway then asks the nodes for their hints.
+  // The hints are unknown here, so assume that they exist. The gateway then asks the nodes for them.
   const nodes = Array.from({ length: limits.nodesMax }, (_, index) => index + 1)
   new ServingTable(shared.serving, partitions).assumeHints(nodes)
   return shared

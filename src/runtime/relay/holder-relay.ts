@@ -1,7 +1,8 @@
-// The holder's side of one client without the cluster's memory. It takes the client's place among the threads: it sleeps at the client's
-// bell, passes frames on in both directions, holds the client's leases, and tells it of every change of the tables.
+// The holder process's side of the relay, for one client that cannot map the cluster's memory. It stands in
+// for the client among the threads: it waits on the client's doorbell, forwards frames in both directions,
+// holds the client's leases, and notifies the client of every change to the tables.
 //
-// Invariant: an answer reaches the client after all changes that were made before the answer was.
+// Invariant: a response reaches the client after all changes that were made before it.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
@@ -22,22 +23,22 @@ import { TableWatch } from './table-watch.js'
 interface HolderRelayOptions {
   readonly shared: SharedState
   readonly status: StatusTable
-  /** The client's number and life. */
+  /** The client's thread number and start count. */
   readonly thread: NodeId
   readonly generation: number
   readonly ringer: Ringer
   readonly switchboard: Switchboard
   readonly post: (message: RelayToClient) => void
-  /** Buckets with a `memory` of their own, and what they use of it. */
+  /** Returns the memory usage of the buckets that have their own `memory` budget. */
   readonly memoryUses: () => MemoryUses
-  /** Called when the client does not answer in time. */
+  /** Called when the client does not respond in time. */
   readonly cutOff: () => void
 }
 
-/** How soon it is noticed that a node has read a mailbox that was nearly full. */
+/** How often a nearly full mailbox is polled to see whether its node has read it. */
 const headsEveryMs: Millis = 2
 const countersEveryMs: Millis = 1_000
-/** A client whose event loop is blocked for longer is cut off when a bucket is cleared. */
+/** A client whose event loop is blocked for longer than this is disconnected when a bucket is cleared. */
 const confirmMsMax: Millis = 5_000
 
 export class HolderRelay {
@@ -48,11 +49,11 @@ export class HolderRelay {
   private readonly invalidations: Invalidations
   private readonly cacheOptions: CacheOptionsTable
   private readonly watch: TableWatch
-  /** Ends that nodes wake this relay by ports. */
+  /** Stops accepting wake ports from the nodes. */
   private readonly unlisten: () => void
   private readonly counting: NodeJS.Timeout
   private headsTimer: NodeJS.Timeout | undefined
-  /** Calls of `confirm` that wait for the client, by number. */
+  /** The `confirm` calls that are waiting for the client, by number. */
   private readonly confirms = new Map<number, () => void>()
   private lastConfirm = 0
   private isClosed = false
@@ -70,7 +71,10 @@ export class HolderRelay {
     this.counting.unref()
   }
 
-  /** For the `Welcome`. `drawn`: 8 random bytes, in case no cache has a tier yet. */
+  /**
+   * Returns the initial state for the `Welcome` message. `drawn` is 8 random bytes, which identify the
+   * process if no cache has a tier yet.
+   */
   start(nodes: readonly NodeId[], drawn: Buffer): RelayStart {
     const start = {
       nodes: nodes.flatMap((node) => this.connect(node) ?? []),
@@ -82,7 +86,7 @@ export class HolderRelay {
     return start
   }
 
-  /** Connects the client to a node that joins. */
+  /** Connects the client to a node that is joining. */
   nodeJoined(node: NodeId): void {
     const connected = this.connect(node)
     if (connected !== undefined) this.options.post({ type: 'relay-node', node: connected })
@@ -92,7 +96,7 @@ export class HolderRelay {
     const { shared, thread } = this.options
     const wire = wireBetween(shared, thread, node)
     if (wire === undefined || node === supervisorThread) return undefined
-    // They are for an earlier client with this number.
+    // Any frames already in the mailbox are for an earlier client with this number.
     const received = skipAll(wire.into)
     this.mailboxes.connect(node, wire.into, wire.out)
     return { node, sent: positionsOf(wire.out), received }
@@ -111,12 +115,16 @@ export class HolderRelay {
 
   private passFrames(): void {
     const frames = this.mailboxes.take()
-    // After the frames, so that no change is missing that was made before one of them.
+    // Collect the table changes after the frames, so that they include every change made before any of the
+    // frames.
     if (frames !== undefined) this.options.post({ type: 'relay-news', news: this.watch.take(), frames })
     this.watchHeads()
   }
 
-  /** Nodes do not tell when they have read a mailbox. Mostly their next answer comes soon after. */
+  /**
+   * Polls the mailbox heads, because nodes do not signal when they have read a mailbox. Usually their next
+   * response follows shortly anyway.
+   */
   private watchHeads(): void {
     if (this.headsTimer !== undefined || !this.mailboxes.isOverdue) return
     this.headsTimer = setTimeout(() => {
@@ -125,7 +133,7 @@ export class HolderRelay {
     }, headsEveryMs)
   }
 
-  /** Tells the client of all changes until now. */
+  /** Sends the client all changes so far. */
   tellNews(): void {
     const news = this.watch.take()
     if (news !== undefined) this.options.post({ type: 'relay-news', news, frames: undefined })
@@ -203,7 +211,7 @@ export class HolderRelay {
     }
   }
 
-  /** Resolves when the client knows all changes until now, or is cut off. */
+  /** Resolves when the client has received all changes so far, or has been disconnected. */
   confirm(): Promise<void> {
     if (this.isClosed) return Promise.resolve()
     const call = ++this.lastConfirm
@@ -219,7 +227,7 @@ export class HolderRelay {
     })
   }
 
-  /** The client has left, or was cut off. Its life is fenced. */
+  /** Call this when the client has left or was disconnected, and its incarnation is fenced. */
   close(): void {
     this.isClosed = true
     this.unlisten()

@@ -1,12 +1,13 @@
-// The two ends of a mailbox (runtime/shared/mailbox.ts) that is copied from one process to another. Each process has the whole ring in
-// memory of its own; the bytes of new frames travel one way, and how far they were read travels back.
+// The two ends of a mailbox (runtime/shared/mailbox.ts) that is mirrored from one process to another. Each
+// process has its own copy of the whole ring. The bytes of new frames travel in one direction, and the read
+// position travels back.
 //
-// Invariant: at both ends a frame is at the same position, and the writer's end never reuses bytes before the reader has read them.
-// So writer and reader work as on one memory, whatever the delay.
+// Invariant: a frame has the same position at both ends, and the writer's end never reuses bytes before the
+// reader has read them. Writer and reader therefore behave as if they shared memory, regardless of the delay.
 
 import { headWord, jumpMark, type Ring, ringOf, tailWord } from '../shared/mailbox.js'
 
-/** Frames between two positions. */
+/** A contiguous run of frames. */
 export interface Section {
   readonly start: number
   readonly length: number
@@ -15,7 +16,7 @@ export interface Section {
 /** The end in the writer's process. */
 export class SentMailbox {
   private readonly ring: Ring
-  /** Up to here all frames were taken. */
+  /** All frames before this position have been taken. */
   private position: number
 
   constructor(memory: SharedArrayBuffer) {
@@ -48,7 +49,7 @@ export class SentMailbox {
     if (first < length) bytes.copy(target, offset + first, 0, length - first)
   }
 
-  /** The reader has read up to `head`, so the writer may use this room again. */
+  /** Records that the reader has read up to `head`, so the writer may reuse that space. */
   release(head: number): void {
     Atomics.store(this.ring.words, headWord, head)
   }
@@ -58,7 +59,7 @@ export class SentMailbox {
 export class ReceivedMailbox {
   private readonly ring: Ring
   private position: number
-  /** The head that the writer's end was told last. */
+  /** The head that was last reported to the writer's end. */
   private told: number
 
   constructor(memory: SharedArrayBuffer) {
@@ -67,7 +68,7 @@ export class ReceivedMailbox {
     this.told = Atomics.load(this.ring.words, headWord)
   }
 
-  /** Makes the frames of a section visible to the reader. `bytes` has them from `offset` on. */
+  /** Makes a section's frames visible to the reader. They are in `bytes`, starting at `offset`. */
   write({ start, length }: Section, bytes: Buffer, offset: number): void {
     const { words, view, bytes: ring, mask, size } = this.ring
     if (start !== this.position) view.setInt32(this.position & mask, jumpMark, true)
@@ -79,12 +80,12 @@ export class ReceivedMailbox {
     Atomics.store(words, tailWord, this.position)
   }
 
-  /** True when so much was not yet reported as read that the writer may soon lack room for a frame. */
+  /** True if so much data has not been reported as read that the writer may soon run out of space. */
   get isOverdue(): boolean {
     return (this.position - this.told) >>> 0 >= this.ring.size >>> 2
   }
 
-  /** How far the reader has read; undefined when the writer's end knows. */
+  /** Returns how far the reader has read, or undefined if the writer's end already knows. */
   takeHead(): number | undefined {
     const head = Atomics.load(this.ring.words, headWord)
     if (head === this.told) return undefined
@@ -93,7 +94,7 @@ export class ReceivedMailbox {
   }
 }
 
-/** Where a mailbox stands: a copy of it must begin there. */
+/** A mailbox's current positions, at which a copy of it must start. */
 export interface Positions {
   readonly tail: number
   readonly head: number
@@ -110,7 +111,7 @@ export function beginAt(memory: SharedArrayBuffer, { tail, head }: Positions): v
   Atomics.store(words, headWord, head)
 }
 
-/** For the reader: skips all frames. */
+/** Skips all frames on behalf of the reader. */
 export function skipAll(memory: SharedArrayBuffer): Positions {
   const { words } = ringOf(memory)
   const tail = Atomics.load(words, tailWord)

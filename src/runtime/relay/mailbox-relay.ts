@@ -1,10 +1,11 @@
-// The mailboxes between one client and all nodes, copied between the client's process and the holder's. Both processes have one of
-// these, and send each other what `take` returns:
+// Mirrors the mailboxes between one client and all nodes, between the client's process and the holder
+// process. Each process has one `MailboxRelay`, and they send each other the result of `take`:
 //
-//   u32 node | headFlag, i32 position, u32 length, frames     frames for the node, or from it
-//   u32 node | headFlag, i32 head, u32 0                      how far the other end's frames were read
+//     u32 node | headFlag, i32 position, u32 length, frames     frames to or from the node
+//     u32 node | headFlag, i32 head, u32 0                      how far the other end's frames were read
 //
-// Invariant: the bytes on their way are bounded by the mailboxes, since their room is used again only after a head has come back.
+// Invariant: the bytes in flight are bounded by the mailbox sizes, because space is reused only after a head
+// has come back.
 
 import { assert } from '../../base/assert.js'
 import type { NodeId } from '../../base/units.js'
@@ -23,7 +24,7 @@ export class MailboxRelay {
   private readonly all: Ends[] = []
   private readonly byNode: (Ends | undefined)[] = []
 
-  /** `sent`: written in this process. `received`: read in this process. */
+  /** `sent` is the mailbox that this process writes, and `received` is the one that it reads. */
   connect(node: NodeId, sent: SharedArrayBuffer, received: SharedArrayBuffer): void {
     if (this.byNode[node] !== undefined) return
     const ends = { node, sent: new SentMailbox(sent), received: new ReceivedMailbox(received) }
@@ -35,12 +36,15 @@ export class MailboxRelay {
     return this.all.some(({ sent }) => sent.hasFrames)
   }
 
-  /** True when the other process may soon wait for room that this one has not reported. */
+  /** True if the other process may soon be waiting for space that this one has not reported as free. */
   get isOverdue(): boolean {
     return this.all.some(({ received }) => received.isOverdue)
   }
 
-  /** What the other process does not have yet: frames, and heads with them or when they are overdue. */
+  /**
+   * Returns the data that the other process does not have yet. Heads are included along with frames, or when
+   * they are overdue.
+   */
   take(): Buffer | undefined {
     const sections: { readonly ends: Ends; readonly section: Section }[] = []
     let bytes = 0
@@ -68,7 +72,7 @@ export class MailboxRelay {
     return message
   }
 
-  /** Takes what the other process has sent, and calls back for each node whose mailbox has new frames. */
+  /** Applies a message from the other process, and calls back for each node whose mailbox has new frames. */
   receive(message: Uint8Array, hasFrames: (node: NodeId) => void): void {
     const bytes = Buffer.from(message.buffer, message.byteOffset, message.byteLength)
     for (let at = 0; at < bytes.length; ) {

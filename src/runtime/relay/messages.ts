@@ -1,13 +1,13 @@
-// What a client and the holder tell each other where they share no memory. The messages go over the channel of the attachment
-// (client/attach/handle.ts), in order with all others.
+// The messages between a client and the holder process when they share no memory. They travel over the
+// attachment's channel (client/attach/handle.ts), in order with all its other messages.
 //
-//   client                                holder
-//     | relay-frames ----------------------> |   requests, in the mailboxes of the nodes
-//     | <------------------------- relay-news |   answers, with all changes of the tables until then
-//     | relay-ask -------------------------> |
-//     | <------------------------ relay-told |
-//     | <--------------------- relay-confirm |   to clear a bucket, the holder waits for these
-//     | relay-confirmed -------------------> |
+//     client                                holder
+//       | relay-frames ----------------------> |   requests, for the nodes' mailboxes
+//       | <------------------------- relay-news |   responses, with all table changes so far
+//       | relay-ask -------------------------> |
+//       | <------------------------ relay-told |
+//       | <--------------------- relay-confirm |   the holder waits for these when it clears a bucket
+//       | relay-confirmed -------------------> |
 
 import type { Millis, NodeId } from '../../base/units.js'
 import type { PoolUse } from '../../storage/buffer/pools.js'
@@ -17,14 +17,14 @@ import type { How } from '../shared/invalidations.js'
 import type { Lease, LeaseKey } from '../threads/leases.js'
 import type { Positions } from './mailbox-ends.js'
 
-/** Part of a row of counters that has changed, from the index `at` on. */
+/** A changed part of one thread's counters, starting at index `at`. */
 export interface CountersPart {
   readonly thread: NodeId
   readonly at: number
   readonly values: Float64Array
 }
 
-/** Changes of the small tables that threads share. What is undefined has not changed. */
+/** Changes to the small shared tables. An undefined field has not changed. */
 export interface TableNews {
   readonly status?: Int32Array
   readonly generations?: readonly (readonly [bucket: string, generation: number])[]
@@ -34,36 +34,36 @@ export interface TableNews {
   readonly cacheOptions?: readonly CacheOptionsRow[]
   readonly deciders?: DeciderNews
   readonly clockMovedMs?: Millis
-  /** Leases that this client knows, and that are not valid any more (`idOf`). */
+  /** The IDs (`idOf`) of leases that this client knows and that are no longer valid. */
   readonly endedLeases?: readonly number[]
 }
 
-/** The mailboxes between a client and a node, as the holder has them. */
+/** The positions of the mailboxes between a client and a node, in the holder process. */
 export interface RelayedNode {
   readonly node: NodeId
   readonly sent: Positions
   readonly received: Positions
 }
 
-/** In place of the shared memory of a `Welcome`. */
+/** Replaces the shared memory in a `Welcome` message. */
 export interface RelayStart {
   readonly nodes: readonly RelayedNode[]
   readonly news: TableNews
   readonly counters: readonly CountersPart[]
-  /** The name of the cluster's process for tiers (runtime/shared/invalidations.ts). */
+  /** The name that identifies the cluster's process to tiers (runtime/shared/invalidations.ts). */
   readonly process: string
 }
 
 export type MemoryUses = readonly (readonly [bucket: string, use: PoolUse])[]
 
-/** What a client asks of the tables that it has no part of. */
+/** A client's request to the tables that it cannot access directly. */
 export type Ask =
   | { readonly type: 'take'; readonly key: LeaseKey; readonly msMax: Millis }
   | { readonly type: 'wait'; readonly lease: Lease }
   | { readonly type: 'begin-storing'; readonly lease: Lease; readonly msMax: Millis }
   | { readonly type: 'is-awaited'; readonly lease: Lease }
   | { readonly type: 'forbid-storing'; readonly key: LeaseKey }
-  /** The answer tells that all earlier messages have had their effect. */
+  /** The response confirms that all earlier messages have taken effect. */
   | { readonly type: 'sync' }
 
 export type RelayToClient =
@@ -112,7 +112,7 @@ export function isFromRelay(message: Typed): message is RelayToClient {
   return message.type.startsWith('relay-')
 }
 
-/** Names one turn of a lease's slot. */
+/** Returns a unique ID for one acquisition of a lease's slot. */
 export function idOf({ at, turn }: Lease): number {
   return at * 2 ** 30 + turn
 }

@@ -1,5 +1,5 @@
-// Copies of the tables of caches, for a client without the cluster's memory. A change goes to the holder, and comes back from there with
-// the next answer.
+// Copies of the cache tables, for a client that cannot map the cluster's memory. A change is sent to the
+// holder process, and comes back with the next response.
 
 import { onAbort } from '../../base/abort.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -25,10 +25,13 @@ export class RelayedInvalidations extends Invalidations {
     return this.process
   }
 
-  /** Only the holder counts. Entries with a number that is too great would outlive their invalidation. */
+  /**
+   * Only the holder process advances the counter. Cache entries with too high a number would outlive their
+   * invalidation.
+   */
   override startAbove(): void {}
 
-  /** The holder's last number. */
+  /** Adopts the holder process's latest invalidation number. */
   heardLast(number: number): void {
     super.startAbove(number)
   }
@@ -57,11 +60,12 @@ export class RelayedCacheOptions extends CacheOptionsTable {
   }
 }
 
-// Finds the changed parts of a row of counters, for processes that have a copy of it. Rows are long, and most of their numbers are 0.
+// Finds the changed parts of a thread's counters, for processes that have a copy of them. A thread has many
+// counters, and most are 0.
 
 const partLength = 64
 
-/** The parts of `row` that differ from `known`, which then has them too. */
+/** Returns the parts of the counters that differ from `known`, and updates `known`. */
 export function changedParts(thread: NodeId, row: Float64Array, known: Float64Array): CountersPart[] {
   const parts: CountersPart[] = []
   for (let at = 0; at < row.length; at += partLength) {
@@ -73,7 +77,7 @@ export function changedParts(thread: NodeId, row: Float64Array, known: Float64Ar
   return parts
 }
 
-/** By bytes: some of the numbers are names. */
+/** Counters are compared as bytes, because some of the doubles hold names. */
 function bytesOf({ buffer, byteOffset, byteLength }: Float64Array): Buffer {
   return Buffer.from(buffer, byteOffset, byteLength)
 }
@@ -82,19 +86,20 @@ export function takeParts(counters: Counters, parts: readonly CountersPart[]): v
   for (const { thread, at, values } of parts) counters.rowOf(thread).set(values, at)
 }
 
-// The leases of a cluster in another process (runtime/threads/leases.ts): the holder takes and ends them for this client.
+// The leases of a cluster in another process (runtime/threads/leases.ts). The holder process takes and
+// releases them on this client's behalf.
 //
-// Invariant: this client learns that a lease has ended before it gets any answer of a later request. So a call that begins after a
-// `delete` never joins a load from before it.
+// Invariant: this client learns that a lease has ended before it receives the response to any later request.
+// A call that starts after a `delete` therefore never joins a load from before it.
 
 export class RelayedLeases {
   private readonly ask: (ask: Ask) => Promise<Lease | boolean | undefined>
   private readonly tellReleased: (lease: Lease) => void
   private readonly valid = new Set<number>()
-  /** Ends of the waits of this thread. */
+  /** Callbacks that cancel this thread's pending waits. */
   private readonly waits = new Set<() => void>()
 
-  /** `ask` answers undefined once the holder is gone: then values are loaded, and not kept. */
+  /** `ask` returns undefined once the holder process is gone. Values are then loaded but not cached. */
   constructor(ask: (ask: Ask) => Promise<Lease | boolean | undefined>, release: (lease: Lease) => void) {
     this.ask = ask
     this.tellReleased = release
@@ -104,7 +109,7 @@ export class RelayedLeases {
     return (await this.ask({ type: 'take', key, msMax })) as Lease | undefined
   }
 
-  /** The holder's answer to `take` has arrived. */
+  /** Called when the holder process's response to `take` arrives. */
   taken(lease: Lease): void {
     this.valid.add(idOf(lease))
   }
@@ -130,7 +135,7 @@ export class RelayedLeases {
     this.tellReleased(lease)
   }
 
-  /** Ends when the load has ended, or at once when `signal` is aborted. */
+  /** Resolves when the load has finished, or as soon as `signal` is aborted. */
   async wait(lease: Lease, signal?: AbortSignal): Promise<void> {
     if (signal?.aborted) return
     await new Promise<void>((resolve) => {
@@ -149,7 +154,7 @@ export class RelayedLeases {
     await this.ask({ type: 'forbid-storing', key })
   }
 
-  /** Ends all waits of this thread. */
+  /** Cancels all of this thread's waits. */
   close(): void {
     for (const end of [...this.waits]) end()
   }

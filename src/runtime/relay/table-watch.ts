@@ -1,7 +1,8 @@
-// Finds what has changed in the small tables that threads share, for one client without this memory.
+// Detects changes to the small shared tables, on behalf of one client that cannot map them.
 //
-// Invariant: a change is found by the first `take` after it. Taken after the frames of an answer, and applied before them, the news lets
-// the client judge the answer as a thread would.
+// Invariant: a change is detected by the first `take` after it. Changes are collected after a response's
+// frames and applied before them, so the client evaluates the response just as a thread with shared memory
+// would.
 
 import type { NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
@@ -33,7 +34,7 @@ export class TableWatch {
   private cacheOptionChanges = 0
   private clockMovedMs = 0
   private readonly knownCounters: Float64Array[] = []
-  /** Leases that the client knows and takes for valid. */
+  /** The leases that the client knows and believes to be valid. */
   private readonly validLeases = new Map<number, Lease>()
 
   constructor(shared: SharedState, status: StatusTable, thread: NodeId, leases: Leases) {
@@ -47,17 +48,17 @@ export class TableWatch {
     this.thread = thread
   }
 
-  /** The client is told of this lease. */
+  /** Starts tracking a lease that was reported to the client. */
   watchLease(lease: Lease): void {
     this.validLeases.set(idOf(lease), lease)
   }
 
-  /** The client has released it. */
+  /** Stops tracking a lease that the client has released. */
   forgetLease(lease: Lease): void {
     this.validLeases.delete(idOf(lease))
   }
 
-  /** All changes since the last call; undefined when there are none. */
+  /** Returns all changes since the last call, or undefined if there are none. */
   take(): TableNews | undefined {
     const news = {
       ...this.changedStatus(),
@@ -133,7 +134,10 @@ export class TableWatch {
     return endedLeases && { endedLeases }
   }
 
-  /** What all threads have counted since the last call. The first has the row of the client too, which counts on from there. */
+  /**
+   * Returns the counters that have changed on any thread since the last call. The first call also includes
+   * the client's own counters, from which the client continues counting.
+   */
   takeCounters(): CountersPart[] {
     const { status, knownCounters, thread: client } = this
     const parts: CountersPart[] = []

@@ -1,8 +1,9 @@
-// What a life does between the opening of its store and its first turn, on threads and in the simulated world alike:
+// Recovery: the steps that an incarnation takes between opening its store and its first turn, both on threads
+// and in the simulator:
 //
 //     redo log -> verdict -> lists -> lost rows -> meta row, high-water file -> hash trees, derived rows
 //
-// Invariant: the incarnation of a life is on disk before the life issues its first dot.
+// Invariant: an incarnation's number is on disk before it issues its first dot.
 
 import { copyBytes, Malformed } from '../../base/bytes.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
@@ -27,34 +28,37 @@ import { restoreTrees, type TreeSources } from './restore-trees.js'
 
 export interface RecoverySources {
   readonly store: Store
-  /** There is no disk: memory has all that the node has. */
+  /** True if there is no disk, so all of the node's data is in memory. */
   readonly isMemoryAlone: boolean
   readonly memory: ObjectBuffer
-  /** What `adoptMemory` has found in the memory of an earlier life. */
+  /** The result of `adoptMemory` on an earlier incarnation's memory. */
   readonly adopted: Adopted | undefined
   readonly ring: Ring
   /** The largest n of any bucket. */
   readonly copies: number
-  /** The cluster is being created: the node has acknowledged nothing. */
+  /** True if the cluster is being created, so the node has acknowledged nothing. */
   readonly newborn: boolean
   readonly meta: Meta | undefined
-  /** The last batch in the high-water file; undefined if the file is missing or damaged. */
+  /** The last batch in the high-water file, or undefined if the file is missing or corrupt. */
   readonly highWater: number | undefined
   /** The last batch of this node that the other nodes remember. */
   readonly peersSaw: number
-  /** The greatest stamp that any node has written. */
+  /** The highest timestamp that any node has written. */
   readonly latestStamp: Timestamp
   readonly wall: Millis
   readonly incarnation: Incarnation
-  /** What of the store is known to be lost. */
+  /** Set if part or all of the store is known to be lost. */
   readonly damage: Error | undefined
-  /** Why this life only reads its store: the disk is full. */
+  /** Set if the disk is full. This incarnation then only reads its store. */
   readonly full: Error | undefined
-  /** The meta row is on disk: the high-water file may name this life. Throws when the disk does not take it. */
+  /**
+   * Called once the meta row is on disk, so the high-water file may name this incarnation. Throws if that
+   * write fails.
+   */
   readonly begun: (incarnation: Incarnation, sequence: number) => void
 }
 
-/** What a start restores instead of reading the objects. */
+/** The summaries that recovery restores instead of reading the objects. */
 interface Summaries {
   readonly trees: Trees
   readonly derived: DerivedRows
@@ -69,7 +73,7 @@ export interface Recovered extends Summaries {
   readonly lists?: DispatcherStorage['lists']
 }
 
-/** The store could not be read, or not be written. `damage`: what of it is lost, by now. */
+/** The outcome when the store could not be read or written. `damage` describes the data loss found so far. */
 export interface NotRecovered {
   readonly failed: 'to read' | 'to write'
   readonly error: Error
@@ -78,7 +82,7 @@ export interface NotRecovered {
 
 export type Recovery = (outcome: Recovered | NotRecovered) => void
 
-/** Reads what the redo log holds, and begins the life with that. */
+/** Replays the redo log, and starts the incarnation from the result. */
 export function recover(sources: RecoverySources, done: Recovery): void {
   const { store, memory, ring } = sources
   restoreRedo({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, (error, lost) => {
@@ -100,7 +104,7 @@ function beginLife(sources: RecoverySources, done: Recovery): void {
   const verdict = lossesOf(sources)
   const meta = nextMeta(sources, verdict)
   const fail = (failed: NotRecovered['failed'], error: Error) => done({ failed, error, damage })
-  // A loss must be noted on disk before the node takes up work.
+  // A loss must be recorded on disk before the node starts serving.
   if (full !== undefined && (verdict.amnesia || sources.meta === undefined)) return fail('to write', full)
   if (adopted === undefined) memory.hasAllRows = sources.newborn || sources.isMemoryAlone
   if (verdict.lacksSince !== undefined) memory.isNodeComplete = false
@@ -126,11 +130,12 @@ function beginLife(sources: RecoverySources, done: Recovery): void {
   else rewriteRows({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, writeRows)
 }
 
-/** Which acknowledged writes the node may lack. */
+/** Determines which acknowledged writes the node may be missing. */
 function lossesOf(sources: RecoverySources): Verdict {
   const { adopted, newborn, damage, highWater } = sources
   if (!sources.isMemoryAlone) return assess({ ...sources, highWater, damage: damage?.message })
-  // Without a store the node has all of the last life's memory, or must catch up on everything.
+  // Without a store, the node either has all of the previous incarnation's memory, or must catch up on
+  // everything.
   const isWhole = adopted === undefined ? newborn : adopted.wasComplete && adopted.dropped === 0
   return { lacksSince: isWhole ? undefined : 0, amnesia: false, reason: 'kept in memory only' }
 }
@@ -158,8 +163,9 @@ function summariesOf(
       const rowAccounts = restore.verify(trees, rescan !== 'none')
       return done({ trees, derived, rowAccounts: adopted === undefined ? rowAccounts : undefined })
     }
-    // Some objects cannot be read. The store stays: it may have objects that are on no other node. Later walks
-    // meet the corruption, and the machine replaces the store when the other nodes can fill a new one.
+    // Some objects cannot be read. Keep the store, because it may hold objects that exist on no other node.
+    // Later walks will hit the corruption, and the machine replaces the store once the other nodes can fill a
+    // new one.
     if (rescan === 'none') done(error)
     else summariesOf(sources, 'none', (found) => done(found instanceof Error ? error : found))
   }
@@ -168,7 +174,10 @@ function summariesOf(
   restore.read(store, () => restoreTrees(trees, treeSources, restored))
 }
 
-/** The accounts that the last life has left, unless it did not end in order, or was of a version that has none. */
+/**
+ * Reads the accounts that the previous incarnation saved. There are none if it did not shut down gracefully,
+ * or ran a version without accounts.
+ */
 function readAccounts(
   { store, meta, ring, adopted }: RecoverySources,
   { amnesia }: Verdict,
@@ -189,24 +198,30 @@ function lifeOf(
   accounts: StoredAccounts | undefined,
 ): Recovered {
   const { lacksSince } = verdict
-  // On a full disk the node cannot take what it may lack. So it stays incomplete, also when its peers are full.
+  // On a full disk, the node cannot store the writes that it may be missing. It therefore stays incomplete,
+  // even if its peers' disks are full too.
   const since = full === undefined ? (lacksSince ?? 0) : 0
   const catchUp = lacksSince === undefined ? undefined : { since, copies }
   return { verdict, life: { incarnation, stampFloor, catchUp }, ...summaries, sequence, accounts }
 }
 
-// Restores the objects of the last life's redo log that have no row yet, or an older one. They return to memory as unflushed, and a
-// later flush writes their rows. An object that memory has taken over from the last life is as new or newer, so it stays.
-// `memory.isLogRestored` records that memory holds all of the log, because a life may end during this.
+// Replays the previous incarnation's redo log, restoring the objects whose rows are missing or outdated. They
+// return to memory as unflushed, and a later flush writes their rows. An object that memory inherited from
+// the previous incarnation is at least as new, so it is kept. `memory.isLogRestored` records that memory
+// holds the whole log, because an incarnation can crash during replay.
 //
-// The log is read backwards. The first change of a key that it meets is the newest, and the others are skipped. So beside the
-// restored objects only the names of deleted keys take memory.
+// The log is read backwards. The first change found for a key is the newest, and the others are skipped.
+// Apart from the restored objects, only the names of deleted keys therefore use memory.
 //
-// A long log can hold more than a quarter of memory. Most of its older objects were flushed already, so the
-// excess is compared with the rows first. Objects that still do not fit, because memory is smaller than it
-// was, go to their rows at once. Their partitions are marked unsound, so restore-trees.ts reads them again.
+// A long log can hold more than a quarter of memory. Most of its older objects have already been flushed, so
+// the excess is first compared with the rows. Objects that still do not fit, because memory is smaller than
+// it was, are written directly to their rows. Their partitions are marked unsound, so restore-trees.ts
+// rereads them.
 
-/** The rows of the first page, since a batch can be megabytes. Later pages have about `pageBytes`. */
+/**
+ * The number of rows in the first page, which is small because a batch can be megabytes. Later pages are
+ * sized to about `pageBytes`.
+ */
 const pageRowsFirst = 16
 const pageRowsMax = 1024
 const pageBytes = 2 * 1024 * 1024
@@ -222,7 +237,7 @@ export interface RedoSources {
   readonly partitionOf: (hash: number) => Partition
 }
 
-/** `damage`: some of the log cannot be read, so acknowledged writes are missing. */
+/** `damage` is set if part of the log cannot be read, so acknowledged writes are missing. */
 export type RedoRestored = (error: Error | undefined, damage: Error | undefined) => void
 
 /** Restores the redo log, unless memory already holds all of it. */
@@ -274,7 +289,7 @@ class RestoredRecords implements RedoVisitor {
   /** Keys whose newest record is known, but not in memory: deleted, or in their rows. */
   private readonly settledKeys = new Set<Key>()
   private readonly unsound = new Set<Partition>()
-  /** Objects beyond `room`, newest first. */
+  /** The objects that exceed `room`, newest first. */
   private readonly excess: LoggedObject[] = []
 
   constructor({ memory, partitionOf }: RedoSources) {
@@ -290,7 +305,7 @@ class RestoredRecords implements RedoVisitor {
     this.excess.push({ key, hash, value: copyBytes(value) })
   }
 
-  /** A corrupt object is not taken. It goes to its row, where a read detects it. */
+  /** Returns false for a corrupt object. It is written to its row instead, where a read detects it. */
   private putInMemory({ key, hash, value }: LoggedObject, room: number): boolean {
     const { memory } = this
     return (
@@ -317,7 +332,9 @@ class RestoredRecords implements RedoVisitor {
     })
   }
 
-  /** If some of the objects must go to their rows anyway, all of them do, which leaves room for new writes. */
+  /**
+   * If some of the objects must go to their rows anyway, all of them do, which leaves room for new writes.
+   */
   private place(objects: readonly LoggedObject[]): void {
     const { capacityBytes, unflushedBytes } = this.memory
     const room = capacityBytes * roomShareMax
@@ -346,16 +363,19 @@ function writeRows(store: Store, writes: readonly Write[], done: (error: Error |
   })
 }
 
-// Writes the rows of all objects in memory again, after the store has lost rows while the memory of the last life survived. Otherwise
-// these objects would have no row: a copy from a peer is equal to the one in memory, so it writes nothing, and an eviction would lose
-// the object.
+// Rewrites the rows of all objects in memory, after the store has lost rows while the previous incarnation's
+// memory survived. Otherwise, these objects would never get a row: a peer's replica equals the object in
+// memory, so it causes no write, and an eviction would then lose the object.
 //
 // Invariant: a flushed object in memory is equal to its row.
 
-/** Slots of the index that are visited between two looks at the size of the batch. */
+/** The number of index slots visited between two checks of the batch size. */
 const slotsPerStep = 64
 const batchBytes = 2 * 1024 * 1024
-/** More objects would take longer than a start may, so they are dropped. The peers send them again. */
+/**
+ * Rewriting more than this would exceed the startup time limit, so the objects are dropped instead. The peers
+ * send them again.
+ */
 const objectsMax = 4_000_000
 const bytesMax = 1024 * 1024 * 1024
 
@@ -365,7 +385,10 @@ export interface RowSources {
   readonly partitionOf: (hash: number) => Partition
 }
 
-/** Call it before anything is put into memory, and before the meta row is written: the next life then takes the store for whole. */
+/**
+ * Call this before anything is put into memory, and before the meta row is written. After that, the next
+ * incarnation assumes that the store is complete.
+ */
 export function rewriteRows({ store, memory, partitionOf }: RowSources, done: Done): void {
   if (memory.objects > objectsMax || memory.liveBytes > bytesMax) {
     memory.dropFlushed()
@@ -385,15 +408,15 @@ export function rewriteRows({ store, memory, partitionOf }: RowSources, done: Do
     store.commit(writes, 'os', (error) => {
       if (error !== undefined) done(error)
       else if (cursor !== 0) next()
-      // The log may be older than these rows, and a later life would replace them by it.
+      // The log may be older than these rows, and a later incarnation would overwrite them with it.
       else store.deleteRange(redoBounds.after, redoBounds.before, done)
     })
   }
   next()
 }
 
-// Takes over the object buffer of the last life, when only its thread has died and not the process. It drops damaged objects, and
-// finds the latest stamp.
+// Adopts the previous incarnation's object buffer, when only its thread died and not the process. Drops
+// corrupt objects, and finds the latest timestamp.
 
 export function adoptMemory(memory: ObjectBuffer): Adopted {
   const wasComplete = memory.isNodeComplete

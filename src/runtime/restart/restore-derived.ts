@@ -43,7 +43,7 @@ export class DerivedRestore {
     )
   }
 
-  /** An object in memory replaces this row. */
+  /** Records that an object in memory replaces this row. */
   replaces(partition: Partition, key: Key, hash: number, row: Uint8Array): void {
     if (!hasValidChecksum(row, hash)) this.corrupt.add(partition)
     this.derived.noteReplacedRow(key, row)
@@ -52,7 +52,9 @@ export class DerivedRestore {
     this.remaining.change(-1, partition, key, counted, false)
   }
 
-  /** Call it when the trees are restored. `areSound` is false if they could not be checked against the rows. */
+  /**
+   * Call it when the trees are restored. `areSound` is false if they could not be checked against the rows.
+   */
   verify(trees: Trees, areSound: boolean): RowAccounts {
     const { derived } = this
     const buckets = new Map<string, BucketAccounts>()

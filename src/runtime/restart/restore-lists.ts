@@ -44,7 +44,7 @@ const pageRows = 1024
 /** Receives undefined if the lists cannot be trusted. */
 type Found = (lists: readonly List[] | undefined) => void
 
-/** `lists` is undefined for a node without a disk. An error means that the store took no write. */
+/** `lists` is undefined for a node without a disk. An error means that the store rejected a write. */
 export function restoreLists(
   sources: ListSources,
   hasLostData: boolean,

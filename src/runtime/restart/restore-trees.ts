@@ -1,5 +1,6 @@
-// Restores the hash trees of a new life from the tree rows that the last life wrote, and adds the unflushed objects in memory. It
-// reads the objects of a partition again only when its tree rows are missing, damaged or marked unsound.
+// Restores a new incarnation's hash trees from the tree rows that the previous one wrote, and adds the
+// unflushed objects in memory. A partition's objects are reread only if its tree rows are missing, corrupt or
+// marked unsound.
 
 import { latin1Slice, Malformed, viewOf } from '../../base/bytes.js'
 import type { Key, Partition } from '../../base/units.js'
@@ -24,15 +25,18 @@ export interface TreeSources {
   readonly store: Store
   readonly hashOf: (key: Key) => number
   /**
-   * Which objects are read again. `unsound`: those of partitions without sound tree rows. `all`: the store has lost data, or this
-   * could not be checked. `none`: some objects cannot be read, so the tree rows must do. Comparisons correct them.
+   * Which objects to reread:
+   * - `unsound`: those in partitions without sound tree rows.
+   * - `all`: all of them, because the store has lost data or that could not be ruled out.
+   * - `none`: none, because some objects cannot be read. The tree rows must suffice, and comparisons correct
+   *   them.
    */
   readonly rescan: 'unsound' | 'all' | 'none'
-  /** There is no store: the trees are those of all objects in memory. */
+  /** True if there is no store, so the trees cover all objects in memory. */
   readonly isMemoryAlone: boolean
   /**
-   * Until the trees are restored nothing is put into it, so that objects do not move. It learns what the store holds in place of those that
-   * have no row, or an older one.
+   * Nothing may be put into the buffer until the trees are restored, so that objects do not move. For each
+   * object whose row is missing or outdated, the buffer is given the signature of what the store holds.
    */
   readonly memory: Pick<ObjectBuffer, 'eachEntry' | 'correctStaleRow'>
   /** Called for each row that an unflushed or volatile object in memory replaces. */
@@ -68,12 +72,15 @@ export function restoreTrees(trees: Trees, sources: TreeSources, done: Done): vo
   )
 }
 
-/** Loads the trees from their rows, with `withUnsound` all of them. Answers the partitions whose objects must be read again. */
+/**
+ * Loads the trees from their rows, including unsound ones if `withUnsound` is set. Returns the partitions
+ * whose objects must be reread.
+ */
 function loadTrees(trees: Trees, rows: readonly Row[], withUnsound: boolean): readonly Partition[] | 'all' {
   const marker = rows.find(({ row }) => row === treeMarkerRow)
   if (marker === undefined || !isMarker(marker.value, trees.partitions, trees.leaves)) return 'all'
   const unsound = new Set<Partition>()
-  // Their marks stay in the store, so the next life tries again to read these partitions.
+  // The unsound marks stay in the store, so the next incarnation tries again to read these partitions.
   if (!withUnsound)
     for (const { row } of rows) if (kindOfTreeRow(row) === 'u') unsound.add(numberOfTreeRow(row))
   const isSound = (slot: number) => !unsound.has(slot & 0xffff)
@@ -114,7 +121,10 @@ function rescan(trees: Trees, sources: TreeSources, ranges: readonly Bounds[], d
   next()
 }
 
-/** Adds the objects in memory that are unflushed or volatile, some slots of its index at a time: there may be many millions. */
+/**
+ * Adds the unflushed and volatile objects in memory, a few index slots at a time, because there may be many
+ * millions.
+ */
 function restoreMemory(trees: Trees, sources: TreeSources, done: Done): void {
   const { memory, store, isMemoryAlone } = sources
   let cursor = 0
@@ -127,7 +137,7 @@ function restoreMemory(trees: Trees, sources: TreeSources, done: Done): void {
     }
     do cursor = memory.eachEntry(visit, cursor, pageRows)
     while (cursor !== 0 && page.length < pageRows)
-    // The trees exclude most keys that the store does not hold, which saves most of the time of these reads.
+    // The trees rule out most keys that the store does not hold, which saves most of the time of these reads.
     const asked = page.filter(({ hash }) => trees.mayStore(hash))
     const rows = asked.map(({ key, hash }) => objectRow(trees.partitionOf(hash), key))
     store.read(rows, (error, values) => {

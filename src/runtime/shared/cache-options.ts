@@ -1,15 +1,15 @@
-// The options of each cache, for all threads: a row of shared memory with those that were given. A cache finds its row by two hashes of its
-// name.
+// The options of each cache, shared by all threads. Each cache has one entry in shared memory with the
+// options that were set, and finds it by two hashes of its name.
 //
-// Invariants: a row is never removed or moved. A new value of an option counts in all threads at once. The number of changes, after the
-// last row, grows after each.
+// Invariants: an entry is never removed or moved. A new option value takes effect in all threads at once. The
+// change counter, which follows the last entry, is incremented after each change.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import { hashKey } from '../../core/ring/hash.js'
 
-/** `keep`: 1 for 'process', 2 for 'restart'. `tier`: 1 when a thread has given one. */
+/** `keep` is 1 for 'process' and 2 for 'restart'. `tier` is 1 if a thread has configured a tier. */
 const fields = [
   'ttl',
   'stale',
@@ -27,13 +27,16 @@ const places = Object.fromEntries(fields.map((field, index) => [field, index + 1
   CacheField,
   number
 >
-/** Doubles: the hashes of the name, then the options. Memory begins with zeros, which stand for options that were not given. */
+/**
+ * The size of an entry in doubles: the hashes of the name, then the options. Memory starts zeroed, and zero
+ * means that an option is not set.
+ */
 const rowSize = 16
 const givenZero = -1
 const changesAt = limits.cachesMax * rowSize
 const doublesAll = changesAt + 1
 
-/** A row for another process: the hashes of the cache's name, and its options as they are stored. */
+/** An entry as sent to another process: the hashes of the cache's name, and its options in stored form. */
 export type CacheOptionsRow = readonly [hash: bigint, options: Float64Array]
 
 const seeds = [
@@ -54,13 +57,13 @@ export class CacheOptionsTable {
     this.integers = new BigInt64Array(memory, 0, doublesAll)
   }
 
-  /** The place of a cache's row, which is made at the first call. */
+  /** Returns the offset of a cache's entry, creating the entry on first use. */
   rowOf(name: string): number {
     const [first, second] = seeds.map((seed) => hashKey(seed, name) >>> 0) as [number, number]
     return this.rowOfHash(BigInt.asIntN(64, (BigInt(first) << 32n) | BigInt(second)) || 1n)
   }
 
-  /** The same by the hashes of the name (`hashOf`). */
+  /** Returns the offset of a cache's entry, given the hashes of its name (`hashOf`). */
   rowOfHash(hash: bigint): number {
     const first = Number(BigInt.asUintN(64, hash) >> 32n)
     for (let step = 0; step < limits.cachesMax; step++) {
@@ -72,7 +75,7 @@ export class CacheOptionsTable {
     throw new RingspunError('option-invalid', reason, { limit: limits.cachesMax })
   }
 
-  /** Undefined: it was never given. An aligned double is never torn. */
+  /** Returns undefined if the option was never set. An aligned double is never torn. */
   get(row: number, field: CacheField): number | undefined {
     const value = this.doubles[row + places[field]] as number
     return value === 0 ? undefined : value === givenZero ? 0 : value
@@ -83,7 +86,7 @@ export class CacheOptionsTable {
     Atomics.add(this.integers, changesAt, 1n)
   }
 
-  /** While it is the same, no option has changed. */
+  /** The change counter. While it stays the same, no option has changed. */
   get changes(): number {
     return Number(Atomics.load(this.integers, changesAt))
   }
@@ -92,7 +95,7 @@ export class CacheOptionsTable {
     return this.integers[row] as bigint
   }
 
-  /** The rows of all caches that were opened. */
+  /** Returns the entries of all caches that have been opened. */
   rows(): CacheOptionsRow[] {
     const all: CacheOptionsRow[] = []
     for (let row = 0; row < changesAt; row += rowSize) {
@@ -102,7 +105,7 @@ export class CacheOptionsTable {
     return all
   }
 
-  /** Takes a row of another process's table. */
+  /** Copies in an entry from another process's table. */
   adopt([hash, options]: CacheOptionsRow): void {
     const row = this.rowOfHash(hash)
     this.doubles.set(options, row + 1)

@@ -1,23 +1,25 @@
-// Numbers that threads publish, for all threads to read. Each thread has one row in shared memory:
+// Counters that each thread publishes for all threads to read. Each thread has one entry in shared memory:
 //
-//     plain counters | operations by kind and outcome | histograms of latencies | groups of counters with a name
+//     plain counters | operations by kind and outcome | latency histograms | named groups of counters
 //
-// A group counts what concerns one named thing, such as a bucket: `fieldsOf` lists its counters. A row outlives its thread, and the
-// next thread with the same number counts on.
+// A group holds the counters of one named thing, such as a bucket, and `fieldsOf` lists them. An entry
+// outlives its thread, and the next thread with the same number continues counting.
 //
-// Invariant: only its thread writes a row, with plain stores. So counting costs one addition, and no count is lost.
+// Invariant: an entry is written only by its own thread, with plain stores. Counting therefore costs one
+// addition, and no count is lost.
 
 import type { Outcome } from '../../base/errors.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
 
-// The buckets of a histogram of latencies: four for each doubling, from a quarter of a microsecond to 16 seconds. So a percentile is
-// wrong by a quarter at most, mostly by much less, and a histogram is a short row of counters that can be added up over threads.
+// The buckets of a latency histogram: four per doubling, from a quarter of a microsecond to 16 seconds. A
+// percentile is therefore off by at most a quarter, and usually much less. A histogram is a short array of
+// counters that can be summed across threads.
 
-/** Quarters of a microsecond in a millisecond: the unit of the first buckets. */
+/** Quarter microseconds per millisecond. That is the width of the first buckets. */
 const unitsPerMs = 4000
-/** Up to 2^26 units, and one bucket for all that took longer. */
+/** Covers up to 2^26 units, plus one overflow bucket. */
 export const latencyBuckets = 101
 
 /** The bucket of a latency: `latencyLimit(bucket - 1) < ms <= latencyLimit(bucket)`. */
@@ -29,14 +31,19 @@ export function latencyBucket(ms: Millis): number {
   return (exponent - 1) * 4 + ((units >>> (exponent - 2)) & 3)
 }
 
-/** The greatest latency of a bucket, in milliseconds. Every fourth bucket ends at a power of two of microseconds. */
+/**
+ * Returns a bucket's upper bound in milliseconds. Every fourth bucket ends at a power of two in microseconds.
+ */
 export function latencyLimit(bucket: number): Millis {
   if (bucket >= latencyBuckets - 1) return Number.POSITIVE_INFINITY
   if (bucket < 4) return (bucket + 1) / unitsPerMs
   return ((5 + (bucket & 3)) * 2 ** ((bucket >>> 2) - 1)) / unitsPerMs
 }
 
-/** The latency that this share of the operations did not exceed; undefined without any. `counts` has a number for each bucket. */
+/**
+ * Returns the latency that the given share of operations did not exceed, or undefined if there were none.
+ * `counts` has one number per bucket.
+ */
 export function latencyPercentile(counts: ArrayLike<number>, share: number): Millis | undefined {
   let all = 0
   for (let bucket = 0; bucket < latencyBuckets; bucket++) all += counts[bucket] ?? 0
@@ -52,7 +59,10 @@ export function latencyPercentile(counts: ArrayLike<number>, share: number): Mil
   return latencyLimit(latencyBuckets - 2)
 }
 
-/** `beat` is the time of the last heartbeat, `beats` their number; `requestedAt` is when the node last got a client's request. */
+/**
+ * `beat` is the time of the last heartbeat, and `beats` is the number of heartbeats. `requestedAt` is when
+ * the node last received a client request.
+ */
 const counterNames = [
   'incarnation',
   'stampFloor',
@@ -111,15 +121,18 @@ export const operationKinds = ['get', 'put', 'delete', 'expire', 'scan', 'other'
 export type OperationKind = (typeof operationKinds)[number]
 export const outcomes = ['ok', 'refused', 'indeterminate'] as const satisfies readonly ('ok' | Outcome)[]
 
-/** What has a histogram: gets, all writes, and all other operations. */
+/** The operations that have a histogram: gets, all writes, and everything else. */
 export const latencyKinds = ['get', 'put', 'other'] as const
 export type LatencyKind = (typeof latencyKinds)[number]
 
-/** The counters of a group, by the kind of thing that it counts for: at most `fieldsMax`. */
+/** The counters in each kind of group, at most `fieldsMax` per kind. */
 export const fieldsOf = {
-  /** Gets by the number of values that they have returned, and writes that have succeeded. */
+  /** Gets by the number of values that they returned, and successful writes. */
   bucket: ['missing', 'one', 'two', 'three', 'more', 'writes'],
-  /** How calls of a cache were answered, its loads, those that failed, the time that they took together, and those that took too long. */
+  /**
+   * Cache calls by outcome, then the number of loads, failed loads, total load time, and loads that timed
+   * out.
+   */
   cache: ['hits', 'staleHits', 'misses', 'joined', 'loads', 'loadFailures', 'loadMs', 'loadTimeouts'],
 } as const satisfies Readonly<Record<string, readonly string[]>>
 
@@ -128,7 +141,7 @@ const groupKinds = Object.keys(fieldsOf) as GroupKind[]
 
 export interface Group {
   readonly kind: GroupKind
-  /** '': everything that found no group of its own. */
+  /** The empty name collects everything that did not get its own group. */
   readonly name: string
   /** In the order of `fieldsOf`. */
   readonly values: readonly number[]
@@ -136,28 +149,30 @@ export interface Group {
 
 const fieldsMax = 8
 const groupNameBytesMax = 64
-/** Groups of one thread. Further names of a kind share the group ''. */
+/** The most groups per thread. Further names of a kind share the group with the empty name. */
 const groupsMax = 64
 
-// Places in a row, in doubles.
+// Offsets within an entry, in doubles.
 const operationsAt = 48
 const latenciesAt = operationsAt + operationKinds.length * outcomes.length
 /** The last double of a histogram is the sum of its latencies. */
 const histogramSize = latencyBuckets + 1
 const groupCountAt = latenciesAt + latencyKinds.length * histogramSize
 const groupsAt = groupCountAt + 1
-/** Its counters, then its kind and the length of its name, then the name. */
+/** A group holds its counters, then its kind and the length of its name, then the name. */
 const groupSize = fieldsMax + 1 + groupNameBytesMax / 8
-/** Whole cache lines, so that threads do not slow each other down. */
+/** Rounded up to whole cache lines, to avoid false sharing. */
 const rowSize = Math.ceil((groupsAt + groupsMax * groupSize) / 8) * 8
 
 export function createCounters(): SharedArrayBuffer {
   return createSharedMemory('counters', threadsMax * rowSize * 8)
 }
 
-/** A view of all rows, for any thread. */
+/** A view of all threads' counters, usable from any thread. */
 export class Counters {
-  /** All rows. A hot path adds to it by the index that `group` has answered. */
+  /**
+   * The counters of all threads. Hot paths add to this array directly, at the index that `group` returned.
+   */
   readonly values: Float64Array
   private readonly words: Int32Array
   private readonly bytes: Uint8Array
@@ -169,7 +184,7 @@ export class Counters {
     this.bytes = new Uint8Array(memory, 0, size * 8)
   }
 
-  /** An aligned double, so a read is never torn. It may be a moment old. */
+  /** The value is an aligned double, so a read is never torn. It may be slightly stale. */
   get(thread: NodeId, name: CounterName): number {
     return this.values[thread * rowSize + counterIndex[name]] as number
   }
@@ -182,12 +197,12 @@ export class Counters {
     this.values[thread * rowSize + counterIndex[name]]! += by
   }
 
-  /** All numbers of a thread, in this memory. */
+  /** Returns a view of all of a thread's counters. */
   rowOf(thread: NodeId): Float64Array {
     return this.values.subarray(thread * rowSize, (thread + 1) * rowSize)
   }
 
-  /** Of all threads. */
+  /** Returns the sum over all threads. */
   total(name: CounterName): number {
     return this.sumOf(counterIndex[name])
   }
@@ -202,39 +217,42 @@ export class Counters {
     this.values[thread * rowSize + operationPlace(kind, outcome)]!++
   }
 
-  /** Operations of all threads. */
+  /** Returns the number of operations across all threads. */
   operations(kind: OperationKind, outcome: (typeof outcomes)[number]): number {
     return this.sumOf(operationPlace(kind, outcome))
   }
 
-  /** Notes that so many operations took this long. */
+  /** Records that `operations` operations each took `ms`. */
   countLatency(thread: NodeId, kind: LatencyKind, ms: Millis, operations: number): void {
     const at = thread * rowSize + latencyPlace(kind)
     this.values[at + latencyBucket(ms)]! += operations
     this.values[at + latencyBuckets]! += ms * operations
   }
 
-  /** The histogram of all threads: operations by bucket, and the sum of their latencies. */
+  /** Returns the histogram across all threads: the operations per bucket, and the sum of their latencies. */
   latencies(kind: LatencyKind): { readonly counts: readonly number[]; readonly sumMs: Millis } {
     const place = latencyPlace(kind)
     const counts = Array.from({ length: latencyBuckets }, (_, bucket) => this.sumOf(place + bucket))
     return { counts, sumMs: this.sumOf(place + latencyBuckets) }
   }
 
-  /** The index in `values` of the first counter of a group. Only for the thread itself, which keeps the answer. */
+  /**
+   * Returns the index in `values` of a group's first counter, creating the group if necessary. Only the
+   * thread itself may call this, and it should cache the result.
+   */
   group(thread: NodeId, kind: GroupKind, name: string): number {
     const groups = this.groupsOf(thread)
     const found = groups.findIndex((group) => group.kind === kind && group.name === name)
     if (found >= 0) return groupIndex(thread, found)
     const encoded = Buffer.from(name)
-    // The last places are for the groups ''.
+    // The last slots are reserved for the groups with the empty name.
     const isRoom = groups.length < groupsMax - groupKinds.length && encoded.length <= groupNameBytesMax
     if (name !== '' && !isRoom) return this.group(thread, kind, '')
     const at = groupIndex(thread, groups.length)
     this.words[(at + fieldsMax) * 2] = groupKinds.indexOf(kind)
     this.words[(at + fieldsMax) * 2 + 1] = encoded.length
     this.bytes.set(encoded, (at + fieldsMax + 1) * 8)
-    // After its name, so that no reader sees a group without one.
+    // Publish the count after the name, so that no reader sees a group without one.
     Atomics.store(this.words, (thread * rowSize + groupCountAt) * 2, groups.length + 1)
     return at
   }
@@ -251,7 +269,7 @@ export class Counters {
     })
   }
 
-  /** The groups of all threads: those of the same kind and name are added up. */
+  /** Returns the groups of all threads, summing those with the same kind and name. */
   groups(kind: GroupKind): Group[] {
     const all = new Map<string, number[]>()
     for (let thread = 0; thread < threadsMax; thread++) {

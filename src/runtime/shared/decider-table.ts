@@ -16,7 +16,7 @@ import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { Timestamp } from '../../core/versions/object.js'
 
-/** A cache line for each word: partitions have different deciders. */
+/** Each ownership word has its own cache line, because partitions have different deciders. */
 const wordBytes = 64
 const wordsApart = wordBytes / 8
 /** Offsets of the published values within the cache line, in 64-bit words. */
@@ -30,7 +30,7 @@ export function createDeciderTable(partitions: number): SharedArrayBuffer {
 
 export type DeciderNews = readonly (readonly [Partition, DeciderWord])[]
 
-/** A view of the table, for any thread. */
+/** A view of the table, usable from any thread. */
 export class DeciderTable implements Deciders {
   private readonly words: BigInt64Array
   private readonly halves: Int32Array
@@ -40,7 +40,10 @@ export class DeciderTable implements Deciders {
     this.words = new BigInt64Array(memory, 0, memory.byteLength / 8)
   }
 
-  /** Before the first node begins. `stamp`: the greatest that any node has stored. */
+  /**
+   * Initializes the table before the first node starts. The argument is the highest timestamp that any node
+   * has stored.
+   */
   startAbove(stamp: Timestamp): void {
     const first = deciderWord(Math.floor(stamp) + 1, noneYet)
     for (let at = 0; at < this.words.length; at++)
@@ -82,7 +85,10 @@ export class DeciderTable implements Deciders {
     return { since, until: stampIn(word), strayUntil }
   }
 
-  /** The words that have changed since the last call with the same `known`, which begins empty and gets two numbers for each partition. */
+  /**
+   * Returns the ownership words that have changed since the last call with the same `known`. That array
+   * starts empty, and receives two numbers per partition.
+   */
   changedSince(known: number[]): DeciderNews {
     const { halves } = this
     const changed: (readonly [Partition, DeciderWord])[] = []
@@ -96,7 +102,7 @@ export class DeciderTable implements Deciders {
     return changed
   }
 
-  /** For a copy of the table. An old word costs its reader a second try, and no more. */
+  /** Applies changes to a copy of the table. A stale word only costs its reader a retry. */
   adopt(news: DeciderNews): void {
     for (const [partition, word] of news) Atomics.store(this.words, partition * wordsApart, word)
   }

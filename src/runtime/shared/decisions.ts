@@ -1,9 +1,13 @@
-// The last decisions of all threads, each with its reason: which node decides about a partition, which nodes are healthy, how the ring changes,
-// which hints wait, which copies were refused, and which node catches up. Every thread writes and reads them without a message, so they outlive it.
+// A ring buffer of the recent decisions of all threads, each with its reason: which node is a partition's
+// decider, which nodes are healthy, how the ring changes, which hints are waiting, which replicas were
+// refused, and which node is catching up. It is in shared memory, so every thread reads and writes it without
+// a message, and the lines outlive their thread.
 //
-//   header, with the number of the last line in its first word | by line: number, thread, time, times, length, text
+//     header, whose first word is the last line's number | per line: number, thread, time, times, length,
+//     text
 //
-// Invariant: a thread takes a number first, and then writes that line alone. Readers skip a line without its number, which is being written.
+// Invariant: a thread first claims a number, and is then the only writer of that line. Readers skip a line
+// that does not carry its number, because it is being written.
 
 import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
@@ -14,11 +18,11 @@ const linesMax = 1_000
 const lineBytes = 256
 const headBytes = 32
 const textBytesMax = lineBytes - headBytes
-/** A thread that decides the same again within this time counts it in the same line. */
+/** A decision that a thread repeats within this time is counted in the same line. */
 const repeatMsMax: Millis = 1_000
 const repeatedMax = 100
 
-/** Words of 4 bytes within a line. */
+/** Offsets within a line, in 4-byte words. */
 const numberAt = 0
 const threadAt = 1
 const timeAt = 2
@@ -26,14 +30,14 @@ const timesAt = 4
 const lengthAt = 5
 
 export interface Decision {
-  /** Counts the lines of all threads. */
+  /** The sequence number of this decision among those of all threads. */
   readonly number: number
-  /** In milliseconds since 1970. */
+  /** The time of the decision, in milliseconds since the Unix epoch. */
   readonly at: Millis
-  /** The thread that has decided: `node 2`, `the opener` or `client 130`. */
+  /** The thread that made the decision: `node 2`, `the opener` (the owning thread) or `client 130`. */
   readonly by: string
   readonly text: string
-  /** How often within a second, the first time included. */
+  /** How many times the decision was made within a second, including the first. */
   readonly times: number
 }
 
@@ -45,7 +49,7 @@ export class Decisions {
   private readonly words: Int32Array
   private readonly times: Float64Array
   private readonly bytes: Buffer
-  /** The last line of this thread with each text. */
+  /** This thread's most recent line for each text. */
   private readonly repeated = new Map<string, { readonly number: number; readonly at: Millis }>()
 
   constructor(memory: SharedArrayBuffer) {
@@ -68,7 +72,7 @@ export class Decisions {
     words[word + threadAt] = thread
     this.times[(word + timeAt) / 2] = at
     words[word + timesAt] = 1
-    // Reasons of errors may have lines, and names of files.
+    // Error reasons may contain line breaks and file names, so keep only printable ASCII.
     const line = (text + detail).slice(0, textBytesMax).replace(/[^ -~]/g, ' ')
     words[word + lengthAt] = line.length
     latin1Write(this.bytes, line, word * 4 + headBytes)
@@ -82,7 +86,7 @@ export class Decisions {
     return Atomics.load(this.words, 0)
   }
 
-  /** The lines after this number that are left, the oldest first. */
+  /** Returns the remaining lines after this number, oldest first. */
   after(number = 0): Decision[] {
     const found: Decision[] = []
     const { last } = this
@@ -107,15 +111,15 @@ function wordOf(number: number): number {
   return (((number - 1) % linesMax) + 1) * (lineBytes / 4)
 }
 
-/** As `node 2: keeps hints for node 3, which is slow`. */
+/** Formats a decision, for example `node 2: keeps hints for node 3, which is slow`. */
 export function describeDecision({ by, text, times }: Decision): string {
   return `${by}: ${text}${times === 1 ? '' : ` (${times} times within a second)`}`
 }
 
-/** With an error that should never happen come so many decisions. */
+/** The number of decisions that are attached to an error that should never happen. */
 const shownMax = 50
 
-/** The text of such an error for the log. */
+/** Appends the most recent decisions to an error's text, for the log. */
 export function withDecisions(text: string, decisions: Decisions): string {
   const lines = decisions.after(decisions.last - shownMax).map(describeDecision)
   return lines.length === 0 ? text : `${text}\nthe last decisions before it:\n  ${lines.join('\n  ')}`

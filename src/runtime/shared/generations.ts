@@ -1,8 +1,8 @@
-// The generation of each bucket that was ever cleared, in shared memory. A request looks at one word: while `changes` is the same, no
-// bucket was cleared.
+// The generation of each bucket that was ever cleared, in shared memory. A request checks a single word:
+// while `changes` stays the same, no bucket has been cleared.
 //
-// Invariants: only the opener of the cluster writes. `changes` grows after the generation that it announces. So a thread that sees the new
-// number sees the new generation.
+// Invariants: only the owning thread writes. `changes` is incremented after the generation that it announces,
+// so a thread that sees the new number also sees the new generation.
 
 import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { bucketOf, generationOfPrefix } from '../../base/internal-key.js'
@@ -18,7 +18,7 @@ export function createGenerations(): SharedArrayBuffer {
   return createSharedMemory('bucket generations', bytesOfRows(limits.clearedBucketsMax))
 }
 
-/** A view for any thread. */
+/** A view of the generations, usable from any thread. */
 export class Generations {
   private readonly words: Int32Array
   private readonly rows: NameRows
@@ -28,12 +28,12 @@ export class Generations {
     this.rows = new NameRows(memory, limits.clearedBucketsMax)
   }
 
-  /** 0 while no bucket was ever cleared. */
+  /** The number of changes, which is 0 until a bucket is first cleared. */
   get changes(): number {
     return loadWord(this.words, changesWord)
   }
 
-  /** 0 for a bucket that was never cleared. */
+  /** Returns a bucket's generation, which is 0 if it was never cleared. */
   of(bucket: string): number {
     return this.rows.numberOf(bucket)
   }
@@ -43,12 +43,15 @@ export class Generations {
     return this.rows.names()
   }
 
-  /** For how many buckets that were never cleared there is room. */
+  /** How many more buckets can be cleared for the first time. */
   get room(): number {
     return this.rows.room
   }
 
-  /** For the opener alone. There is room for the bucket. From now on every request that begins uses this generation. */
+  /**
+   * Sets a bucket's generation, which every request that starts afterwards uses. Only the owning thread may
+   * call this, and there must be room for the bucket.
+   */
   set(bucket: string, generation: number): void {
     this.rows.set(bucket, generation)
     Atomics.add(this.words, changesWord, 1)
@@ -59,7 +62,7 @@ export class Generations {
 export class ClearedKeys {
   private readonly generations: Generations
   private changes = 0
-  /** The prefix that was asked for last, with its NUL, and the answer. */
+  /** The last prefix looked up, including its NUL, and the result. */
   private lastPrefix = '\0'
   private wasCleared = false
 
@@ -67,7 +70,10 @@ export class ClearedKeys {
     this.generations = generations
   }
 
-  /** True for a key of an earlier generation of its bucket. No request reads it any more. Hints are never cleared. */
+  /**
+   * True for a key from an earlier generation of its bucket, which no request reads any more. Hints are never
+   * cleared.
+   */
   has(key: Key): boolean {
     const { changes } = this.generations
     if (changes === 0 || isHintKey(key)) return false
@@ -80,21 +86,22 @@ export class ClearedKeys {
   }
 }
 
-// Which buckets have a home, and which of their dead objects the home may lack, in shared memory. The reaper of each node looks here
-// before it forgets an object.
+// Records in shared memory which buckets have a home, and which of their dead objects may not have reached
+// the home yet. Each node's reaper checks here before it purges an object.
 //
-// The number of a bucket with a home is 1. `keepFrom`, a stamp, is in the header.
+// A bucket with a home has the number 1. The `keepFrom` timestamp is in the header.
 //
-// Invariants: only the opener of the cluster writes. `keepFrom` is 0 at the start: then every dead object of these buckets stays.
+// Invariants: only the owning thread writes. `keepFrom` starts at 0, which retains every dead object in these
+// buckets.
 
-/** Of 64 bits. */
+/** An index in 64-bit words. */
 const keepFromWord = 1
 
 export function createHomes(): SharedArrayBuffer {
   return createSharedMemory('buckets with a home', bytesOfRows(limits.homedBucketsMax))
 }
 
-/** A view for any thread. */
+/** A view of the buckets with a home, usable from any thread. */
 export class Homes {
   private readonly rows: NameRows
   private readonly stamps: BigInt64Array
@@ -113,17 +120,17 @@ export class Homes {
     return [...this.rows.names()].filter((name) => this.has(name))
   }
 
-  /** True for a dead object, with this latest stamp, that must not be forgotten. */
+  /** True if a dead object with this latest timestamp must not be purged. */
   keeps(key: Key, stamp: Timestamp): boolean {
     return stamp >= Number(Atomics.load(this.stamps, keepFromWord)) && this.has(bucketOf(key))
   }
 
-  /** For the opener alone. Dead objects with an earlier stamp may be forgotten. */
+  /** Allows dead objects with an earlier timestamp to be purged. Only the owning thread may call this. */
   keepFrom(stamp: Timestamp): void {
     Atomics.store(this.stamps, keepFromWord, BigInt(Math.floor(Math.min(stamp, Number.MAX_SAFE_INTEGER))))
   }
 
-  /** For the opener alone. False: there is no room for another bucket. */
+  /** Returns false if there is no room for another bucket. Only the owning thread may call this. */
   set(bucket: string, isHomed: boolean): boolean {
     if (this.has(bucket) === isHomed) return true
     if (isHomed && this.rows.numberOf(bucket) === 0 && this.rows.room === 0) return false
@@ -132,32 +139,32 @@ export class Homes {
   }
 }
 
-// The rows of both tables: names of buckets, with a number for each.
+// The entries of both tables: bucket names, each with a number.
 //
-//   header, with the number of rows in its second word | by row: number, length of the name, name
+//     header, whose second word is the number of entries | per entry: number, length of the name, name
 //
-// Invariants: only the opener of the cluster writes. A row is never removed or moved.
+// Invariants: only the owning thread writes. An entry is never removed or moved.
 
 const rowsWord = 1
-/** The other words of the header belong to the table that has these rows. */
+/** The header's other words belong to the table that contains these entries. */
 const headerWords = 16
-/** Number, length, and 64 characters. */
+/** An entry holds the number, the length, and 64 characters. */
 const rowWords = 18
 const numberAt = 0
 const lengthAt = 1
 const nameAt = 2
 
-/** Of the whole table. */
+/** Returns the size of the whole table. */
 function bytesOfRows(rowsMax: number): number {
   return (headerWords + rowsMax * rowWords) * 4
 }
 
-/** A view for any thread. */
+/** A view of the entries, usable from any thread. */
 class NameRows {
   private readonly words: Int32Array
   private readonly bytes: Buffer
   private readonly rowsMax: number
-  /** The row of each name that this thread has read. */
+  /** The index of each name that this thread has read. */
   private readonly rows = new Map<string, number>()
 
   constructor(memory: SharedArrayBuffer, rowsMax: number) {
@@ -166,7 +173,7 @@ class NameRows {
     this.rowsMax = rowsMax
   }
 
-  /** 0 for a name without a row. */
+  /** Returns 0 for a name without an entry. */
   numberOf(name: string): number {
     this.read()
     const row = this.rows.get(name)
@@ -188,13 +195,13 @@ class NameRows {
     }
   }
 
-  /** For how many further names there is room. */
+  /** How many more names fit. */
   get room(): number {
     this.read()
     return this.rowsMax - this.rows.size
   }
 
-  /** For the opener alone. There is room for the name. */
+  /** Only the owning thread may call this, and there must be room for the name. */
   set(name: string, number: number): void {
     this.read()
     const row = this.rows.get(name) ?? this.rows.size

@@ -1,8 +1,10 @@
-// What caches have invalidated, for all threads. Every invalidation takes the next number of one counter and writes it into the slots of
-// the tags that it covers. An entry keeps the number that was the last when its load began: it is void when a slot of one of its tags
-// has a greater one. So an invalidation costs one number, however many entries it covers, and also reaches loads that are under way.
+// Cache invalidations, shared by all threads. Each invalidation takes the next number from a single counter,
+// and writes it to the slots of the tags that it covers. A cache entry stores the counter's value from when
+// its load started, and is invalid once any of its tags' slots holds a higher number. An invalidation
+// therefore costs one number however many entries it covers, and also applies to loads in flight.
 //
-// Invariant: numbers in slots only grow. Names that share a slot are invalidated together: too much, never too little.
+// Invariant: the numbers in slots only increase. Names that share a slot are invalidated together, so too
+// much may be invalidated, but never too little.
 
 import { float64At } from '../../base/bytes.js'
 import { createSharedMemory, loadWord, takeOverMemory } from '../../base/system/shared-memory.js'
@@ -11,26 +13,35 @@ import { hashKey } from '../../core/ring/hash.js'
 
 export type How = 'stale' | 'gone'
 
-/** Slots of whole caches and namespaces, apart from those of tags, which are invalidated far more often. */
+/**
+ * The slots for whole caches and namespaces. They are separate from the slots for tags, which are invalidated
+ * far more often.
+ */
 const wholeSlots = 4_096
 const tagSlots = 65_536
-/** Of keys whose deletion the store could not confirm: few, if any. */
+/** The slots for keys whose deletion the store could not confirm. There are few such keys, if any. */
 const keySlots = 4_096
 const slotsAll = wholeSlots + tagSlots + keySlots
-/** The name of the process. */
+/** The index of the process's name. */
 const processAt = 1
-/** Not 0: a slot of keys was raised. */
+/** The index of a flag that is nonzero once any key slot has been raised. */
 const keysRaisedAt = 2
-/** Doubles: the counter, the name of the process, then for each slot the last number, the last that means 'gone', and the time of the last. */
+/**
+ * Layout, in doubles: the counter, the process's name, and then for each slot its latest number, its latest
+ * 'gone' number, and the time of its latest invalidation.
+ */
 const changedAt = 8
 const goneAt = changedAt + slotsAll
 const timesAt = goneAt + slotsAll
 const doublesAll = timesAt + slotsAll
-/** Behind the doubles, as 32 bits each: the number of changes of all slots, and of each group of slots. They grow after the change. */
+/**
+ * After the doubles come 32-bit change counters: one for all slots, and one per group of slots. They are
+ * incremented after the change.
+ */
 const groupSlots = 1024
 const groups = Math.ceil(slotsAll / groupSlots)
 
-/** Fixed, since entries on disk name their slots. */
+/** The seed is fixed, because cache entries on disk refer to their slots. */
 const seed = [0x6361_6368, 0x6574_6167] as const
 
 export function createInvalidations(): SharedArrayBuffer {
@@ -38,22 +49,25 @@ export function createInvalidations(): SharedArrayBuffer {
   return takeOverMemory('invalidations', bytes) ?? createSharedMemory('invalidations', bytes)
 }
 
-/** The slot of a cache or a namespace. `name` has one byte a character. */
+/** Returns the slot of a cache or a namespace. `name` has one byte per character. */
 export function wholeSlot(name: string): number {
   return hashKey(seed, name) % wholeSlots
 }
 
-/** The slot of a tag, by the name of its cache and its own. */
+/** Returns a tag's slot. `name` combines the names of the cache and the tag. */
 export function tagSlot(name: string): number {
   return wholeSlots + (hashKey(seed, name) % tagSlots)
 }
 
-/** The slot of a key, by the name of its cache and the key. */
+/** Returns a key's slot. `name` combines the cache's name and the key. */
 export function keySlot(name: string): number {
   return wholeSlots + tagSlots + (hashKey(seed, name) % keySlots)
 }
 
-/** Turns a double into the integer of the same bits. Positive doubles are in the same order as these integers. */
+/**
+ * Reinterprets a double as an integer with the same bits. Positive doubles sort in the same order as these
+ * integers.
+ */
 const double = new Float64Array(1)
 const bits = new BigInt64Array(double.buffer)
 
@@ -68,19 +82,25 @@ export class Invalidations {
     this.changes = new Int32Array(memory, doublesAll * 8, 1 + groups)
   }
 
-  /** Names this process among those that share a tier: by the 8 bytes that its first thread has drawn. */
+  /**
+   * Returns the name that identifies this process among those that share a tier. It comes from the 8 random
+   * bytes of the first thread to call this.
+   */
   processOf(drawn: Buffer): string {
     const value = drawn.readBigInt64LE()
     const known = Atomics.compareExchange(this.integers, processAt, 0n, value)
     return BigInt.asUintN(64, known === 0n ? value : known).toString(16)
   }
 
-  /** The number of the last invalidation. A load takes it before it begins. */
+  /** The number of the latest invalidation. A load reads it before it starts. */
   get last(): number {
     return Number(Atomics.load(this.integers, 0))
   }
 
-  /** Later numbers are greater than this one. A new process begins above those that entries on disk have. */
+  /**
+   * Ensures that later numbers are higher than this one. A new process starts above the numbers in the cache
+   * entries on disk.
+   */
   startAbove(number: number): void {
     for (;;) {
       const known = Atomics.load(this.integers, 0)
@@ -89,19 +109,22 @@ export class Invalidations {
     }
   }
 
-  /** While it is the same, no slot has changed. */
+  /** The change counter. While it stays the same, no slot has changed. */
   get changed(): number {
     return loadWord(this.changes, 0)
   }
 
-  /** Invalidates all entries of these slots that are loaded or being loaded, and returns the number of this invalidation. */
+  /**
+   * Invalidates all cache entries in these slots, including loads in flight, and returns the number of this
+   * invalidation.
+   */
   raise(slots: readonly number[], how: How, wall: Millis): number {
     const number = Number(Atomics.add(this.integers, 0, 1n)) + 1
     for (const slot of slots) this.set(slot, number, how, wall)
     return number
   }
 
-  /** The greatest number of a slot goes last: a reader that sees it sees the rest. */
+  /** Writes the slot's latest number last, so that a reader who sees it also sees the other fields. */
   set(slot: number, number: number, how: How, wall: Millis): void {
     this.raiseDouble(timesAt + slot, wall)
     if (how === 'gone') this.raiseDouble(goneAt + slot, number)
@@ -124,28 +147,30 @@ export class Invalidations {
     }
   }
 
-  /** The same for a key (`keySlot`). */
+  /** Invalidates a key's slot (`keySlot`). */
   raiseKey(slot: number, wall: Millis): void {
     this.raise([slot], 'gone', wall)
     Atomics.store(this.integers, keysRaisedAt, 1n)
   }
 
-  /** False: no slot of a key was ever raised, and none need be looked at. */
+  /** If false, no key slot was ever raised, so none needs to be checked. */
   get hasKeys(): boolean {
     return this.doubles[keysRaisedAt] !== 0
   }
 
-  /** Whether entries of this slot with such a number are void. An aligned double is never torn. */
+  /**
+   * True if a cache entry with this slot and number has been invalidated. An aligned double is never torn.
+   */
   isVoid(slot: number, number: number): boolean {
     return (this.doubles[changedAt + slot] as number) > number
   }
 
-  /** Of a void entry: whether it is gone, or only stale. */
+  /** For an invalidated cache entry, returns true if it is gone and false if it is only stale. */
   isGone(slot: number, number: number): boolean {
     return (this.doubles[goneAt + slot] as number) > number
   }
 
-  /** All numbers of a slot, for the disk. */
+  /** Encodes all of a slot's numbers for storage on disk. */
   row(slot: number): Buffer {
     const { doubles } = this
     const row = Buffer.alloc(24)
@@ -154,7 +179,7 @@ export class Invalidations {
     return row
   }
 
-  /** Takes numbers from the disk. */
+  /** Restores a slot's numbers from their stored form. */
   restore(slot: number, row: Uint8Array): void {
     if (!(slot < slotsAll) || row.length !== 24) return
     for (const [index, at] of [timesAt, goneAt, changedAt].entries())
@@ -164,12 +189,12 @@ export class Invalidations {
     this.startAbove(float64At(row, 16))
   }
 
-  /** When the slot was invalidated last. */
+  /** When the slot was last invalidated. */
   timeOf(slot: number): Millis {
     return this.doubles[timesAt + slot] as number
   }
 
-  /** Calls back with each slot that has changed since `known` was passed the last time. */
+  /** Calls back with each slot that has changed since the last call with the same `known`. */
   changedSince(known: KnownInvalidations, changed: (slot: number) => void): void {
     const { changes, doubles } = this
     if (Atomics.load(changes, 0) === known.changes[0]) return
@@ -179,7 +204,7 @@ export class Invalidations {
       if (count === known.changes[1 + group]) continue
       known.changes[1 + group] = count
       for (let slot = group * groupSlots; slot < Math.min(slotsAll, (group + 1) * groupSlots); slot++) {
-        // Both only grow, so their sum does too.
+        // Both numbers only increase, so their sum does too.
         const sum = (doubles[changedAt + slot] as number) + (doubles[goneAt + slot] as number)
         if (sum === known.sums[slot]) continue
         known.sums[slot] = sum
@@ -189,7 +214,7 @@ export class Invalidations {
   }
 }
 
-/** What a process knows that has a copy of the invalidations. */
+/** The state of the invalidations that was last sent to a process with a copy of them. */
 export class KnownInvalidations {
   readonly changes = new Int32Array(1 + groups)
   readonly sums = new Float64Array(slotsAll)

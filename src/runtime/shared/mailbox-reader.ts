@@ -1,4 +1,5 @@
-// Reads messages from a mailbox (mailbox.ts), drops the frames of dead lives, and joins the pieces of large messages.
+// Reads messages from a mailbox (mailbox.ts), drops the frames of dead incarnations, and reassembles large
+// messages from their pieces.
 
 import { assert } from '../../base/assert.js'
 import { freshBytes, int32At } from '../../base/bytes.js'
@@ -14,24 +15,24 @@ import {
   tailWord,
 } from './mailbox.js'
 
-/** The reader's end. There is one for each life of the receiving thread. */
+/** The reader's end. There is one per incarnation of the receiving thread. */
 export class MailboxReader {
   private readonly ring: Ring
   private readonly messageBytesMax: number
   private position: number
-  /** The tail that `isEmpty` has read last. */
+  /** The tail that `isEmpty` last read. */
   private seen: number
   private partial: Buffer | undefined
   private partialFilled = 0
   private partialFrom = 0
-  /** Frames from a dead life, or for an earlier life of this thread. */
+  /** The number of frames from a dead incarnation, or for an earlier incarnation of this thread. */
   dropped = 0
-  /** Messages that were larger than `messageBytesMax`. */
+  /** The number of messages that exceeded `messageBytesMax`. */
   oversized = 0
-  /** Messages that are incomplete because their sender died. */
+  /** The number of messages left incomplete because their sender died. */
   cutOff = 0
 
-  /** `messageBytesMax` limits what is allocated for a message that comes in pieces. */
+  /** `messageBytesMax` limits the allocation for a message that arrives in pieces. */
   constructor(memory: SharedArrayBuffer, messageBytesMax: number) {
     this.ring = ringOf(memory)
     this.messageBytesMax = messageBytesMax
@@ -39,19 +40,20 @@ export class MailboxReader {
     this.seen = this.position
   }
 
-  /** Reads the tail. `drain` takes only frames that are before it. */
+  /** Reads the tail. `drain` takes only the frames before that tail. */
   isEmpty(): boolean {
     this.seen = Atomics.load(this.ring.words, tailWord)
     return this.seen === this.position
   }
 
   /**
-   * Takes the frames that the last `isEmpty` saw: `countMax` frames and about `bytesMax` bytes at most, one frame at least.
-   * Delivers the messages from the life `producer` to the life `mine`, and answers how many. Their bytes are copies, so views of
-   * them may be kept. `producer` -1 drops all frames.
+   * Takes the frames that the last `isEmpty` saw: at least one, and at most `countMax` frames and roughly
+   * `bytesMax` bytes. Delivers the messages from the incarnation `producer` to the incarnation `mine`, and
+   * returns their number. The bytes are copies, so callers may keep views of them. A `producer` of -1 drops
+   * all frames.
    *
-   * Call isEmpty first, then check that the producer is alive, then drain. A life is fenced before its thread is ended, so
-   * frames that were seen before this check are not those of a dying thread.
+   * Call `isEmpty` first, then check that the producer is alive, then drain. An incarnation is fenced before
+   * its thread is terminated, so frames that were seen before this check cannot come from a dying thread.
    */
   drain(
     countMax: number,
@@ -78,7 +80,8 @@ export class MailboxReader {
         this.dropped++
         this.giveUpPartial()
       } else if (word >= 0) {
-        // Pieces of different messages never mix, so after a whole message the rest of a partial message will not come.
+        // Pieces of different messages never interleave, so after a whole message, the rest of a partial
+        // message will never arrive.
         this.giveUpPartial()
         deliver(bytes, start, end)
         delivered++
@@ -92,7 +95,7 @@ export class MailboxReader {
     return delivered
   }
 
-  /** The writer jumps only in an empty ring, so a jump mark can only be where a drain begins. */
+  /** The writer jumps only in an empty ring, so a jump mark can appear only at the start of a drain. */
   private followJump(): void {
     const { view, mask, size } = this.ring
     const at = this.position & mask
@@ -113,7 +116,8 @@ export class MailboxReader {
       const length = view.getInt32((this.position + taken) & mask, true) & ~pieceFlag
       taken += frameHeader + padded(length)
       if (length > mask || taken > available) {
-        // The ring is corrupt. Its frames are skipped, so that the next life of this thread does not fail on them too.
+        // The ring is corrupt. Skip its frames, so that this thread's next incarnation does not fail on them
+        // too.
         this.release(this.seen)
         assert(false, 'the frames of a mailbox end where its tail says')
       }
@@ -137,7 +141,7 @@ export class MailboxReader {
     this.cutOff++
   }
 
-  /** Adds a piece to the partial message; true when the message is complete. */
+  /** Adds a piece to the partial message. Returns true if the message is complete. */
   private assemble(bytes: Buffer, start: number, end: number, from: number): boolean {
     const total = bytes.readUInt32LE(start)
     const offset = bytes.readUInt32LE(start + 4)
@@ -152,7 +156,7 @@ export class MailboxReader {
       this.partialFrom = from
     }
     const { partial } = this
-    // A later piece of a message that was given up, and counted, at its first piece.
+    // This is a later piece of a message that was discarded, and counted, at its first piece.
     if (partial === undefined) return false
     const length = end - start - pieceHeader
     const follows = offset === this.partialFilled && total === partial.length && this.partialFrom === from

@@ -1,5 +1,6 @@
-// Writes messages into a mailbox (mailbox.ts). A message larger than a quarter of the ring goes in pieces, in order with all
-// others. A message that finds no room waits in an outbox: requests up to a limit, answers always.
+// Writes messages to a mailbox (mailbox.ts). A message larger than a quarter of the ring is sent in pieces,
+// in order with all other messages. A message that does not fit waits in an outbox, which accepts requests up
+// to a limit and responses always.
 
 import {
   frameHeader,
@@ -15,24 +16,33 @@ import {
 
 /** Up to this many bytes, copying word by word beats the native copy, whose call costs 60 ns. */
 const wordCopyMax = 384
-/** Counted for each message in the outbox beside its bytes, so that many tiny messages reach the limit too. */
+/**
+ * Charged for each message in the outbox in addition to its bytes, so that many tiny messages also reach the
+ * limit.
+ */
 const queuedOverhead = 256
 
-/** 'sent': in the ring, visible after the next `publish`. 'queued': copied to the outbox. 'full': refused. */
+/**
+ * 'sent' means in the ring and visible after the next `publish`. 'queued' means copied to the outbox. 'full'
+ * means refused.
+ */
 export type Pushed = 'sent' | 'queued' | 'full'
 
-/** A message in the outbox. Its byte i is `bytes[i - base]`: of a message that goes in pieces only the rest is kept. */
+/**
+ * A message in the outbox. Its byte i is `bytes[i - base]`, because only the unsent remainder of a message in
+ * pieces is kept.
+ */
 interface Queued {
   readonly from: number
   readonly to: number
   readonly length: number
   bytes: Uint8Array
   base: number
-  /** How many of its bytes are in the ring already, when it goes in pieces. */
+  /** How many of its bytes are already in the ring, if it is sent in pieces. */
   sent: number
 }
 
-/** The writer's end. There is one for each life of the sending thread. */
+/** The writer's end. There is one per incarnation of the sending thread. */
 export class MailboxWriter {
   private readonly ring: Ring
   private readonly outboxBytesMax: number
@@ -47,7 +57,7 @@ export class MailboxWriter {
   private source: Uint8Array
   private sourceView: DataView
 
-  /** `outboxBytesMax` counts each message with 256 bytes more than its own. */
+  /** Each message counts against `outboxBytesMax` with its size plus 256 bytes. */
   constructor(memory: SharedArrayBuffer, outboxBytesMax: number) {
     this.ring = ringOf(memory)
     this.outboxBytesMax = outboxBytesMax
@@ -67,8 +77,8 @@ export class MailboxWriter {
   }
 
   /**
-   * Answers 'full' when the outbox would exceed its limit. The limit does not count the message that is being sent: one large
-   * value does not keep small requests out.
+   * Returns 'full' if the outbox would exceed its limit. The message currently being sent does not count, so
+   * one large value does not lock out small requests.
    */
   push(from: number, to: number, bytes: Uint8Array, start: number, end: number): Pushed {
     const length = end - start
@@ -81,14 +91,20 @@ export class MailboxWriter {
     return this.enqueue(from, to, bytes, start, end)
   }
 
-  /** Queues the message even beyond the limit of the outbox. For answers: admitted requests bound their number. */
+  /**
+   * Queues the message even if the outbox is over its limit. Used for responses, whose number is bounded by
+   * the requests already admitted.
+   */
   pushAlways(from: number, to: number, bytes: Uint8Array, start: number, end: number): Pushed {
     const length = end - start
     if (this.isClear() && length <= this.pieceMax && this.write(from, to, bytes, start, length)) return 'sent'
     return this.enqueue(from, to, bytes, start, end)
   }
 
-  /** Sends what waits in the outbox; true when it is empty then. Only then may a new message go into the ring directly. */
+  /**
+   * Flushes the outbox, and returns true if it is now empty. Only then may a new message go directly into the
+   * ring.
+   */
   private isClear(): boolean {
     return this.outbox.length === 0 || this.flush()
   }
@@ -109,8 +125,9 @@ export class MailboxWriter {
     const { words, size, mask, view } = this.ring
     const used = (this.position - Atomics.load(words, headWord)) >>> 0
     const at = this.position & mask
-    // An empty ring starts again at its beginning, so that two threads that talk little touch only a quarter of it.
-    // There are `at` free bytes behind the jump, enough for one frame at least, so a jump is always followed by a frame.
+    // An empty ring restarts at its beginning, so that two threads with little traffic touch only a quarter
+    // of it. After the jump, `at` bytes are free, which is enough for at least one frame. A jump is therefore
+    // always followed by a frame.
     if (used === 0 && at >= size >>> 2) {
       view.setInt32(at, jumpMark, true)
       this.position = (this.position + size - at) | 0
@@ -130,7 +147,7 @@ export class MailboxWriter {
 
   private header(lengthWord: number, from: number, to: number): void {
     const { view, mask } = this.ring
-    // Frames begin at multiples of 8, so a header never wraps.
+    // Frames start at multiples of 8, so a header never wraps.
     const at = this.position & mask
     view.setInt32(at, lengthWord, true)
     view.setInt32(at + 4, (from & 0xffff) | (to << 16), true)
@@ -160,7 +177,9 @@ export class MailboxWriter {
     for (; i < length; i++) view.setUint8(at + i, sourceView.getUint8(start + i))
   }
 
-  /** Moves messages from the outbox into the ring while there is room; true when the outbox is empty. */
+  /**
+   * Moves messages from the outbox into the ring while there is room. Returns true if the outbox is empty.
+   */
   flush(): boolean {
     const { outbox } = this
     while (this.outboxHead < outbox.length) {
@@ -196,7 +215,7 @@ export class MailboxWriter {
     return true
   }
 
-  /** Makes all pushed frames visible with one store; false when there were none. */
+  /** Makes all pushed frames visible with one atomic store. Returns false if there were none. */
   publish(): boolean {
     if (this.position === this.published) return false
     this.published = this.position
@@ -204,7 +223,7 @@ export class MailboxWriter {
     return true
   }
 
-  /** Empties the outbox, because the addressee is dead. */
+  /** Discards the outbox, for example because the recipient is dead. */
   dropQueued(): void {
     this.outbox.length = 0
     this.outboxHead = 0

@@ -1,11 +1,12 @@
-// Says which replicas any thread may read from shared memory, without a message. Two things must hold: the node holds the partition
-// as a complete replica, in its present life and by the reader's ring; and no node keeps a hint for it (Dynamo 4.6). The nodes
-// write the table. docs/internals/shared-reads.md has the argument.
+// Records which replicas any thread may read from shared memory, without a message. Two conditions must hold.
+// The node must have a complete replica of the partition, in its current incarnation and according to the
+// reader's ring. And no node may store a hint for it (Dynamo 4.6). The nodes write the table.
+// docs/internals/shared-reads.md gives the correctness argument.
 //
-//   epoch, changes | by owner: the nodes that keep hints for it, one bit each | by node: a mark for each partition
+//     epoch, changes | per owner: one bit for each node that stores hints for it | per node: partition marks
 //
-// Invariants: a mark exists only while the vnode could answer a read alone. A hint's bit is set before its write is acknowledged,
-// and cleared after the owner has the write.
+// Invariants: a mark exists only while the vnode could serve a read on its own. A hint's bit is set before
+// its write is acknowledged, and cleared after the owner has the write.
 
 import { limits } from '../../base/limits.js'
 import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'
@@ -14,28 +15,31 @@ import type { NodeId, Partition } from '../../base/units.js'
 const epochWord = 0
 const changesWord = 1
 const headerWords = 16
-/** Nodes 1 to 64 keep hints: two words of bits for each owner. Row 0 is unused. */
+/** Nodes 1 to 64 can store hints, so each owner has two words of bits. Entry 0 is unused. */
 const wordsPerOwner = 2
 const marksWord = headerWords + (1 + limits.nodesMax) * wordsPerOwner + 14
 const wordBits = 32
 
 function rowWords(partitions: number): number {
-  // Each node writes to cache lines of its own.
+  // Each node writes to its own cache lines.
   return Math.ceil(partitions / 16) * 16
 }
 
-/** Most of it is never touched, and so never resident. */
+/** Most of the table is never touched, and so never becomes resident. */
 export function createServingTable(partitions: number): SharedArrayBuffer {
   const words = marksWord + (1 + limits.nodesMax) * rowWords(partitions)
   return createSharedMemory('serving table', words * 4)
 }
 
-/** The mark of a served partition: one life of a node, and one ring. 0 is never served. */
+/**
+ * Returns the mark of a served partition, which identifies one incarnation of a node and one ring. The mark 0
+ * is never served.
+ */
 export function markOf(generation: number, epoch: number): number {
   return ((generation & 0x7fff) << 16) | (epoch & 0xffff)
 }
 
-/** A view of the table, for any thread. */
+/** A view of the table, usable from any thread. */
 export class ServingTable {
   private readonly words: Int32Array
   private readonly rowWords: number
@@ -52,8 +56,8 @@ export class ServingTable {
   }
 
   /**
-   * The number of changes of the table. While it is the same, nothing else here has changed. It grows after the change itself, and
-   * before any action that relies on it.
+   * The change counter. While it stays the same, nothing else in the table has changed. It is incremented
+   * after each change, and before any action that relies on that change.
    */
   changes(): number {
     return loadWord(this.words, changesWord)
@@ -78,18 +82,18 @@ export class ServingTable {
     return mark !== 0 && Atomics.load(this.words, marksWord + node * this.rowWords + partition) === mark
   }
 
-  /** Assumes that these nodes keep hints for all owners, until each has looked. */
+  /** Assumes that these nodes store hints for all owners, until each has checked. */
   assumeHints(keepers: readonly NodeId[]): void {
     for (const keeper of keepers)
       for (let owner = 0; owner <= limits.nodesMax; owner++) this.setKeepsHints(keeper, owner, true)
   }
 
-  /** Clears the bits of a node that has left, and keeps no hints any more. */
+  /** Clears the bits of a node that has left and no longer stores hints. */
   clearHints(keeper: NodeId): void {
     for (let owner = 0; owner <= limits.nodesMax; owner++) this.setKeepsHints(keeper, owner, false)
   }
 
-  /** Sets whether `keeper` may keep a hint for `owner`. */
+  /** Sets whether the node `keeper` may be storing a hint for `owner`. */
   setKeepsHints(keeper: NodeId, owner: NodeId, keeps: boolean): void {
     const at = headerWords + owner * wordsPerOwner + (keeper > wordBits ? 1 : 0)
     const bit = 1 << ((keeper - 1) % wordBits)
@@ -97,12 +101,12 @@ export class ServingTable {
     if (((before & bit) !== 0) !== keeps) this.countChange()
   }
 
-  /** True when any node may keep a hint for this owner. */
+  /** True if any node may be storing a hint for this owner. */
   hasHints(owner: NodeId): boolean {
     return this.hasHintsBeside(owner, [])
   }
 
-  /** True when a node other than `asked` may keep a hint for this owner. */
+  /** True if a node that is not in `asked` may be storing a hint for this owner. */
   hasHintsBeside(owner: NodeId, asked: readonly NodeId[]): boolean {
     const at = headerWords + owner * wordsPerOwner
     let low = Atomics.load(this.words, at)
@@ -117,13 +121,13 @@ export class ServingTable {
   }
 }
 
-/** Writes the entries of one node, for one life. */
+/** Writes one node's entries, for one incarnation. */
 export class ServingEntries {
   private readonly table: ServingTable
   private readonly node: NodeId
   private readonly generation: number
   private mark = 0
-  /** The owners for which this node's bits are set; undefined until this life has set them. */
+  /** The owners for which this node's bits are set. Undefined until this incarnation has set them. */
   private hintOwners: Set<NodeId> | undefined
 
   constructor(table: ServingTable, node: NodeId, generation: number) {
@@ -132,7 +136,9 @@ export class ServingEntries {
     this.generation = generation
   }
 
-  /** The marks that follow are for this ring. The caller serves all partitions again. */
+  /**
+   * Makes subsequent marks refer to this ring. The caller must then call `serve` again for every partition.
+   */
   ringChanged(epoch: number): void {
     this.mark = markOf(this.generation, epoch)
   }
@@ -142,8 +148,8 @@ export class ServingEntries {
   }
 
   /**
-   * Publishes the owners of this node's hints. If one of them has left the cluster, all members count as owners: any of them may
-   * have taken over its partitions, and lack the write.
+   * Publishes the owners of this node's hints. If one of them has left the cluster, all members count as
+   * owners, because any of them may have taken over its partitions and be missing the write.
    */
   setHintOwners(owners: Iterable<NodeId>, members: readonly NodeId[]): void {
     const { table, node } = this
@@ -162,7 +168,7 @@ export class ServingEntries {
     this.hintOwners = now
   }
 
-  /** True when no hints are kept, and the table says so. */
+  /** True if the node stores no hints, and the table reflects that. */
   get hasNoHints(): boolean {
     return this.hintOwners !== undefined && this.hintOwners.size === 0
   }

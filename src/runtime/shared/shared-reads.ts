@@ -1,9 +1,10 @@
-// Reads r replicas from the object buffers of their nodes, without a message (Dynamo 4.5), on any thread with a gateway. It answers
-// only in the plain case: r complete replicas have the key in memory, no node keeps a hint for them, and their objects are equal
-// to the byte. Otherwise the gateway reads by messages.
+// Reads r replicas directly from their nodes' object buffers, without a message (Dynamo 4.5), on any thread
+// that has a gateway. It succeeds only in the simple case: r complete replicas have the key in memory, no
+// node stores a hint for them, and their objects are byte-identical. Otherwise, the gateway falls back to
+// messages.
 //
-// Invariant: a read by messages between the same two instants could have given the same answer (docs/internals/shared-reads.md).
-// Only the first object is copied; the others are compared in place.
+// Invariant: a read via messages between the same two instants could have returned the same result
+// (docs/internals/shared-reads.md). Only the first object is copied. The others are compared in place.
 
 import { isReadable } from '../../actors/active-preference.js'
 import type { GatewayState } from '../../actors/gateway/state.js'
@@ -24,38 +25,44 @@ import { markOf, type ServingTable } from './serving-table.js'
 import type { StatusTable } from './status-table.js'
 
 /**
- * One read in so many starts at another place of the preference list, to find stale copies. All others start at the primary that is
- * first, so that reads of a key mostly use the same memory, which is in the processor's caches.
+ * One read in this many starts at a different position in the preference list, to detect stale replicas. All
+ * others start at the first primary, so that reads of a key mostly touch the same memory, which is in the CPU
+ * cache.
  */
 const readsPerVisit = 64
 
-/** Entries that are loaded together. More would push the first out of the cache before the last has arrived. */
+/**
+ * The most entries that are prefetched together. More would evict the first from the CPU cache before the
+ * last has arrived.
+ */
 const loadsMax = 256
 
 interface SharedReadsOptions {
   readonly serving: ServingTable
   readonly status: Pick<StatusTable, 'isFenced' | 'fences'>
-  /** The object buffer of a node's present life; undefined when this thread may not read it. */
+  /**
+   * Returns the object buffer of a node's current incarnation, or undefined if this thread may not read it.
+   */
   readonly memoryOf: (node: NodeId) => SharedArrayBuffer | undefined
   readonly now: () => Millis
-  /** Whether the link to a node is cut on purpose. Such a node is not read. */
+  /** Whether the link to a node is deliberately cut. Such a node is not read. */
   readonly isCut: (node: NodeId) => boolean
-  /** Keeps memory on this thread (see `ObjectCopy`). */
+  /** Prevents memory from being transferred to another thread (see `ObjectCopy`). */
   readonly bind?: (memory: ArrayBufferLike) => void
 }
 
 export class SharedReads {
-  /** The object of the last answer, until the next read. */
+  /** The object that the last read returned. It is valid until the next read. */
   readonly copy: ObjectCopy
-  /** The first node that gave the last answer. */
+  /** The first node that served the last read. */
   firstNode: NodeId = 0
-  /** Whether the first replica is among those that gave the last answer. */
+  /** Whether the first primary was among the replicas that served the last read. */
   private includesFirst = false
   private readonly options: SharedReadsOptions
   private readonly gateway: GatewayState
-  /** The gateway's view of the nodes from which the fields below were made. */
+  /** The gateway's view of the nodes from which the fields below were computed. */
   private nodes: GatewayState['nodes'] = []
-  /** The readable life of each node; 0 for none. */
+  /** The start count of each node's readable incarnation, or 0 if it has none. */
   private generations: number[] = []
   private readonly readers: (ObjectReader | undefined)[] = []
   private readonly memories: (SharedArrayBuffer | undefined)[] = []
@@ -63,24 +70,24 @@ export class SharedReads {
   private readonly asked = new KeyWords()
   private readonly hint = new KeyWords()
   private loads = new Prefetcher(loadsMax)
-  /** `fitIn` holds while all of these are the same. */
+  /** `readableIn` is valid as long as all of these stay the same. */
   private changes = -1
   private fences = -1
   private ring: GatewayState['ring']
   private isQuiet = false
-  /** Begins anew when anything has changed that could send a read elsewhere (`checkView`). */
+  /** Incremented whenever anything changes that could redirect a read (`checkView`). */
   era = 0
-  /** By node and partition: the era in which the replica was found readable. */
+  /** The era in which each replica was found readable, by node and partition. */
   private readonly readableIn: (Int32Array | undefined)[] = []
 
-  /** `gateway` is only read: it knows which nodes are healthy. */
+  /** `gateway` is only read, to learn which nodes are healthy. */
   constructor(gateway: GatewayState, options: SharedReadsOptions) {
     this.gateway = gateway
     this.options = options
     this.copy = new ObjectCopy(options.bind)
   }
 
-  /** Notes the memory that a read of this key will use. `load` then loads it for many keys at once. */
+  /** Queues the memory that a read of this key will use. `load` then prefetches it for many keys at once. */
   expect(hash: number, r: number): void {
     const { ring } = this.gateway
     if (ring === undefined) return
@@ -88,20 +95,29 @@ export class SharedReads {
     for (let place = 0; place < r; place++) this.readers[list[place] as NodeId]?.expect(hash, this.loads)
   }
 
-  /** Loads the memory of all expected reads. They may then set `isLoaded`; those that begin later call `checkView` first. */
+  /**
+   * Prefetches the memory for all expected reads, which may then pass `isLoaded`. Reads that start later must
+   * call `checkView` first.
+   */
   load(): void {
     this.checkView()
     this.loads.load()
   }
 
-  /** Checks ring, nodes and fences before any object buffer is read: later changes are concurrent with the read. */
+  /**
+   * Checks the ring, nodes and fences before any object buffer is read. Later changes are concurrent with the
+   * read.
+   */
   checkView(): void {
     const { ring, nodes } = this.gateway
     if (nodes !== this.nodes) this.updateNodes(nodes)
     if (ring !== undefined && (ring !== this.ring || !this.isUnchanged())) this.beginEra(ring)
   }
 
-  /** `copied`: the object is in `copy`. `absent`: the key does not exist. Undefined: the gateway must read by messages. */
+  /**
+   * Returns `copied` if the object is now in `copy`, `absent` if the key does not exist, or undefined if the
+   * gateway must fall back to messages.
+   */
   read(sought: KeyWords, n: number, r: number, isLoaded = false): ReadResult {
     const { options, copy } = this
     if (!isLoaded) this.checkView()
@@ -111,7 +127,7 @@ export class SharedReads {
     const list = preferenceList(ring, partition)
     const places = Math.min(n, list.length)
     let place = this.firstPlace(places, r)
-    // For a single replica, loading ahead gains nothing.
+    // Prefetching gains nothing for a single replica.
     if (r > 1 && !isLoaded) {
       this.expect(sought.hash, r)
       this.loads.load()
@@ -141,7 +157,9 @@ export class SharedReads {
     return undefined
   }
 
-  /** Implements `Turn.primaryCopies`. Unlike `read`, it needs all n primaries, and accepts copies that differ. */
+  /**
+   * Implements `Turn.primaryCopies`. Unlike `read`, it needs all n primaries, and accepts copies that differ.
+   */
   primaryCopies(key: Key, hash: number, n: number): (Uint8Array | undefined)[] | undefined {
     const { asked, copy } = this
     this.checkView()
@@ -170,14 +188,18 @@ export class SharedReads {
     return this.isUnchanged() ? copies : undefined
   }
 
-  /** Notes where the object of the last answer lies, which was read from one replica, at `at` of `places`. */
+  /**
+   * Records the location of the object that the last single-replica read returned, at index `at` of `places`.
+   */
   notePlace(places: Int32Array, at: number): void {
     const { firstNode } = this
     places[at + placeWord.node] = firstNode
     this.readers[firstNode]?.notePlace(places, at)
   }
 
-  /** Whether a read of one replica in the same era would find the object there that was found at this place. */
+  /**
+   * Whether a single-replica read in the same era would still find the same object at this recorded location.
+   */
   isCurrent(places: Int32Array, at: number): boolean {
     const node = places[at + placeWord.node] as NodeId
     return !this.options.isCut(node) && (this.readers[node] as ObjectReader).isCurrent(places, at)
@@ -187,28 +209,38 @@ export class SharedReads {
     this.readers[places[at + placeWord.node] as NodeId]?.countUse(places, at)
   }
 
-  /** An old owner deletes its copies some time after a transfer, so a missing key proves nothing if anything has changed. */
+  /**
+   * A previous owner deletes its replicas some time after a transfer, so a missing key proves nothing if
+   * anything has changed.
+   */
   private isUnchanged(): boolean {
     const { serving, status } = this.options
     return serving.changes() === this.changes && status.fences() === this.fences
   }
 
-  /** Whether the last answer, for this hash, includes all writes of this thread. With r + w <= n its replicas may lack one (see `latest`). */
+  /**
+   * Whether the last read, for this hash, reflects all of this thread's writes. With r + w <= n, its replicas
+   * may be missing one (see `latest`).
+   */
   isEnough(hash: number, n: number, r: number, w: number): boolean {
     if (r + w > n) return true
     const { unseenWrites } = this.gateway
     return this.includesFirst && (unseenWrites.isEmpty || !unseenWrites.has(hash, this.options.now()))
   }
 
-  /** Whether `copy` is undamaged. Two equal copies verify each other; a single one needs the checksum of its words, or its own. */
+  /**
+   * Whether `copy` is intact. Two equal copies verify each other. A single copy is verified by the checksum
+   * of its words, or by the object's own checksum.
+   */
   isVerified(hash: number, r: number): boolean {
     const { copy } = this
     return r > 1 || copy.isWhole || hasValidChecksumIn(copy.data, hash, copy.valueStart, copy.valueEnd)
   }
 
   /**
-   * The object of the last answer, `found`, merged as the bucket wants it. Unless `isEnough`, with this thread's own writes added.
-   * Throws `Malformed` when the checksum of the copy is wrong.
+   * Decodes the result of the last read, `found`, and merges it according to the bucket's conflict mode.
+   * Unless `isEnough` is set, this thread's own writes are merged in. Throws `Malformed` if the copy's
+   * checksum is wrong.
    */
   object(
     found: typeof copied | typeof absent,
@@ -223,8 +255,8 @@ export class SharedReads {
   }
 
   /**
-   * Merges `known` with the copies in memory of all replicas, and with hints for them: even of nodes that are incomplete or have
-   * just died. One of these copies has each write of this thread.
+   * Merges `known` with the in-memory objects of all replicas and with their hints, even on nodes that are
+   * incomplete or have just died. Each of this thread's writes is in at least one of them.
    */
   latest(sought: KeyWords, n: number, conflicts: Conflicts, known?: StoredObject): StoredObject | undefined {
     const { ring } = this.gateway
@@ -256,13 +288,16 @@ export class SharedReads {
     try {
       return merge(known, decodeObject(copy.value, sought.hash), conflicts)
     } catch (error) {
-      // A damaged copy is ignored here. A read of that replica finds and repairs it.
+      // Ignore a corrupt copy here. A read of that replica detects and repairs it.
       onlyMalformed(error)
       return known
     }
   }
 
-  /** Adds this thread's own writes to an answer by messages, since the replicas that answered may not have them yet. */
+  /**
+   * Adds this thread's own writes to the result of a read via messages, because the replicas that responded
+   * may not have them yet.
+   */
   withOwnWrites(
     { key, hash, n, r, conflicts }: Get,
     w: number,
@@ -292,7 +327,9 @@ export class SharedReads {
     this.era = (this.era % 0x7fff_ffff) + 1
   }
 
-  /** Whether the node is a complete replica of the partition in its present life, and lacks no write. */
+  /**
+   * Whether the node's current incarnation has a complete replica of the partition, with no missing writes.
+   */
   private isReadableReplica(node: NodeId, partition: Partition, ring: Ring): boolean {
     const { serving, status } = this.options
     const generation = this.generations[node] ?? 0
@@ -304,7 +341,7 @@ export class SharedReads {
     return true
   }
 
-  /** The gateway has news of the nodes: determines which of them may be read. */
+  /** Determines which nodes may be read, after the gateway's view of them has changed. */
   private updateNodes(nodes: GatewayState['nodes']): void {
     const { gateway } = this
     this.nodes = nodes
@@ -323,7 +360,7 @@ export class SharedReads {
     if (memory !== memories[node]) {
       memories[node] = memory
       readers[node] = memory && new ObjectReader(memory)
-      // Places in the old memory hold no longer, so the next read begins an era.
+      // Locations in the old memory are no longer valid, so the next read starts a new era.
       this.changes = -1
       // The prefetcher refers to the old memory, and would keep it alive.
       this.loads = new Prefetcher(loadsMax)

@@ -1,10 +1,13 @@
-// The state and life of every thread, for all threads to read. Each thread has one record in shared memory, beside its row of
-// counters. The machine writes state, generation and fence; the thread writes the rest. So each field has one writer at a time.
+// The state and incarnation of every thread, for all threads to read. Each thread has one entry in shared
+// memory, in addition to its counters. The machine writes the state, the start count (`generation`) and the
+// fence, and the thread writes the rest, so each field has one writer at a time.
 //
-// The fence: all generations up to the fenced one are dead, and other threads ignore what they send. Invariant: a life is fenced
-// before its thread is ended, so nothing that it sends while it dies is believed.
+// The fence: all incarnations up to the fenced one are dead, and other threads ignore what they send.
+// Invariant: an incarnation is fenced before its thread is terminated, so nothing that it sends while dying
+// is accepted.
 //
-// When the process of the nodes has ended, the next one fills the table with the greatest numbers (lives-file.ts): no thread is alive then.
+// When the nodes' process has exited, the next process fills the table with the highest numbers
+// (lives-file.ts), so that no thread counts as alive.
 
 import { limits } from '../../base/limits.js'
 import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'
@@ -25,17 +28,17 @@ const states: readonly ThreadState[] = [
   'full',
 ]
 
-/** Words that other threads decide by: atomics, on a cache line for each thread. */
+/** The words that other threads base decisions on. They are atomics, with one cache line per thread. */
 const stateWord = 0
 const generationWord = 1
 const fencedWord = 2
 const completeWord = 3
 const wordsPerThread = 16
-/** The number of fenced lives, on a cache line of its own. */
+/** The number of fenced incarnations, on its own cache line. */
 const fencesWord = threadsMax * wordsPerThread
-/** Grows after each change of any word. */
+/** Incremented after each change to any word. */
 const changesWord = fencesWord + 1
-/** `awake`, `resting` or `waking`. */
+/** The cluster's idle state: one of the three values below. */
 const restWord = fencesWord + 2
 const [awake, resting, waking] = [0, 1, 2]
 const wordsAll = fencesWord + 16
@@ -46,7 +49,7 @@ export function createStatusTable(): SharedArrayBuffer {
   return createSharedMemory('status table', statusTableBytes)
 }
 
-/** A view of the table, for any thread. */
+/** A view of the table, usable from any thread. */
 export class StatusTable {
   readonly counters: Counters
   private readonly words: Int32Array
@@ -56,12 +59,12 @@ export class StatusTable {
     this.counters = new Counters(counters)
   }
 
-  /** The number of lives so far. Frames carry its low 16 bits. */
+  /** Returns the thread's start count. Frames carry its low 16 bits. */
   generation(thread: NodeId): number {
     return Atomics.load(this.words, thread * wordsPerThread + generationWord)
   }
 
-  /** True for the present life of a thread, until it is fenced. */
+  /** True for a thread's current incarnation, until it is fenced. */
   isAlive(thread: NodeId, generation: number): boolean {
     const at = thread * wordsPerThread
     return (
@@ -70,24 +73,24 @@ export class StatusTable {
     )
   }
 
-  /** True when this life has been declared dead. */
+  /** True if this incarnation has been declared dead. */
   isFenced(thread: NodeId, generation: number): boolean {
     return Atomics.load(this.words, thread * wordsPerThread + fencedWord) >= generation
   }
 
-  /** The number of fenced lives. While it is the same, no further life was fenced. */
+  /** The number of fenced incarnations. While it stays the same, no further incarnation has been fenced. */
   fences(): number {
     return loadWord(this.words, fencesWord)
   }
 
-  /** Starts the next life and answers its generation. */
+  /** Starts the next incarnation and returns its start count. */
   startLife(thread: NodeId): number {
     const generation = Atomics.add(this.words, thread * wordsPerThread + generationWord, 1) + 1
     this.countChange()
     return generation
   }
 
-  /** Declares this life and all before it dead. A fence never moves back. */
+  /** Declares this incarnation and all earlier ones dead. A fence never moves back. */
   fence(thread: NodeId, generation: number): void {
     const at = thread * wordsPerThread + fencedWord
     if (Atomics.load(this.words, at) >= generation) return
@@ -119,12 +122,15 @@ export class StatusTable {
     Atomics.add(this.words, changesWord, 1)
   }
 
-  /** While it is the same, nothing in the table has changed but the counters. */
+  /** The change counter. While it stays the same, nothing in the table has changed except the counters. */
   changes(): number {
     return Atomics.load(this.words, changesWord)
   }
 
-  /** True after a minute without writes, but not while nodes are asked: nodes beat, gossip and compare replicas seldom (threads/pulse.ts). */
+  /**
+   * True while the cluster is idle: there has been no write for a minute, and no request is reaching the
+   * nodes. Nodes then send heartbeats, gossip and compare replicas less often (threads/pulse.ts).
+   */
   get isResting(): boolean {
     return Atomics.load(this.words, restWord) === resting
   }
@@ -133,7 +139,7 @@ export class StatusTable {
     Atomics.store(this.words, restWord, isResting ? resting : waking)
   }
 
-  /** False during a rest, and after it until the nodes have had time to beat. */
+  /** False while the cluster is idle, and afterwards until the nodes have had time to send a heartbeat. */
   get isAwake(): boolean {
     return Atomics.load(this.words, restWord) === awake
   }
@@ -142,17 +148,17 @@ export class StatusTable {
     Atomics.compareExchange(this.words, restWord, waking, awake)
   }
 
-  /** For a process that does not share this memory. */
+  /** Returns a copy of the table, for a process that does not share this memory. */
   copy(): Int32Array {
     return this.words.slice()
   }
 
-  /** Takes a copy of another process's table. */
+  /** Overwrites this table with a copy of another process's table. */
   adopt(copy: Int32Array): void {
     this.words.set(copy)
   }
 
-  /** Nodes that are running, or were at the last check, with their lives. */
+  /** Returns the nodes that are running, or were at the last check, with their start counts. */
   runningNodes(): { readonly node: NodeId; readonly generation: number }[] {
     const all: { node: NodeId; generation: number }[] = []
     for (let node = 1; node <= limits.nodesMax; node++) {
@@ -177,7 +183,7 @@ export class StatusTable {
     return this.counters.get(thread, name)
   }
 
-  /** The greatest value of all nodes. */
+  /** Returns a counter's maximum over all nodes. */
   greatest(name: CounterName): number {
     let greatest = 0
     for (let node = 1; node <= limits.nodesMax; node++)

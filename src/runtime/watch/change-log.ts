@@ -1,7 +1,9 @@
-// Notes for the clients that watch a bucket what this node has stored, and which values have expired here. One message a turn takes it
-// to each of them; to those that watch only copies, one message for several turns.
+// Collects the writes that this node has stored, and the values that have expired here, for the clients that
+// watch a bucket. Each client gets one message per turn. A client that watches only `copies` gets one message
+// for several turns.
 //
-// Invariant: a client hears of every change in the order of this node's writes, or that some are lost.
+// Invariant: a client either receives every change in the order of this node's writes, or is notified that
+// some were lost.
 
 import { latin1Slice, Writer } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
@@ -15,11 +17,17 @@ import { endOf } from '../../core/versions/lifetime.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 
-/** The end of an object without a value. Given to `endOf`, it makes tombstones end at once. */
+/**
+ * The expiry time of an object without a value. Passing it to `endOf` makes tombstones count as already
+ * expired.
+ */
 const gone: Millis = Number.NEGATIVE_INFINITY
-/** Room that an idle client keeps. */
+/** The buffer size that an idle client retains. */
 const idleBytes = 1024
-/** A client that watches only copies hears of them so often, or when they take so many bytes. */
+/**
+ * A client that watches only `copies` is notified at this interval, or once its changes reach this many
+ * bytes.
+ */
 const copiesEveryMs: Millis = 5
 const copiesBytesMax = 16_384
 
@@ -27,14 +35,17 @@ interface Watcher {
   readonly client: NodeId
   watched: Follow['watched']
   onlyCopies: boolean
-  /** What is noted before then waits. */
+  /** Changes that are collected before this time are held back. */
   dueAt: Millis
   readonly writer: Writer
-  /** Its mailbox was full. Nothing more is noted until it has been told that changes are lost. */
+  /**
+   * True if the client's mailbox was full. Nothing more is collected until it has been notified that changes
+   * were lost.
+   */
   areSomeLost: boolean
 }
 
-/** A client that watches keys of one bucket, with the user's part of these keys' prefixes. */
+/** A client that watches keys in one bucket, with the user-visible part of the watched prefixes. */
 interface Match {
   readonly watcher: Watcher
   readonly prefixes: readonly string[]
@@ -56,13 +67,16 @@ export class ChangeLog {
   private lastMatches = noMatches
   private readonly signature: Signature = { high: 0, low: 0 }
 
-  /** `oldAfterMs`: a version that is stored so long after it was written comes from a repair or a transfer. */
+  /**
+   * A version that is stored more than `oldAfterMs` after it was written is assumed to come from a repair or
+   * a transfer.
+   */
   constructor(node: NodeId, oldAfterMs: Millis) {
     this.node = node
     this.oldAfterMs = oldAfterMs
   }
 
-  /** False: no client watches, and nothing needs to be noted. */
+  /** If false, no client is watching, and no changes need to be collected. */
   get isWatched(): boolean {
     return this.watchers.size > 0
   }
@@ -83,7 +97,7 @@ export class ChangeLog {
     this.follow(client, [])
   }
 
-  /** The node has stored this object, or a hint with it. */
+  /** Records that the node has stored this object, or a hint that contains it. */
   stored(key: Key, hash: number, object: Uint8Array, wall: Millis): void {
     const isHint = isHintKey(key)
     const own = isHint ? keyOfHint(key) : key
@@ -91,7 +105,7 @@ export class ChangeLog {
     if (events.length + copies.length === 0) return
     const stamp = latestStamp(object)
     const isOld = wall - timestampMillis(stamp) > this.oldAfterMs
-    // A repair is news when several replicas tell of it. Only the client knows that.
+    // A repair counts as a change only if several replicas report it, which only the client can determine.
     if (!isOld)
       for (const match of copies) if (this.isWanted(match, own)) writeCopy(match.watcher.writer, own, stamp)
     const matches = isOld ? [...events, ...copies] : events
@@ -108,7 +122,7 @@ export class ChangeLog {
     })
   }
 
-  /** The last value of an object in memory has expired. */
+  /** Records that the last value of an object in memory has expired. */
   expired({ bytes, hash, keyAt, valueAt, end }: EntryPlace): void {
     const key = latin1Slice(bytes, keyAt, valueAt) as Key
     const { events } = this.matchesOf(key)
@@ -142,7 +156,7 @@ export class ChangeLog {
     return this.lastMatches
   }
 
-  /** Of a match that `matchesOf` has just found for the key. */
+  /** `match` must be one that `matchesOf` has just returned for this key. */
   private isWanted({ watcher, prefixes }: Match, key: Key): boolean {
     const start = this.lastPrefix.length
     return !watcher.areSomeLost && prefixes.some((prefix) => key.startsWith(prefix, start))
@@ -153,7 +167,9 @@ export class ChangeLog {
       if (this.isWanted(match, change.key)) writeChange(match.watcher.writer, change)
   }
 
-  /** Hands out what was noted and is due. Returns when the rest is due; undefined: there is none. */
+  /**
+   * Sends the collected changes that are due. Returns when the rest are due, or undefined if there are none.
+   */
   flush(now: Millis, send: (client: NodeId, message: Changes) => void): Millis | undefined {
     let next: Millis | undefined
     for (const watcher of this.watchers.values()) {
@@ -170,7 +186,7 @@ export class ChangeLog {
     return next
   }
 
-  /** The mailbox of a client had no room for its changes. */
+  /** Called when a client's mailbox had no room for its changes. */
   refused(client: NodeId): void {
     const watcher = this.watchers.get(client)
     if (watcher === undefined) return
@@ -178,7 +194,10 @@ export class ChangeLog {
     watcher.writer.shrink(idleBytes)
   }
 
-  /** Tells the clients that have lost changes. If their mailboxes are still full, `refused` is called again. */
+  /**
+   * Notifies the clients that have lost changes. If their mailboxes are still full, `refused` is called
+   * again.
+   */
   tellLosses(send: (client: NodeId, message: Changes) => void): void {
     for (const watcher of this.watchers.values()) {
       if (!watcher.areSomeLost) continue
