@@ -1,7 +1,7 @@
 // Adds single jobs. A job that no other key refers to takes one write; all others are staged (staging.ts).
 //
-// Invariant: the jobs that a thread adds in one turn of the event loop become visible to its workers together,
-// in call order.
+// Invariant: the jobs that a thread adds in one turn of the event loop become visible to its workers
+// together, in call order.
 
 import type { JobJson, ParentKeys } from 'bullmq'
 import { type Family, makeParent, updateParent } from './children.js'
@@ -94,7 +94,7 @@ export function attached(stored: StoredJob, family: Family | undefined): StoredJ
   return { ...stored, attachment: { family: family.name, token: store.token(), turn: store.turn() } }
 }
 
-/** Adds a job. Returns its id, or the id of the job that stands for it. */
+/** Adds a job. Returns its id, or the id of the existing job that it duplicates. */
 export function addJob(
   queue: JobQueue,
   batch: Batch,
@@ -137,7 +137,9 @@ async function tryToAdd(queue: JobQueue, { show }: Batch, job: StoredJob): Promi
   return id
 }
 
-/** Attaches an existing job to a parent, which the caller then links. Returns false if the job has changed. */
+/**
+ * Attaches an existing job to a parent, which the caller then links. Returns false if the job has changed.
+ */
 export async function adopt(
   queue: JobQueue,
   existing: StoredJob,

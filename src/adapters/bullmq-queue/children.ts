@@ -34,7 +34,10 @@ export interface Link extends Place {
   readonly earlier?: { readonly state: ChildState; readonly value: string | undefined } | undefined
 }
 
-/** One incarnation of a parent. A later job with the same id has another `name`, and so other links. */
+/**
+ * One instance of a parent. A later job with the same id has a different `name`, and therefore different
+ * links.
+ */
 export interface Family {
   readonly queue: JobQueue
   readonly parentId: string
@@ -317,7 +320,9 @@ export async function isReleasedEarly(queue: JobQueue, parent: StoredJob): Promi
   return !(await hasOutcomes(family, (parent.expected ?? 0) - unprocessed))
 }
 
-/** Checks that every child that the parent waits for exists and is unfinished, and corrects the other links. */
+/**
+ * Checks that every child that the parent waits for exists and is unfinished, and corrects the other links.
+ */
 export async function verifyLinks(family: Family): Promise<void> {
   await inChunks(await linksOf(family, 'unprocessed'), async ({ child: name }) => {
     const child = await family.queue.store.read<StoredJob>(keyOf('job', name.queue, name.id))

@@ -1,8 +1,8 @@
-// Deduplication: while one job stands for a deduplication id, other jobs with that id are dropped, replace it,
-// or wait for it to finish.
+// Deduplication: while one job holds a deduplication id, other jobs with that id are dropped, replace it, or
+// wait for it to finish.
 //
-// Invariant: a job is dropped only in favor of a job that has been published. A marker whose job is missing is
-// retired first, and an accepted job that such a marker still holds is added again.
+// Invariant: a job is dropped only in favor of a job that has been published. A marker whose job is missing
+// is retired first, and an accepted job that such a marker still holds is added again.
 
 import type { JobJson } from 'bullmq'
 import type { Millis } from '../../base/units.js'
@@ -110,8 +110,8 @@ async function addHeir(
 }
 
 /**
- * Makes one attempt to add a job that has a deduplication id. Returns the id of the job that stands for it,
- * or undefined after a lost race or if the job id is taken.
+ * Makes one attempt to add a job that has a deduplication id. Returns the id of the job that then holds the
+ * deduplication id, or undefined after a lost race or if the job id is taken.
  */
 export async function addDeduplicated(
   queue: JobQueue,

@@ -1,7 +1,8 @@
-// Completes the end of a job that other keys depend on: its parent, its deduplication marker or its scheduler.
+// Completes the end of a job that other keys depend on: its parent, its deduplication marker or its
+// scheduler.
 //
-// Invariant: the job stays in the list `ending` until all of them are up to date. Every step is idempotent, so
-// any process can take over from a worker that has died.
+// Invariant: the job stays in the list `ending` until all of them are up to date. Every step is idempotent,
+// so any process can take over from a worker that has died.
 
 import { notifyParent } from './children.js'
 import { endMarker } from './deduplication.js'

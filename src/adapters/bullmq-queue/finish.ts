@@ -87,7 +87,8 @@ export async function finishJob(
   try {
     return await changeOwn(queue, id, token, command, finish)
   } catch (error) {
-    // The write may have succeeded without an acknowledgement, and another process may have continued from it.
+    // The write may have succeeded without an acknowledgement, and another process may have continued from
+    // it.
     const now = await store.read<StoredJob>(key)
     if (now?.turn === turn) return now
     throw error
@@ -190,7 +191,9 @@ export async function requeueJob(
   queue.announce(stored)
 }
 
-/** Returns jobs whose lock has expired to the front. A job that stalled too often fails when it is next taken. */
+/**
+ * Returns jobs whose lock has expired to the front. A job that stalled too often fails when it is next taken.
+ */
 export async function freeStalled(queue: JobQueue, maxStalledCount: number): Promise<string[]> {
   const now = Date.now()
   const keys = await queue.lists.first('active', stalledMax, { to: now + 1 })

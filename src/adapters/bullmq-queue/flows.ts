@@ -1,7 +1,8 @@
 // Adds flows: trees of parents and children, in any queues.
 //
-// Invariant: a flow is added completely or not at all. All its jobs are staged and linked first, and one write
-// of the flow record commits them. If the producer's lease expires before that, any process rolls them back.
+// Invariant: a flow is added completely or not at all. All its jobs are staged and linked first, and one
+// write of the flow record commits them. If the producer's lease expires before that, any process rolls them
+// back.
 
 import type { JobJson, ParentKeys } from 'bullmq'
 import type { Millis } from '../../base/units.js'

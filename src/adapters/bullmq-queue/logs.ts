@@ -1,4 +1,5 @@
-// The log of a job: a head record with the newest rows, and immutable parts that hold the older rows.
+// The log of a job: a head record with the newest lines (`rows`), and immutable parts that hold the older
+// lines.
 //
 // Invariant: one conditional write of the head commits each change. A part is written before the head lists
 // it, and removed after the head has dropped it.
@@ -8,13 +9,13 @@ import type { JobQueue } from './queue.js'
 import { keyOf, type StoredJob } from './records.js'
 import { inChunks } from './store.js'
 
-/** The head is rewritten by every append, so its rows are moved to a part when they exceed this size. */
+/** The head is rewritten by every append, so its lines are moved to a part when they exceed this size. */
 const headBytesMax = 32 * 1024
 
 interface Part {
   readonly key: string
   readonly count: number
-  /** The number of leading rows that `keepLogs` has dropped. */
+  /** The number of leading lines that `keepLogs` has dropped. */
   readonly skip: number
 }
 
@@ -27,7 +28,7 @@ export interface LogHead {
 
 export interface Append {
   readonly row: string
-  /** The number of rows to keep, or 0 for all. */
+  /** The number of lines to keep, or 0 for all. */
   readonly kept: number
 }
 
@@ -48,7 +49,7 @@ function lastRows(head: LogHead, kept: number): LogHead {
   return { parts, rows: head.rows.slice(excess) }
 }
 
-/** Splits rows into groups that fit a value. Only the last group can be below the limit of the head. */
+/** Splits lines into groups that fit a value. Only the last group can be below the limit of the head. */
 function groupsOf(rows: readonly string[], bytesMax: number): string[][] {
   const groups: string[][] = [[]]
   let bytes = 0
@@ -104,7 +105,7 @@ async function rewrite(queue: JobQueue, stored: StoredJob, next: (head: LogHead)
   if (now?.born !== born || now.list === 'removing') await removeLog(queue, stored)
 }
 
-/** Appends rows in one write, and returns the length of the log after each of them. */
+/** Appends lines in one write, and returns the length of the log after each of them. */
 export async function appendToLog(
   queue: JobQueue,
   id: string,

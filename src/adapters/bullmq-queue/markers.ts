@@ -1,4 +1,4 @@
-// Deduplication markers. A marker names the job that currently stands for a deduplication id.
+// Deduplication markers. A marker names the job that currently holds a deduplication id.
 //
 // Invariant: a marker suppresses other jobs only while its job exists, or after it has recorded that its job
 // finished. A marker without either is stale (deduplication.ts).

@@ -1,7 +1,8 @@
 // Job schedulers. A scheduler names one planned job; the worker that takes this job plans the next one.
 //
-// Invariant: the scheduler record changes only by the compare-and-swap that commits its next job (staging.ts).
-// Of any number of concurrent upserts and workers, exactly one plans a job, and the others start again.
+// Invariant: the scheduler record changes only by the compare-and-swap that commits its next job
+// (staging.ts). Of any number of concurrent upserts and workers, exactly one plans a job, and the others
+// start again.
 
 import type { JobsOptions, RepeatableOptions } from 'bullmq'
 import type { Millis } from '../../base/units.js'
@@ -82,7 +83,10 @@ function nextTime(every: Millis, last: Millis | undefined, offset: Millis, start
   return Math.floor(offset > 0 ? upcoming : now)
 }
 
-/** The first of the times `from`, `from + step` and so on whose id is free or has a job that may be overwritten. */
+/**
+ * The first of the times `from`, `from + step` and so on whose id is free or has a job that may be
+ * overwritten.
+ */
 async function findSlot(
   queue: JobQueue,
   key: string,
@@ -98,7 +102,10 @@ async function findSlot(
   return undefined
 }
 
-/** Makes one attempt to plan a job and to write the scheduler. Returns the job, or undefined after a lost race. */
+/**
+ * Makes one attempt to plan a job and to write the scheduler. Returns the job, or undefined after a lost
+ * race.
+ */
 async function plan(
   queue: JobQueue,
   current: Current,
@@ -179,7 +186,9 @@ function fieldsOf(
   return Object.fromEntries(known.map(([field, value]) => [field, String(value)]))
 }
 
-/** Makes one attempt to plan the job after the planned one. `patternTime` applies without a fixed interval. */
+/**
+ * Makes one attempt to plan the job after the planned one. `patternTime` applies without a fixed interval.
+ */
 async function planFollowing(
   queue: JobQueue,
   current: Current,
@@ -247,7 +256,8 @@ export async function auditScheduler(queue: JobQueue, key: string): Promise<void
       count: numberOf(fields['ic']),
     }
     const options = { ...JSON.parse(fields['opts'] ?? '{}'), repeat, prevMillis: rank }
-    // Only BullMQ can evaluate a pattern. It does so when a worker takes this job, which repeats the last run.
+    // Only BullMQ can evaluate a pattern. It does so when a worker takes this job, which repeats the last
+    // run.
     const job = await (planned === undefined
       ? plan(queue, current, { time: rank }, scheduler, options)
       : planFollowing(queue, current, options, rank))
@@ -255,7 +265,9 @@ export async function auditScheduler(queue: JobQueue, key: string): Promise<void
   }
 }
 
-/** Returns false if the scheduler does not exist. The job goes first, so that a crash cannot leave it behind. */
+/**
+ * Returns false if the scheduler does not exist. The job goes first, so that a crash cannot leave it behind.
+ */
 export async function removeScheduler(queue: JobQueue, key: string): Promise<boolean> {
   for (;;) {
     const { scheduler, version, planned } = await currentOf(queue, key)

@@ -204,7 +204,8 @@ async function claim(
   queue.front.settle(key, typeof result === 'string' ? result : 'taken')
   if (typeof result === 'string') return undefined
   if (!Number.isFinite(concurrency)) return result
-  // Other workers may have claimed a job since there was room. The last of them sees all, and gives its job back.
+  // Other workers may have claimed a job since there was room. The last of them sees all, and gives its job
+  // back.
   if ((await queue.lists.first('active', concurrency + 1)).length <= concurrency) return result
   await giveBack(queue, result)
   await pause(Math.random() * backOffMsMax)
