@@ -1,8 +1,8 @@
-// Bucket generations in the owning thread, which alone starts new ones (runtime/shared/generations.ts).
-// Clears that are called together share one write of buckets.json.
+// Manages bucket generations in the owning thread, the only thread that starts new ones
+// (runtime/shared/generations.ts). Clears that are called together share one write of buckets.json.
 //
 // Invariant: a clear is acknowledged once its generation is on disk and then in shared memory, where every
-// request reads it, and once clients without shared memory have confirmed it. After a crash the bucket is
+// request reads it, and once clients without shared memory have confirmed it. After a crash, the bucket is
 // either unchanged or cleared.
 
 import { generationMax } from '../base/internal-key.js'
@@ -10,8 +10,8 @@ import type { Generations } from '../runtime/shared/generations.js'
 import { setImmediate } from '../runtime/threads/clock.js'
 
 /**
- * A bucket that is kept in memory only is empty after a restart, whatever its generation. So the file may be this far ahead of it, and
- * is written once for as many clears.
+ * A memory-only bucket is empty after a restart, whatever its generation. The file may therefore run this
+ * many generations ahead, so that it is written only once per this many clears.
  */
 const aheadMax = 1_000
 
@@ -23,17 +23,20 @@ interface Waiting {
 
 export interface GenerationFile {
   isInMemory(bucket: string): boolean
-  /** Other hosts must hear of each key that is deleted. */
+  /** A bucket with a home cannot be cleared by generation, because other hosts must receive each deletion. */
   hasHome(bucket: string): boolean
-  /** Writes `stored` of all buckets. On disk when it returns. */
+  /** Writes the `stored` generations of all buckets, and returns once they are on disk. */
   write(): void
 }
 
 export class BucketGenerations {
-  /** By bucket: what buckets.json has, or will have after the next write. */
+  /** The generation of each bucket in buckets.json, as of the next write. */
   readonly stored = new Map<string, number>()
   private readonly file: GenerationFile
-  /** Resolves when clients without the shared memory know the generations. Undefined: there are none. */
+  /**
+   * Resolves when all clients without shared memory have received the generations. Returns undefined if there
+   * are no such clients.
+   */
   confirm: () => Promise<unknown> | undefined = () => undefined
   private shared: Generations | undefined
   private waiting: Waiting[] = []
@@ -42,19 +45,25 @@ export class BucketGenerations {
     this.file = file
   }
 
-  /** Tells all threads the generations of the file. */
+  /** Publishes the stored generations to all threads. */
   share(generations: Generations): void {
     for (const [bucket, generation] of this.stored) generations.set(bucket, generation)
     this.shared = generations
   }
 
-  /** From now on the bucket's objects outlive the process, so the file must have their generation. */
+  /**
+   * Called when a bucket's objects start to outlive the process. The file must then have their exact
+   * generation.
+   */
   becomesDurable(bucket: string): void {
     const generation = this.shared?.of(bucket) ?? 0
     if (generation > 0) this.stored.set(bucket, generation)
   }
 
-  /** Clears a bucket. False: it has a home, or the shared memory has no room for its generation. Nothing has happened then. */
+  /**
+   * Clears a bucket by starting its next generation. Resolves to false, with no effect, if the bucket has a
+   * home or the shared table has no room for the generation.
+   */
   begin(bucket: string): Promise<boolean> {
     if (this.waiting.length === 0) setImmediate(() => this.beginAll())
     return new Promise((resolve, reject) => this.waiting.push({ bucket, resolve, reject }))
@@ -98,7 +107,10 @@ export class BucketGenerations {
     return begun
   }
 
-  /** After a failure the file may be the new one or `before`. The next opening must find what the threads go on with. */
+  /**
+   * Writes the file, and tries to restore `before` if that fails. A failed write may leave either version,
+   * and the next open must find the generations that the threads continue to use.
+   */
   private write(before: ReadonlyMap<string, number>): void {
     const { stored, file } = this
     try {
@@ -109,7 +121,7 @@ export class BucketGenerations {
       try {
         file.write()
       } catch {
-        // The first error says what is wrong with the disk.
+        // The first error already describes the problem with the disk.
       }
       throw error
     }

@@ -1,4 +1,4 @@
-// The option `memory` of a bucket: the bytes that it may take on all nodes together. Each node gives it an equal share
+// The `memory` option of a bucket: its budget in bytes across all nodes. Each node provides an equal share
 // (storage/buffer/pools.ts).
 
 import { RingspunError } from '../base/errors.js'
@@ -8,7 +8,7 @@ import { type PoolUse, poolUse } from '../storage/buffer/pools.js'
 import type { BucketProperties } from './api.js'
 import { describe } from './keys.js'
 
-/** The part of all memory that buckets with a limit may take. The others need some too. */
+/** The fraction of all memory that buckets can reserve. The rest is left for buckets without a budget. */
 const shareMax = 0.75
 
 export function checkMemory(value: unknown): number {
@@ -18,7 +18,7 @@ export function checkMemory(value: unknown): number {
   throw new RingspunError('option-invalid', reason, { option: 'memory', min })
 }
 
-/** Refuses limits that the nodes have no room for. `total`: bytes of all nodes. */
+/** Refuses a budget that the nodes have no room for. `total` is the memory of all nodes, in bytes. */
 export function checkMemories(
   buckets: ReadonlyMap<string, Partial<BucketProperties>>,
   name: string,
@@ -44,8 +44,8 @@ export function checkMemories(
 }
 
 /**
- * The share of each bucket's limit on one node. If the limits do not fit, they are scaled down in proportion: the
- * cluster may have less memory than when they were set.
+ * The share of each bucket's limit on one node. If the limits do not fit, they are scaled down in proportion:
+ * the cluster may have less memory than when they were set.
  */
 export function nodeLimits(
   buckets: ReadonlyMap<string, Partial<BucketProperties>>,
@@ -58,7 +58,10 @@ export function nodeLimits(
   return limited.map(([name, memory]) => [name, Math.floor((memory * scale) / nodes)])
 }
 
-/** What a bucket with a limit uses on these nodes, read from their memory. Undefined: it has no limit on any of them. */
+/**
+ * Returns the memory use of a bucket with a budget, read from these nodes' shared memory. Returns undefined
+ * if it has no budget on any of them.
+ */
 export function memoryUse(
   memories: readonly (SharedArrayBuffer | undefined)[],
   nodes: readonly NodeId[],

@@ -1,5 +1,6 @@
 // `cluster.admin` in a thread that does not own the nodes: an attached thread, or a process that opened the
-// cluster with `shared: true`. Backups and repairs run from here. Flushes and hints are forwarded to the owner.
+// cluster with `shared: true`. Backups and repairs run from here. Flushes and hints are forwarded to the
+// owner.
 //
 // Invariant: every forwarded call is idempotent, because it is sent again when a new holder takes over.
 
@@ -17,7 +18,7 @@ import { checkInteger } from '../option-checks.js'
 import type { Attachment } from './attachment.js'
 import type { AdminCall } from './handle.js'
 
-/** Somewhat longer than the owner itself waits for its nodes. */
+/** Slightly longer than the owning thread itself waits for the nodes. */
 const flushMsMax: Millis = 610_000
 const hintsMsMax: Millis = 30_000
 
@@ -41,7 +42,7 @@ export class ForwardingAdmin implements AttachedAdmin {
   async backup(stream: ByteStream): Promise<BackupReport> {
     const core = this.ports.core()
     core.requests.check(undefined)
-    // The backup thread has an attachment of its own, which would outlive this one.
+    // The backup thread has its own attachment, which would otherwise outlive this one.
     const closing = new AbortController()
     const unsubscribe = core.atClose(() => closing.abort())
     try {
@@ -89,7 +90,10 @@ export class ForwardingAdmin implements AttachedAdmin {
   }
 }
 
-/** Three of the membership calls are synchronous, and so cannot be forwarded. The fourth needs their plan. */
+/**
+ * Three of the membership calls are synchronous, so they cannot be forwarded. The fourth, `commit`, needs a
+ * plan.
+ */
 function ownerOnly(method: string): never {
   const refuse = () => {
     const reason = `admin.${method} is only available in the thread that owns the nodes: run \`ringspun ${method} --dir DIR\``

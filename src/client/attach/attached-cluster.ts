@@ -1,8 +1,9 @@
-// A cluster that another thread has opened (the opener), in this process or in another one. Members, faults and the cluster's end stay with
-// the opener.
+// A cluster that another thread has opened, in this process or another one. Only that owning thread can
+// change the membership, inject faults or shut the cluster down.
 //
-// Invariant: buckets, caches and watches of the application have one `core` for as long as the cluster is open. When other nodes follow, its
-// parts are replaced. Nothing keeps a part of it for later: that would keep the memory of nodes that have ended.
+// Invariant: the application's buckets, caches and watches keep the same `core` for as long as the cluster is
+// open, and its parts are replaced when another process takes over the nodes. Nothing may hold on to a part,
+// because that would retain the shared memory of the previous nodes.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Ring } from '../../core/ring/ring.js'
@@ -31,7 +32,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   core!: ClusterCore
   protected attachment!: Attachment
 
-  /** `backupSource` tells the thread that makes a backup how to reach the same cluster. */
+  /** `backupSource` tells a backup thread how to reach the same cluster. */
   constructor(backupSource: () => BackupSource) {
     super()
     this.admin = new ForwardingAdmin({
@@ -41,7 +42,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     })
   }
 
-  /** Uses these nodes from now on. Call it before anything else. */
+  /** Switches to this attachment. It must be called once before any other method. */
   use(attachment: Attachment): this {
     this.attachment = attachment
     const { core } = attachment.client

@@ -1,7 +1,8 @@
-// The opener's side of attached threads, of this process and others. Each attached thread has a number, mailboxes to every node, and a
-// channel by which the opener tells it of changed nodes, rings and buckets. When the thread ends, its channel closes.
+// The owning thread's side of attaching, for threads of this process and of others. Each attached thread gets
+// a thread number, mailboxes to every node, and a channel over which the owning thread announces changes to
+// nodes, rings and buckets. The channel closes when the thread exits.
 //
-// Invariant: a number is used again only after the life that had it is fenced.
+// Invariant: a thread number is reused only after the incarnation that had it has been fenced.
 
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
@@ -39,9 +40,9 @@ import type { NotStored } from './unstored-buckets.js'
 interface Attached {
   readonly generation: number
   readonly port: AttachPort
-  /** Object buffers that the thread knows, by node. */
+  /** The object buffers that the thread has been sent, by node. */
   readonly memories: (SharedArrayBuffer | undefined)[]
-  /** For a thread without the cluster's memory. */
+  /** Set if the thread cannot map the cluster's memory. */
   relay: HolderRelay | undefined
 }
 
@@ -66,9 +67,9 @@ export class AttachedThreads {
   private readonly options: AttachedThreadsOptions
   private readonly name = randomBytes(16).toString('hex')
   private readonly attached = new Map<NodeId, Attached>()
-  /** Ends the offer to attach. */
+  /** Stops accepting new attachments. */
   private withdraw: (() => void) | undefined
-  /** Wakes nodes for all relays. */
+  /** Rings the nodes' doorbells on behalf of all relays. */
   private ringer: Ringer | undefined
 
   constructor(options: AttachedThreadsOptions) {
@@ -90,8 +91,8 @@ export class AttachedThreads {
   }
 
   /**
-   * Attaches the thread at the other end, and returns the number that it has now. Undefined: there are too many. `isRelayed`: that thread
-   * cannot have the cluster's memory.
+   * Attaches the thread at the other end of the port, and returns its thread number, or undefined if too many
+   * threads are attached. `isRelayed` is true if the thread cannot map the cluster's memory.
    */
   attach(port: AttachPort, isRelayed = false): NodeId | undefined {
     const { shared, machine } = this.options
@@ -103,7 +104,8 @@ export class AttachedThreads {
         reason: `the limit of ${limit} attached threads is reached`,
         limit,
       })
-      // The attaching thread closes the port: closed here, the refusal could be lost. A socket notices its end only while it is read.
+      // The attaching thread closes the port, because closing it here could lose the refusal. A socket only
+      // notices that close while it is being read.
       port.on('message', () => {})
       return undefined
     }
@@ -113,7 +115,7 @@ export class AttachedThreads {
     port.on('close', () => this.detach(thread, client))
     port.on('message', (message: FromAttached) => {
       if (isForRelay(message)) client.relay?.receive(message)
-      // The port carries messages of the switchboard as well (runtime/threads/exchange.ts).
+      // The port also carries the switchboard's messages (runtime/threads/exchange.ts).
       else if (message.type === 'ask') void this.answer(port, message.call, message.wanted)
     })
     addClient(shared, thread)
@@ -146,7 +148,10 @@ export class AttachedThreads {
     })
   }
 
-  /** Resolves when each thread without the cluster's memory knows its tables as they are now. Undefined: there are none. */
+  /**
+   * Resolves when every relayed thread has received the current state of the shared tables. Returns undefined
+   * if there are no relayed threads.
+   */
   confirm(): Promise<unknown> | undefined {
     const relays = [...this.attached.values()].flatMap(({ relay }) => relay ?? [])
     return relays.length === 0 ? undefined : Promise.all(relays.map((relay) => relay.confirm()))
@@ -190,12 +195,12 @@ export class AttachedThreads {
     send(client.port, welcome)
   }
 
-  /** Answers when it is done, and on disk. */
+  /** Runs a call for an attached thread, and responds once it is complete and on disk. */
   private async answer(port: AttachPort, call: number, wanted: Wanted): Promise<void> {
     try {
       send(port, { type: 'answered', call, result: await this.carryOut(wanted) })
     } catch (error) {
-      // For instance a full disk. The thread that asked gets the error.
+      // An error such as a full disk goes to the calling thread.
       send(port, { type: 'answered', call, failure: plainFailure(error) })
     }
   }
@@ -223,7 +228,7 @@ export class AttachedThreads {
     }
   }
 
-  /** After the channel is closed, by the thread or by its end. */
+  /** Cleans up after a thread has closed its channel or exited. */
   private detach(thread: NodeId, client: Attached): void {
     if (this.attached.get(thread) !== client) return
     const { core, machine } = this.options
@@ -234,7 +239,7 @@ export class AttachedThreads {
     this.attached.delete(thread)
   }
 
-  /** Passes news about nodes and rings on to all attached threads. */
+  /** Forwards node and ring changes to all attached threads. */
   tell(message: NodesChanged | RingChanged): void {
     const { shared } = this.options
     for (const client of this.attached.values()) {
@@ -242,7 +247,7 @@ export class AttachedThreads {
         send(client.port, { type: 'ring', ring: ringToJson(message.ring) })
         continue
       }
-      // The news must find the states of nodes that it tells of.
+      // The relayed status table must already show the node states that the message announces.
       client.relay?.tellNews()
       const memories: [NodeId, SharedArrayBuffer][] = []
       for (const { node } of message.nodes) {
@@ -272,7 +277,10 @@ export class AttachedThreads {
     for (const { port } of this.attached.values()) send(port, { type: 'home-news', news })
   }
 
-  /** Has all attached threads finish their requests and detach. After `msMax` those that are left are fenced. `lost`: why there is no data. */
+  /**
+   * Asks all attached threads to finish their requests and detach, and fences those that remain after
+   * `msMax`. `lost` is the reason if the data directory is gone.
+   */
   async close(msMax: Millis, lost?: string): Promise<void> {
     this.withdraw?.()
     for (const { port } of this.attached.values()) send(port, { type: 'closing', lost })

@@ -1,5 +1,6 @@
-// The use of the nodes that another thread has (the opener), in this process or another one. The thread has its own mailboxes, gateway and
-// shared reads, so that its requests do not pass through the opener. When that process ends, the next attachment takes over what is open.
+// One thread's connection to nodes that another thread owns, in this process or another one. The attached
+// thread has its own mailboxes, gateway and shared reads, so its requests do not pass through the owning
+// thread. If the owning process exits, the next attachment takes over the pending work.
 
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
@@ -22,33 +23,39 @@ import { type ClusterSettings, publicOptions } from '../options.js'
 import type { AttachPort, FromAttached, ToAttached, Wanted, Welcome } from './handle.js'
 import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
 
-/** How long `close` waits for open requests. */
+/** How long `close` waits for requests in flight. */
 const closeMsMax = 10_000
-/** How long answers are looked for in the mailboxes of nodes that have ended. */
+/** How long to drain the last responses from the mailboxes of nodes that have stopped. */
 const lastAnswersMsMax = 50
 
-/** What differs between a thread of the opener's process and another process. */
+/** The behavior that differs between attaching within a process and attaching to another process. */
 export interface AttachmentOptions {
-  /** Carries wake ports. */
+  /** Transfers the ports with which threads wake each other. */
   readonly exchange: Exchange
   readonly log: ClusterSettings['log']
-  /** Default: that of the opener. */
+  /** Defaults to the owning thread's setting. */
   readonly routing?: 'client' | 'server' | undefined
-  /** Default: that of the opener. */
+  /** Defaults to the owning thread's setting. */
   readonly decodedBytesMax?: number
-  /** The opener closes the cluster, and waits for this thread to detach. `lost`: the data directory is gone. */
+  /**
+   * Called when the owning thread is closing the cluster, and waiting for this thread to detach. `lost` is
+   * the reason if the data directory is gone.
+   */
   readonly closing: (attachment: Attachment, lost?: string) => void
-  /** The channel to the opener is closed: by this thread, or because the opener has closed the cluster or has ended. */
+  /**
+   * Called when the channel to the owning thread has closed, because this thread closed it, or because the
+   * owning thread closed the cluster or exited.
+   */
   readonly closed: (attachment: Attachment) => void
 }
 
-/** A call to the opener that waits for its answer. */
+/** A call to the owning thread that is waiting for its response. */
 interface OpenCall {
   readonly wanted: Wanted
   /** Replaces the code of the owning thread's error. */
   readonly code?: ErrorCode | undefined
   readonly details: ErrorDetails
-  /** The opener was there when it was asked. */
+  /** Whether the owning thread was still there when the call was made. */
   wasSent?: boolean
   readonly resolve: (result: unknown) => void
   readonly reject: (error: RingspunError) => void
@@ -65,17 +72,17 @@ export class Attachment {
   private readonly shared: SharedState
   private readonly relay: ClientRelay | undefined
   private homeNews: HomeNews | undefined
-  /** The ring at the time of the attachment. */
+  /** The ring at the time of attaching. */
   private readonly firstRing: Ring
-  /** By number. */
+  /** The pending calls, by call number. */
   private readonly calls = new Map<number, OpenCall>()
   private lastCall = 0
   private isEnded = false
   private isHeld = false
-  /** The data directory says that it holds data types. */
+  /** Whether the data directory is known to be marked as containing data types. */
   private hasTypes = false
   private declaring: Promise<void> | undefined
-  /** The attachment to the next nodes, which this one has handed its work to. */
+  /** The attachment that has taken over from this one. */
   private next: Attachment | undefined
   private closing: Promise<void> | undefined
   private readonly closed: Promise<void>
@@ -154,7 +161,7 @@ export class Attachment {
     }
   }
 
-  /** A message from the opener. */
+  /** Handles a message from the owning thread. */
   receive(message: ToAttached): void {
     if (message.type === 'nodes') {
       for (const [node, memory] of message.memories) this.shared.memories[node] = memory
@@ -188,7 +195,7 @@ export class Attachment {
     }
   }
 
-  /** Ends everything that is open. */
+  /** Fails all pending requests and calls, and stops the client. */
   end(): void {
     this.client.core.requests.close()
     this.client.stop()
@@ -200,12 +207,14 @@ export class Attachment {
     this.calls.clear()
   }
 
-  /** Whether anything waits for an answer. */
+  /** Whether any request or call is waiting for a response. */
   get isAwaiting(): boolean {
     return this.calls.size > 0 || this.client.core.requests.inFlight > 0
   }
 
-  /** The nodes end, and others will follow them. What begins from now on waits for `moveTo`. */
+  /**
+   * Called when the nodes are stopping and another process will take over. New requests wait for `moveTo`.
+   */
   hold(): void {
     const { requests, caches } = this.client.core
     this.isHeld = true
@@ -213,30 +222,40 @@ export class Attachment {
     caches.stopStoring()
   }
 
-  /** After `hold`, while the opener waits: receives the answers to what was sent, and detaches. */
+  /**
+   * Receives the responses to the requests already sent, and detaches. Call it after `hold`, while the owning
+   * thread is waiting.
+   */
   async leave(): Promise<void> {
     await this.client.finishSent(closeMsMax)
     this.port.close()
   }
 
-  /** After `hold`, when the nodes have ended: their last answers may be in the mailboxes. */
+  /**
+   * Drains the last responses from the mailboxes, and gives up on the rest. Call it after `hold`, once the
+   * nodes have stopped.
+   */
   async loseNodes(): Promise<void> {
     await this.client.receiveRest(lastAnswersMsMax)
     this.client.core.requests.loseAnswers()
   }
 
-  /** Hands over what waits, and all that buckets and caches of this attachment will still ask for. */
+  /**
+   * Hands all waiting work to the next attachment, along with any later requests from this attachment's
+   * buckets and caches.
+   */
   moveTo(next: Attachment): void {
     const { requests, caches } = this.client.core
     const { core } = next.client
     const { generations } = core
     this.next = next
-    // Requests that wait for these buckets need their properties, which the opener is told only now.
+    // Move the buckets first: waiting requests need their properties, which the new owning thread does not
+    // have yet.
     this.unstored.moveTo(next.unstored)
     requests.moveTo(core.requests, (message) => renewedMessage(message, generations))
     for (const call of this.calls.values()) {
       if (call.wanted.type === 'set-bucket') continue
-      // Others may have written since, and a second clear would delete that.
+      // A clear that was sent is not repeated, because it would delete what others have written since.
       if (call.wanted.type !== 'clear' || !call.wasSent) next.pass(call)
       else
         call.reject(
@@ -271,7 +290,10 @@ export class Attachment {
     this.hasTypes = true
   }
 
-  /** Fails when the opener cannot do it, or when the cluster is closed before the opener has answered. */
+  /**
+   * Runs a call on the owning thread. Fails if the call fails there, or if the cluster closes before the
+   * response arrives.
+   */
   askOwningThread<R = void>(wanted: Wanted, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
     return new Promise((resolve, reject) =>
       this.pass({ wanted, code, details, resolve: resolve as OpenCall['resolve'], reject }),
@@ -309,12 +331,12 @@ export class Attachment {
   }
 }
 
-/** Fields of requests that begin with the prefix of a bucket. */
+/** The request fields that start with a bucket prefix. */
 const fields = ['key', 'prefix', 'after'] as const
 
 /**
- * A request that waited for the next nodes, as these understand it. A bucket may have another generation there: it was cleared meanwhile, or
- * it is kept in memory only (client/bucket-generations.ts).
+ * Rewrites a waiting request for the new nodes. A bucket may have a different generation there, because it
+ * was cleared in the meantime or is kept only in memory (client/bucket-generations.ts).
  */
 function renewedMessage(message: Message, generations: Generations): Message {
   const known: Readonly<Record<string, unknown>> = { ...message }
@@ -338,7 +360,9 @@ function relayOf(port: AttachPort, { relay: start, thread, ring }: Welcome): Cli
   return relay
 }
 
-/** The shared memory that this thread uses: its own mailboxes, and what all threads share. */
+/**
+ * Assembles this thread's view of shared memory: its own mailboxes, and the tables that all threads share.
+ */
 function sharedOf({ thread, wires, memories, shared, ring }: Welcome): SharedState {
   const mailboxes: (SharedArrayBuffer | undefined)[][] = []
   const own: (SharedArrayBuffer | undefined)[] = []
@@ -353,7 +377,7 @@ function sharedOf({ thread, wires, memories, shared, ring }: Welcome): SharedSta
   return { ...(shared as SharedState), mailboxes, memories: [...memories], partitions: ring.partitions }
 }
 
-/** Resolves when the opener has welcomed this thread. */
+/** Attaches over a port, and resolves when the owning thread's welcome has arrived. */
 export function attachOver(port: AttachPort, options: AttachmentOptions): Promise<Attachment> {
   return new Promise((resolve, reject) => {
     let attachment: Attachment | undefined
@@ -365,7 +389,7 @@ export function attachOver(port: AttachPort, options: AttachmentOptions): Promis
           attachment = new Attachment(port, message, options)
           resolve(attachment)
         } catch (error) {
-          // For instance no more files can be opened.
+          // For example, the process may have run out of file descriptors.
           reject(error)
           port.close()
         }

@@ -1,5 +1,5 @@
-// The handle of an open cluster, and the messages between the thread that opened the cluster (the opener) and one that attaches
-// by the handle. A handle is plain data, and can be passed to any number of threads.
+// The handle of an open cluster, and the messages between the owning thread and a thread that attaches with
+// the handle. A handle is plain data, and can be passed to any number of threads.
 
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import type { NodeId } from '../../base/units.js'
@@ -15,10 +15,16 @@ import type { HomeNews } from '../home/home-link.js'
 import { describe } from '../keys.js'
 import type { ClusterSettings } from '../options.js'
 
-/** Of the handle and of the shared memory behind it. A thread or process with another format must not attach. */
+/**
+ * The format version of the handle and of the shared memory. A thread or process with a different format must
+ * not attach.
+ */
 export const format = 6
 
-/** The channel between an attached thread and the opener: a MessagePort, or a socket to another process. */
+/**
+ * The channel between an attached thread and the owning thread: a MessagePort, or a socket to another
+ * process.
+ */
 export interface AttachPort {
   on<M>(event: 'message' | 'close', listener: (message: M) => void): unknown
   once(event: 'close', listener: () => void): unknown
@@ -61,7 +67,7 @@ export interface Failure {
 
 export type GivenBucket = readonly [name: string, given: Partial<BucketProperties>]
 
-/** The first message to an attached thread: all that it needs. */
+/** The first message to an attached thread, with everything that it needs to start. */
 export interface Welcome {
   readonly type: 'welcome'
   readonly thread: NodeId
@@ -77,7 +83,7 @@ export interface Welcome {
   readonly memories: readonly (SharedArrayBuffer | undefined)[]
   readonly shared: Omit<SharedState, 'mailboxes' | 'memories' | 'partitions'> | undefined
   readonly home: (HomeNews & { readonly secret: Secret }) | undefined
-  /** In place of `wires`, `memories` and `shared`, where the thread cannot have the cluster's memory. */
+  /** Replaces `wires`, `memories` and `shared` if the thread cannot map the cluster's memory. */
   readonly relay: RelayStart | undefined
 }
 
@@ -86,22 +92,28 @@ export type AdminCall =
   | { readonly method: 'flush' | 'hints' }
   | { readonly method: 'pauseHints' | 'resumeHints' | 'dropHints'; readonly owner: NodeId }
 
-/** What only the opener can do, for every thread that asks. */
+/** An operation that only the owning thread can perform, and that attached threads ask it for. */
 export type Wanted =
   /** The result is undefined, or a `NotStored`. */
   | { readonly type: 'set-bucket'; readonly bucket: GivenBucket }
-  /** Clears a bucket by a new generation. Answered with false when that is not possible, and nothing has happened. */
+  /**
+   * Clears a bucket by starting a new generation. The result is false if that is not possible, and nothing
+   * has changed.
+   */
   | { readonly type: 'clear'; readonly bucket: string }
   | { readonly type: 'declare-types' }
   | { readonly type: 'admin'; readonly call: AdminCall }
-  /** Waits until the home has what this host has of the key, or the other way round. */
+  /**
+   * 'carry' waits until the home has this host's version of the key, and 'refresh' until this host has the
+   * home's version.
+   */
   | { readonly type: 'carry' | 'refresh'; readonly key: HomedKey }
 
-/** Messages from the opener to an attached thread. */
+/** Messages from the owning thread to an attached thread. */
 export type ToAttached =
   | Welcome
   | { readonly type: 'refused'; readonly reason: string; readonly limit: number }
-  /** Changed nodes, and the object buffers that are new. */
+  /** Changes to the states of nodes, with any new object buffers. */
   | {
       readonly type: 'nodes'
       readonly news: NodesChanged
@@ -110,22 +122,22 @@ export type ToAttached =
   | { readonly type: 'ring'; readonly ring: RingJson }
   | { readonly type: 'wire'; readonly wire: Wire }
   | { readonly type: 'bucket'; readonly bucket: GivenBucket }
-  /** Answers `ask`. `failure`: why the opener could not do it. */
+  /** The response to `ask`. `failure` is set if the call failed. */
   | {
       readonly type: 'answered'
       readonly call: number
       readonly result?: unknown
       readonly failure?: Failure
     }
-  /** Comes when it has changed, at most once a second. */
+  /** Sent when the replication status has changed, at most once per second. */
   | { readonly type: 'home-news'; readonly news: HomeNews }
-  /** `lost`: the data directory is gone, and requests fail for this reason. */
+  /** `lost` is set if the data directory is gone. Requests then fail with this reason. */
   | { readonly type: 'closing'; readonly lost?: string | undefined }
-  /** A line of the opener's log, for a process that is attached. */
+  /** A log line from the owning thread, for an attached process. */
   | { readonly type: 'log'; readonly level: LogLevel; readonly text: string }
   | RelayToClient
 
-/** From an attached thread to the opener. */
+/** Messages from an attached thread to the owning thread. */
 export type FromAttached =
   | { readonly type: 'ask'; readonly call: number; readonly wanted: Wanted }
   | RelayToHolder

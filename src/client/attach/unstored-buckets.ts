@@ -14,7 +14,7 @@ import type { Failure } from './handle.js'
 
 type Given = Partial<BucketProperties>
 
-/** Why the owning thread did not store the properties, and which ones it has instead. */
+/** The reason why the owning thread did not store the properties, and the properties that it has instead. */
 export interface NotStored extends Failure {
   /** Undefined if the bucket does not exist. */
   readonly stored: Given | undefined
@@ -54,7 +54,9 @@ export class UnstoredBuckets {
     this.ports = ports
   }
 
-  /** Applies the properties of a new `Bucket` object. Throws if this thread can tell that they are invalid. */
+  /**
+   * Applies the properties of a new `Bucket` object. Throws if this thread can tell that they are invalid.
+   */
   use(name: string, properties: Given): void {
     const { buckets } = this.ports
     this.dropRejected(name)
@@ -89,7 +91,10 @@ export class UnstoredBuckets {
     return true
   }
 
-  /** Hands the changes to the attachment that replaces this one. `Requests` moves or fails what waits. */
+  /**
+   * Hands the changes to the attachment that replaces this one. `Requests` moves or fails the waiting
+   * requests.
+   */
   moveTo(next: UnstoredBuckets): void {
     for (const [name, { changes }] of this.unstored) {
       for (const change of changes) {
@@ -161,7 +166,9 @@ export class UnstoredBuckets {
     this.ports.reply(new PlainEnvelope(from, to, request, 0, refusal))
   }
 
-  /** Invalid properties will never be stored, so the next call that opens or changes the bucket discards them. */
+  /**
+   * Invalid properties will never be stored, so the next call that opens or changes the bucket discards them.
+   */
   private dropRejected(name: string): void {
     const bucket = this.unstored.get(name)
     const failure = bucket?.failure

@@ -1,4 +1,4 @@
-// getMany and putMany: the size of a batch, and the error when some of its writes fail.
+// Helpers for getMany and putMany: the size limit of a batch, and the error for a partial failure.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -11,7 +11,7 @@ import { countReachable } from './count.js'
 import { prefixShape } from './scan.js'
 import { type Cleared, clearBucket } from './walk.js'
 
-/** Requests of one batch that are open at the same time. More would only wait in mailboxes. */
+/** The maximum number of requests that one batch has in flight. Any more would only wait in mailboxes. */
 export const windowMax = limits.gatherMessagesMax
 
 export function checkBatch(items: readonly unknown[]): void {
@@ -25,8 +25,8 @@ export function checkBatch(items: readonly unknown[]): void {
 }
 
 /**
- * Writes the entries, a window at a time, and returns the results in their order. After a failure no further window begins. The
- * error is true of the whole batch: its outcome is 'refused' only when no entry was written.
+ * Writes the entries one window at a time, and returns the results in order. No further window starts after a
+ * failure. The error describes the whole batch: its outcome is 'refused' only if no entry was written.
  */
 export async function writeAll<I, O>(
   entries: readonly I[],
@@ -60,15 +60,16 @@ function batchError(
   return new RingspunError('batch-incomplete', reason, { written, entries, index, code: first.code }, first)
 }
 
-// Clears a whole bucket by one number: the opener begins the bucket's next generation (client/buckets.ts), and from then on no request
-// of any thread reads an earlier one. The nodes drop the old keys later (runtime/background/drops.ts).
+// Clears a whole bucket by incrementing one number. The owning thread starts the bucket's next generation
+// (client/buckets.ts), after which no request in any thread reads an earlier one. The nodes drop the old keys
+// later (runtime/background/drops.ts).
 
-/** The longest wait for nodes that must tell their keys. */
+/** The longest wait for the nodes to count their keys. */
 const countMsMax: Millis = 5_000
 
 /**
- * Returns how many keys there were, without those that no node could tell of: a clear needs no node. Keys with a prefix are
- * deleted one by one.
+ * Clears a bucket and returns how many keys it had. A clear works even while nodes are down, so the count
+ * omits keys that no node could report. With a prefix, the keys are deleted one by one.
  */
 export async function clear(bucket: Cleared, core: ClusterCore, options: PrefixOptions): Promise<number> {
   checkOptions(options, prefixShape, 'clear')

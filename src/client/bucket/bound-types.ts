@@ -18,7 +18,7 @@ type FirstEntry = (bounds: Bounds) => Promise<string | undefined>
 const knownTypes = new WeakMap<object, Set<string>>()
 const knownTypesMax = 4096
 
-/** Returns undefined if all types are already known to be right. */
+/** Checks the types of a query's bounds. Returns undefined if all of them are already known to be right. */
 export function checkBoundTypes(
   core: ClusterCore,
   bucket: string,
@@ -51,7 +51,7 @@ export function checkBoundTypes(
         throw wrongType(given, query, typeOfTerm(held))
     }
   }
-  // The result is already there, so a check that cannot be made does not fail the request.
+  // The result is already available, so a check that cannot be completed does not fail the request.
   return check().catch((error: unknown) => {
     if (!isPassing(error)) throw error
   })
@@ -63,7 +63,7 @@ const stringForms: Partial<Record<TermType, RegExp>> = {
   date: /^\d{4}-\d\d(-\d\d|$)/,
 }
 
-/** Whether the first term is another way to write a value of this other type. */
+/** Returns whether the first term in `terms` looks like a value of the other type, written differently. */
 function looksLike(terms: string, type: TermType): boolean {
   const own = typeOfTerm(terms)
   if (own !== 'string') return own === 'number' && type === 'date'

@@ -1,6 +1,7 @@
-// Checks the keys of one bucket, and turns them into internal keys.
+// Validates the keys of one bucket, and converts them to internal keys.
 //
-// Invariant: a request that begins uses the present generation of the bucket (base/internal-key.ts), also when other nodes have followed.
+// Invariant: a new request uses the bucket's current generation (base/internal-key.ts), even after another
+// process has taken over the nodes.
 
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
@@ -12,15 +13,17 @@ import type { ClusterCore } from '../core.js'
 import { keyText } from '../keys.js'
 
 export class BucketKeys {
-  /** The key of the current call, packed and hashed by `prepare`, until the next call. */
+  /** The key that `prepare` last packed and hashed. It is overwritten by the next call. */
   words: KeyWords
   private readonly core: ClusterCore
   private readonly bucket: string
-  /** The table of the present nodes, and the value of its `changes` for which the prefix holds. */
+  /**
+   * The generation table of the current nodes, and the value of its `changes` for which the prefix is valid.
+   */
   private generations: Generations
   private changes = 0
   private currentPrefix: string
-  /** The place of the bucket's counters, once it was asked for. */
+  /** The offset of the bucket's counters, looked up on first use. */
   private place: number | undefined
 
   constructor(core: ClusterCore, bucket: string) {
@@ -31,14 +34,14 @@ export class BucketKeys {
     this.words = new KeyWords(this.currentPrefix)
   }
 
-  /** What all internal keys begin with. */
+  /** The prefix of all internal keys in the current generation. */
   get prefix(): string {
     const { generations } = this.core
     if (generations !== this.generations || generations.changes !== this.changes) this.findGeneration()
     return this.currentPrefix
   }
 
-  /** For the meter. */
+  /** The offset of the bucket's counters, to pass to the meter. */
   get counts(): number {
     if (this.core.generations !== this.generations) this.findGeneration()
     this.place ??= this.core.meter.bucket(this.bucket)
@@ -56,20 +59,20 @@ export class BucketKeys {
     this.words = new KeyWords(prefix, new KeyWords(bucketPrefix(this.bucket)))
   }
 
-  /** Checks a key, packs and hashes it into `words`, and returns its text. */
+  /** Validates a key, packs and hashes it into `words`, and returns it as a binary string. */
   prepare(key: KeyInput): string {
     const { core } = this
     const { generations } = core
     if (generations !== this.generations || generations.changes !== this.changes) this.findGeneration()
     const isCommon = typeof key === 'string' && key.length > 0 && key.length <= limits.keyBytesMax
-    // Most keys are ASCII, which is its own binary string.
+    // Most keys are ASCII, and are therefore binary strings already.
     if (isCommon && core.hashKey(this.words, key) < 0x80) return key
     const text = keyText(key)
     core.hashKey(this.words, text)
     return text
   }
 
-  /** The internal key of a text that `prepare` has returned. */
+  /** Returns the internal key for a string that `prepare` has returned. */
   internal(text: string): Key {
     return (this.currentPrefix + text) as Key
   }

@@ -76,8 +76,8 @@ export class ClusterBucket<T> implements Bucket<T> {
   }
 
   /**
-   * The same bucket without the guarantee of call order. It is for the Redis server, which orders the commands
-   * of each connection itself, and must not make one connection wait for the writes of another.
+   * The same bucket without the guarantee of call order. It is for the Redis server, which orders the
+   * commands of each connection itself, and must not make one connection wait for the writes of another.
    */
   unordered(): ClusterBucket<T> {
     const { merge, codec, declared } = this
@@ -183,7 +183,7 @@ export class ClusterBucket<T> implements Bucket<T> {
     return watchBucket(this.core, this.name, options)
   }
 
-  /** The live values of an object, oldest first. A merge function reduces several values to one. */
+  /** Returns the live values of an object, oldest first. A merge function reduces several values to one. */
   valuesOf(object: StoredObject | undefined, owned = false): T[] {
     if (object === undefined) return []
     const values = plainValues(object, this.codec, owned) as T[]
@@ -192,7 +192,7 @@ export class ClusterBucket<T> implements Bucket<T> {
     return [mergeAll(merge, values, this.name)]
   }
 
-  /** Decodes the values and signs the contexts in the results for a key. */
+  /** Returns the object that decodes values and signs contexts for this key's results. */
   sourceOf(key: Key): ResultSource<T> {
     return this.properties.home === 'all' ? new HomedSource(this, this.core, key) : this
   }

@@ -1,4 +1,5 @@
-// The options of a put, delete or expire, checked and turned into the change that the coordinator makes.
+// Validates the options of a put, delete or expire, and converts them to the change that the coordinator
+// applies.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -17,7 +18,7 @@ import {
   unsupported,
 } from '../option-checks.js'
 
-/** In 1973. An earlier instant is a mistake: a duration, or seconds in place of milliseconds. */
+/** A date in 1973. Anything earlier is a mistake, such as a duration, or seconds instead of milliseconds. */
 export const expiresMin: Millis = 100_000_000_000
 /** The end of the year 9999. */
 export const expiresMax: Millis = 253_402_300_799_999
@@ -59,7 +60,7 @@ const plainChange: Change = {
   returnPrevious: false,
 }
 
-/** `ttl`: that of the bucket, 0 for none. */
+/** Returns the change for a put. `ttl` is the bucket's default, or 0 for none. */
 export function valueChange(value: unknown, options: PutOptions, ttl: Millis): Change {
   if (options === noOptions) return { ...plainChange, value, expires: ttl === 0 ? 0 : wall() + ttl }
   checkOptions(options, putShape, 'put')
@@ -67,7 +68,9 @@ export function valueChange(value: unknown, options: PutOptions, ttl: Millis): C
   return { change: 'value', value, expires: expiryOf(options, ttl), keepExpiry, condition, returnPrevious }
 }
 
-/** The options of one entry of `putMany`: its own expiry, if it has one, in place of the batch's. */
+/**
+ * Returns the options for one entry of `putMany`. If the entry has its own expiry, it replaces the batch's.
+ */
 export function entryOptions(own: PutOptions | undefined, options: PutOptions): PutOptions {
   if (own === undefined) return options
   checkOptions(own, expiryShape, 'an entry of putMany')

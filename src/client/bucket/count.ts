@@ -1,5 +1,6 @@
-// Counts the keys of a bucket. The nodes know how many live (core/protocol/key-list.ts), so that takes as long for ten million keys as for
-// none. Partitions of which the replicas tell different things are asked for again, and then read. So are keys with a prefix.
+// Counts the keys of a bucket. The nodes track how many keys are live (core/protocol/key-list.ts), so
+// counting ten million keys takes as long as counting none. Partitions whose replicas disagree are queried
+// again, and then scanned. Counting with a prefix always scans.
 
 import type { Millis, Partition } from '../../base/units.js'
 import type { TallyAnswered } from '../../core/protocol/key-list.js'
@@ -12,14 +13,17 @@ import type { Scanned } from './scan.js'
 import { isPassing, partitionsFrom, tally } from './tally.js'
 import { pagesOf, type Walk, walkOf } from './walk.js'
 
-/** How often partitions are asked for before they are read: writes were on their way to some replicas. */
+/**
+ * How often a partition is queried before it is scanned. Replicas may disagree briefly while writes are in
+ * flight.
+ */
 const triesMax = 4
 
 export interface KeyCount {
   readonly keys: number
-  /** How many of them expire. */
+  /** The number of keys that have an expiry. */
   readonly expires: number
-  /** The mean time until those expire; 0 without any. */
+  /** The mean time until those keys expire, or 0 if there are none. */
   readonly ttlMs: Millis
 }
 
@@ -50,7 +54,9 @@ export async function countKeys(bucket: Scanned, core: ClusterCore, options: Pre
   return keys
 }
 
-/** Does not fail when too few nodes answer: then it returns the number of keys that were counted. */
+/**
+ * Like `countKeys`, but if too few nodes respond, it returns the number counted so far instead of failing.
+ */
 export async function countReachable(
   bucket: Scanned,
   core: ClusterCore,
@@ -65,7 +71,7 @@ export async function countReachable(
   return keys
 }
 
-/** Numbers whose sum is that of the keys. */
+/** Yields partial counts that add up to the number of keys. */
 async function* countsOf(bucket: Scanned, core: ClusterCore, options: PrefixOptions): AsyncGenerator<number> {
   const walk = walkOf(bucket, core, options, 'count', 'count')
   const { sum, partitions } = await sumOf(walk)
@@ -88,7 +94,10 @@ export async function countExpiring(
   return { keys, expires, ttlMs: expires === 0 ? 0 : Math.max(0, Math.round(expirySum / expires - wall())) }
 }
 
-/** What the nodes know without reading, and the partitions that must be read; undefined: all that have keys. */
+/**
+ * Returns the totals that the nodes know without scanning, and the partitions that must be scanned. If
+ * `partitions` is undefined, every partition with keys must be scanned.
+ */
 async function sumOf({
   bucket,
   core,

@@ -14,7 +14,7 @@ import type { BucketKeys } from './bucket-keys.js'
 
 type Wanted = Pick<Put, 'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious'>
 
-/** Checks quorums, key, value and context, in this order. */
+/** Builds a put. It validates the quorums, the key, the value and the context, in that order. */
 export function makePut<W extends Wanted>(
   core: ClusterCore,
   internalKeys: BucketKeys,
@@ -46,7 +46,10 @@ const merging = {
   returnPrevious: false,
 } as const
 
-/** Has the replicas merge an encoded object with what they have. It keeps its versions, and no event is made. */
+/**
+ * Asks the replicas to merge an encoded object into their own. The object keeps its versions, and no event is
+ * emitted.
+ */
 export function mergeObject(
   core: ClusterCore,
   key: Pick<Put, 'key' | 'hash'>,
@@ -56,7 +59,7 @@ export function mergeObject(
   const encoded = { value, encoding: 0, checksum: crc32(value, key.hash) }
   const seen = { context: undefined, coordinator: 0 }
   const put = new ClientPut(key, merging, encoded, seen, { ...needs, exact: false, pw: 0 })
-  // Merges commute, so they bypass the queue of the key.
+  // Merges commute, so they bypass the key's write queue.
   const timeoutMs = timeoutOf(noOptions)
   const send = (leftMs: Millis) => core.requests.sendFor(put, leftMs, undefined, () => undefined)
   return value.length < countedBytes ? send(timeoutMs) : core.flow.pass(value.length, timeoutMs, send)

@@ -16,11 +16,14 @@ export interface Merger {
   /** Appends the next put. Returns false if it cannot join. */
   add(put: Put): boolean
   merged(): Put
-  /** One outcome per put. Undefined if the request had no effect and each put must be sent on its own. */
+  /**
+   * Returns one outcome per put, or undefined if the request had no effect and each put must be sent
+   * separately.
+   */
   split(outcome: Outcome): readonly Outcome[] | undefined
 }
 
-/** Undefined if nothing can be merged with this put. */
+/** Returns a merger that starts with this put, or undefined if nothing can be merged with it. */
 export function mergerFor(first: Put): Merger | undefined {
   if (isOverwrite(first)) return new Overwrites(first)
   return isStep(first) ? new Operations(first) : undefined
@@ -32,7 +35,7 @@ function haveSameNeeds(a: Put, b: Put): boolean {
   return isSameQuorum && a.key === b.key && a.level === b.level && a.conflicts === b.conflicts
 }
 
-/** True for a put or delete that replaces whatever the key holds, without looking at it. */
+/** True for a blind write: a put or delete that replaces the key's value without reading it. */
 function isOverwrite({ change, conflicts, condition, keepExpiry, returnPrevious, context }: Put): boolean {
   const isBlind = condition === 'none' && !keepExpiry && !returnPrevious && context === undefined
   return isBlind && conflicts === 'last-write-wins' && (change === 'value' || change === 'delete')

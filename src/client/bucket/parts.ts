@@ -1,4 +1,4 @@
-// What the parts of a bucket see of each other.
+// The interfaces between the components of a bucket.
 
 import type { Key } from '../../base/units.js'
 import type { Put } from '../../core/protocol/write.js'
@@ -9,7 +9,7 @@ import type { BucketKeys } from './bucket-keys.js'
 import type { Change } from './change.js'
 import type { ResultSource } from './results.js'
 
-/** A bucket (bucket.ts), as its reads and writes use it. */
+/** The view of a bucket (bucket.ts) that its reads and writes use. */
 export interface OpenBucket<T> extends ResultSource<T> {
   readonly name: string
   readonly properties: BucketProperties
@@ -18,7 +18,7 @@ export interface OpenBucket<T> extends ResultSource<T> {
   sourceOf(key: Key): ResultSource<T>
 }
 
-/** The writes of a bucket (writes.ts), as the writes that read first use them. */
+/** The view of a bucket's writes (writes.ts) that read-before-write operations use. */
 export interface Writes<T> {
   readonly name: string
   readonly bucket: OpenBucket<T>

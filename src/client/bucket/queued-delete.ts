@@ -1,5 +1,6 @@
-// A delete without a context in a bucket of siblings. It deletes the siblings that a read returns, so it reads
-// only when its turn has come. A value that another writer adds in the meantime stays.
+// A delete without a context in a bucket with siblings. It deletes the siblings that a read returns, so it
+// reads only once it reaches the head of the key's queue. A value that another writer adds in the meantime
+// survives.
 
 import { ClientPut, type Put } from '../../core/protocol/write.js'
 import { contextOf } from '../../core/versions/read.js'

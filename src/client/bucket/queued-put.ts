@@ -14,7 +14,10 @@ import type { Answer, WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type Merger, mergerFor } from './merge-puts.js'
 
-/** `isOrdered` is false for a caller that orders its writes itself. */
+/**
+ * Sends a put, or queues it behind earlier writes of its key. `isOrdered` is false for a caller that orders
+ * its own writes.
+ */
 export function sendPut<R>(
   core: ClusterCore,
   put: Put,
@@ -53,7 +56,9 @@ const ignore = () => {}
 export class QueuedPut<R> extends QueuedWrite<R> {
   private readonly put: Put
   private readonly reader: WriteReader<R>
-  /** False after a merged request with this put in it was refused for a reason that may not apply to it. */
+  /**
+   * False after a merged request that included this put was refused for a reason that may not apply to it.
+   */
   private mayMerge = true
 
   constructor(core: ClusterCore, put: Put, waits: RequestOptions, reader: WriteReader<R>) {
@@ -79,7 +84,7 @@ export class QueuedPut<R> extends QueuedWrite<R> {
     else void QueuedPut.sendMerged(group, merger, queue).then(() => queue.release())
   }
 
-  /** The request takes over the timeout, the signal and the queue. */
+  /** Sends the put unmerged. The request takes over the timeout, the signal and the queue. */
   private sendAlone(queue: KeyQueue): void {
     let isHandedOver = false
     const done = withRoom([this], this.put, () => {
@@ -87,7 +92,7 @@ export class QueuedPut<R> extends QueuedWrite<R> {
       isHandedOver = true
       const sent = this.requests.sendWrite(this.put, timeLeftOf([this]), this.signal, this.reader, queue)
       this.resolve(sent)
-      // Only flow control waits for the end of the request.
+      // Only flow control needs to wait for the request to finish.
       return this.put.value.length < countedBytes ? Promise.resolve() : sent.then(ignore, ignore)
     })
     if (isHandedOver) return

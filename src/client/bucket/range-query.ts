@@ -48,7 +48,7 @@ export interface GivenTerm {
   readonly term: string
 }
 
-/** What a range asks for, as the nodes understand it. */
+/** A range query in the form that the nodes understand. */
 export interface Query extends Bounds {
   /** The fields of the index; empty for key order. */
   readonly names: readonly string[]
@@ -69,7 +69,7 @@ export interface PageQuery extends Query {
 export interface FirstQuery extends PageQuery {
   readonly offset: number
   readonly waitMs: Millis
-  /** Set when the page is to be explained. */
+  /** The caller's options, if the page is to be explained. */
   readonly asked: RangeOptions<keyof KeyTypes> | undefined
 }
 
@@ -159,7 +159,7 @@ export function cursorOf(entry: string): string {
   return `r.${Buffer.from(entry, 'latin1').toString('base64url')}`
 }
 
-/** The bounds of the next page. */
+/** Returns the bounds of the page after the cursor. */
 export function behind({ from, to, isReverse }: PageQuery, cursor: string): Bounds {
   const [, encoded = ''] = cursorForm.exec(String(cursor)) ?? []
   const last = Buffer.from(encoded, 'base64url').toString('latin1')

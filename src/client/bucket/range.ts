@@ -1,7 +1,8 @@
-// Ranges of a bucket. The nodes propose keys in order (core/protocol/range.ts), and the client reads each key as
-// a get would. Entries that the read does not confirm are left out.
+// Ranges of a bucket. The nodes propose keys in order (core/protocol/range.ts), and the client reads each key
+// as a get would. Entries that the read does not confirm are left out.
 //
-// Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent writes.
+// Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent
+// writes.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -41,7 +42,7 @@ import type { Scanned } from './scan.js'
 import { isPassing } from './tally.js'
 
 const countMsDefault: Millis = 60_000
-/** How long the nodes may take to count their lists. */
+/** The timeout for the nodes to count the entries in their lists. */
 const tallyMsMax: Millis = 5_000
 
 export interface Ranged<T> extends Indexed {
@@ -53,7 +54,7 @@ export function rangeOf<T, K extends keyof KeyTypes>(
   core: ClusterCore,
   options: RangeOptions<K>,
 ): RangeResult<T, K> {
-  // Checked at once: the caller may change its options later.
+  // The options are validated immediately, because the caller may change them later.
   const begun = new Promise<FirstQuery>((resolve) => resolve(pageQuery(bucket, options)))
   const first = begun.then((query) => {
     const read = (noted: ClusterCore) => firstPage<T, K>(bucket, noted, query)
@@ -93,8 +94,8 @@ function checkTypes(bucket: Scanned, core: ClusterCore, query: Query): Promise<v
 }
 
 /**
- * Returns the bounds after the first `offset` entries, or undefined if the range has no more. The keys are not
- * read: nodes do not propose deleted or expired ones.
+ * Returns the bounds after the first `offset` entries, or undefined if the range has no more. The keys are
+ * not read: nodes do not propose deleted or expired ones.
  */
 async function skip(bucket: Scanned, core: ClusterCore, query: FirstQuery): Promise<Bounds | undefined> {
   const { isReverse, waits } = query
@@ -110,7 +111,10 @@ async function skip(bucket: Scanned, core: ClusterCore, query: FirstQuery): Prom
   return bounds
 }
 
-/** Reads again after each change of the bucket. Undefined: the time is over. */
+/**
+ * Reads again after each change to the bucket, until there is an entry. Returns undefined if the wait times
+ * out.
+ */
 async function untilEntry<T, K extends keyof KeyTypes>(
   { name }: Scanned,
   core: ClusterCore,
@@ -126,7 +130,7 @@ async function untilEntry<T, K extends keyof KeyTypes>(
   }
   const watch = { bucket: name, prefix: '', isBegun: false, tell }
   const forget = core.atClose(tell)
-  // Its first event says that all later ones come.
+  // The first event confirms that the watch is active, and triggers a read that covers any earlier change.
   void core.events.watch([watch])
   try {
     for (;;) {
@@ -142,7 +146,7 @@ async function untilEntry<T, K extends keyof KeyTypes>(
     }
   } finally {
     forget()
-    // Other nodes may have followed.
+    // Read `core.events` again, because another process may have taken over the nodes.
     core.events.unwatch([watch])
   }
 }
@@ -164,17 +168,17 @@ async function readPage<T, K extends keyof KeyTypes>(
     for (const entry of await confirm<T, K>(bucket, core, query, proposed, span, left)) entries.push(entry)
     if (!isCut || last === undefined) return { entries, cursor: undefined }
     if (entries.length >= limit) return { entries, cursor: cursorOf(last) }
-    // Some of them were deleted or have changed.
+    // The page is not full, because some of the proposed keys were deleted or have changed.
     bounds = boundsBehind(bounds, last, isReverse)
   }
 }
 
-/** What a page covers that ends with this entry. */
+/** Returns the bounds that a page covers if it ends with this entry. */
 function spanTo({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
   return isReverse ? { from: last, to } : { from, to: `${last}\0` }
 }
 
-/** The next entries of r replicas, or with a limit of 0 their number. */
+/** Fetches the next entries from r replicas. With a limit of 0, it counts them instead. */
 async function ask(
   { prefix, properties }: Scanned,
   { requests }: ClusterCore,
@@ -190,7 +194,10 @@ async function ask(
   return { proposed: textsIn(entries), isCut, count }
 }
 
-/** Without bounds, the nodes know the number of keys. With a prefix alone they look for them, because no list need exist. */
+/**
+ * Implements `count`. Without bounds, the nodes already know the number of keys. With only a prefix, they
+ * scan for the keys, because the bucket need not have an ordered list.
+ */
 export async function countOf<T>(
   bucket: Ranged<T>,
   core: ClusterCore,
@@ -203,8 +210,8 @@ export async function countOf<T>(
 }
 
 /**
- * Counts a range by the lists of the nodes, and by reading where they cannot tell: some keys expire, a write is on its way, or more than one
- * node is away.
+ * Counts a range from the nodes' lists. It falls back to reading the keys if the lists cannot give the count:
+ * when some keys expire, a write is in flight, or more than one node is unreachable.
  */
 async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: RangeBounds): Promise<number> {
   const { timeout = countMsDefault } = options
@@ -232,7 +239,8 @@ async function tally(bucket: Scanned, core: ClusterCore, query: Query, retryUnti
       return (await ask(bucket, core, query, 0, false, waits)).count
     } catch (error) {
       if (!isPassing(error)) throw error
-      // Nodes that read a large index from disk keep their progress. A node that builds one is not waited for.
+      // Nodes that are reading a large index from disk keep their progress, so a retry helps. Do not wait for
+      // a node that is still building the index.
       const { code, details } = error as RingspunError
       if (code !== 'deadline' || 'making' in details || now() >= retryUntil) return -1
     }
@@ -244,7 +252,7 @@ interface Confirmed<T, K extends keyof KeyTypes> {
   readonly listed: ListedEntry<T, K>
 }
 
-/** Reads the proposed keys, and returns those whose present value belongs into the span, in order. */
+/** Reads the proposed keys, and returns in order those whose current value lies within the span. */
 async function confirm<T, K extends keyof KeyTypes>(
   bucket: Ranged<T>,
   core: ClusterCore,
@@ -276,7 +284,10 @@ async function confirm<T, K extends keyof KeyTypes>(
   return all.map(({ listed }) => listed)
 }
 
-/** Reads as `getMany` does. Objects that exist go to `visit`, which must not keep them. */
+/**
+ * Reads keys in the same way as `getMany`. Each existing object is passed to `visit`, which must not retain
+ * it.
+ */
 async function readKeys(
   { name, properties }: Scanned,
   core: ClusterCore,
@@ -286,7 +297,7 @@ async function readKeys(
 ): Promise<void> {
   const { shared } = core
   const internalKeys = new BucketKeys(core, name)
-  // A listing reads an exact bucket as any other.
+  // A listing treats an exact bucket like any other.
   const plain = { ...properties, exact: false }
   const requested: Promise<void>[] = []
   for (let start = 0; start < keys.length; start += groupMax) {

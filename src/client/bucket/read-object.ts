@@ -1,7 +1,7 @@
-// Reads the stored object of a key, for parts of the client that need more than its values: a delete without a context, and the data
-// types. From shared memory where that can answer, else by messages.
+// Reads a key's stored object, for the parts of the client that need more than its values: deletes without a
+// context, and the data types. It uses shared memory if possible, and messages otherwise.
 //
-// Invariant: the read does not count as a get of the bucket. A caller that stands for a get counts it.
+// Invariant: the read is not counted as a get of the bucket. A caller that implements a get counts it itself.
 
 import { float64At, onlyMalformed } from '../../base/bytes.js'
 import type { Key, NodeId } from '../../base/units.js'
@@ -21,7 +21,7 @@ import { isRaw } from '../values/codec.js'
 import { BucketKeys } from './bucket-keys.js'
 
 export interface FoundObject {
-  /** Undefined: the key does not exist. */
+  /** Undefined if the key does not exist. */
   readonly object: StoredObject | undefined
   readonly fastest: NodeId
 }
@@ -31,7 +31,7 @@ export function valuesIn(object: StoredObject | undefined): number {
   return object === undefined ? 0 : liveSiblings(object, wall()).length
 }
 
-/** Reads by messages. */
+/** Reads an object with messages. */
 export function readObject(
   {
     requests,
@@ -51,8 +51,8 @@ export function readObject(
 }
 
 /**
- * Returns undefined if only messages can answer, as is always the case in an exact bucket. `isLoaded` means
- * that the memory has been prefetched.
+ * Reads an object from shared memory. Returns undefined if messages are needed, as they always are for an
+ * exact bucket. `isLoaded` means that the memory has been prefetched.
  */
 export function readShared(
   core: ClusterCore,
@@ -76,21 +76,22 @@ export function readUnconfirmed(
   try {
     return { object: shared.object(found, sought, n, conflicts, isEnough), fastest: shared.firstNode }
   } catch (error) {
-    // The checksum is wrong. A read by messages repairs this copy.
+    // The checksum is wrong. A read with messages will repair this replica.
     onlyMalformed(error)
     return undefined
   }
 }
 
-// Reads values from shared memory for GET of the Redis server: as `getSync` of a bucket does, without an object for the result. It
-// answers only for last-write-wins values, which nearly all keys of a database have.
+// The fast path for the Redis server's GET. It reads values from shared memory like a bucket's `getSync`, but
+// allocates no result object. It only handles last-write-wins values, which nearly all keys of a database
+// have.
 
-/** Longer keys are not expected, since their words are kept. */
+/** Longer keys are not prefetched, because their packed words would be retained. */
 const expectedBytesMax = 256
 
-/** A key that will be read soon. */
+/** A key that is about to be read. */
 class ExpectedKey {
-  /** Undefined when it was read, or is too long. */
+  /** Undefined if the key has been read, or is too long. */
   key: Uint8Array | undefined
   readonly words = new KeyWords()
 }
@@ -99,11 +100,11 @@ export class ValueReads {
   private readonly core: ClusterCore
   private readonly name: string
   private readonly keys: BucketKeys
-  /** In the order in which they will be read, from `next` on. */
+  /** The location of the value that was last read. */
   private readonly place = new ValuePlace()
   private readonly expected: ExpectedKey[] = []
   private next = 0
-  /** The value of `Generations.changes` for which their words hold. */
+  /** The value of `Generations.changes` for which the words of the expected keys are valid. */
   private changes = 0
 
   constructor(core: ClusterCore, name: string) {
@@ -112,7 +113,10 @@ export class ValueReads {
     this.keys = new BucketKeys(core, name)
   }
 
-  /** Loads the memory that `read` will use for these keys, all at once: a read alone mostly waits for main memory. */
+  /**
+   * Prefetches the memory that `read` will use for these keys, in the order in which they will be read. An
+   * individual read spends most of its time waiting for main memory.
+   */
   expect(keys: readonly Uint8Array[]): void {
     const { core } = this
     const { shared, generations } = core
@@ -141,7 +145,10 @@ export class ValueReads {
     return place.words
   }
 
-  /** Null: the key has no value. Undefined: only the bucket can tell. Throws for a wrong key. */
+  /**
+   * Returns the value, null if the key has none, or undefined if the caller must use the bucket. Throws if
+   * the key is invalid.
+   */
   read(key: Uint8Array): Uint8Array | null | undefined {
     const { core, keys } = this
     const { meter, shared, requests } = core
@@ -150,7 +157,7 @@ export class ValueReads {
     const begunAt = meter.beginGets()
     const expected = this.takeExpected(key)
     if (expected === undefined) keys.prepare(key)
-    // Since its memory was loaded, the GET may have waited for a write in front of it.
+    // The GET may have waited for an earlier write since its memory was prefetched.
     else shared.checkView()
     const words = expected ?? keys.words
     const found = shared.read(words, n, r, expected !== undefined)
@@ -169,14 +176,14 @@ function valueIn(copy: ObjectCopy, place: ValuePlace): Uint8Array | null | undef
   const isFound = findLatest(bytes, valueStart, valueEnd, place)
   if (isFound !== true) return isFound === false ? null : undefined
   const hasExpiry = ((bytes[valueStart + 2] as number) & expiresFlag) !== 0
-  // The expiry stands in front of the value.
+  // The expiry is stored just before the value.
   if (hasExpiry && float64At(bytes, place.start - 8) <= wall()) return null
   return isRaw(place.encoding, 'bytes') ? copy.view(place.start, place.end) : undefined
 }
 
 /**
- * For caches, whose buckets keep the last write: finds the stored bytes of a key in shared memory, and fills `place` with where they lie
- * in `shared.copy`. False: the key does not exist. Undefined: only `get` can tell.
+ * Finds a key's value in shared memory, for the last-write-wins buckets of caches, and sets `place` to its
+ * location in `shared.copy`. Returns false if the key does not exist, and undefined if only `get` can tell.
  */
 export function locate(
   { internalKeys, properties }: { readonly internalKeys: BucketKeys; readonly properties: BucketProperties },

@@ -1,4 +1,4 @@
-// The gets of a bucket. They read shared memory where it can answer, and use messages otherwise.
+// The gets of a bucket. They read shared memory if possible, and use messages otherwise.
 
 import { Malformed } from '../../base/bytes.js'
 import type { Get, GetAnswered } from '../../core/protocol/read.js'
@@ -79,7 +79,7 @@ export class BucketReads<T> {
     return home.refresh((timeout) => this.get(own, { r, pr, signal, explain, timeout }))
   }
 
-  /** Always reads by messages, so that the explanation can show what each replica holds. */
+  /** Always reads with messages, so that the explanation can show what each replica holds. */
   private getExplained(
     key: KeyInput,
     r: number,
@@ -95,7 +95,7 @@ export class BucketReads<T> {
     })
   }
 
-  /** Adds the get to the group of gets that are read together. `readGrouped` answers it. */
+  /** Adds the get to a group of gets that are read together. `readGrouped` completes it. */
   private joinGroup(
     get: GroupedGet<T>,
     text: string,
@@ -118,7 +118,7 @@ export class BucketReads<T> {
     return promise
   }
 
-  /** Answers a get of a group whose memory has been prefetched. */
+  /** Completes a get from a group whose memory has been prefetched. */
   readGrouped(get: GroupedGet<T>): GetResult<T> | Promise<GetResult<T>> {
     const { keyWords, text, r } = get
     const properties = get.properties as BucketProperties
@@ -141,7 +141,7 @@ export class BucketReads<T> {
 
   /**
    * Reads a key from the shared memory of r replicas (runtime/shared/shared-reads.ts). Returns undefined if
-   * only messages can answer. `isLoaded` means that the memory has been prefetched.
+   * messages are needed. `isLoaded` means that the memory has been prefetched.
    */
   private readShared(
     text: string,
@@ -178,13 +178,15 @@ export class BucketReads<T> {
       this.core.meter.countSharedGet(this.internalKeys.counts, valuesIn(object))
       return new ObjectResult(source, object, hash, first, true)
     } catch (error) {
-      // The checksum is wrong. A read by messages repairs this copy.
+      // The checksum is wrong. A read with messages will repair this replica.
       if (error instanceof Malformed) return undefined
       throw error
     }
   }
 
-  /** Reads by messages, which is the only path that needs the internal key. An exact read passes `exactW`. */
+  /**
+   * Reads with messages, which is the only path that needs the internal key. An exact read passes `exactW`.
+   */
   private requestGet(
     text: string,
     hash: number,

@@ -2,8 +2,8 @@
 //
 // Invariant: a result is plain data. Its public fields are own enumerable properties, so they survive a
 // spread, JSON.stringify and structuredClone, and everything else is private. There are two exceptions. The
-// `value` of conflicting siblings throws, so it is not enumerable. The `context` of a get costs an HMAC, which
-// takes longer than the get itself, so it is an inherited getter.
+// `value` of conflicting siblings throws, so it is not enumerable. The `context` of a get costs an HMAC,
+// which takes longer than the get itself, so it is an inherited getter.
 
 import { isDeepStrictEqual } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
@@ -206,8 +206,9 @@ export class PutResult<T> implements WriteResult<T> {
   }
 }
 
-// A context token consists of an encoded context (core/versions/context-codec.ts), a dot, and the node that answered
-// the read first. The next write prefers that node as its coordinator (Dynamo 5). The node is only a hint.
+// A context token consists of an encoded context (core/versions/context-codec.ts), a period, and the node
+// that responded to the read first. The next write prefers that node as its coordinator (Dynamo 5), but does
+// not depend on it.
 
 export type Secret = readonly [number, number]
 

@@ -1,5 +1,6 @@
-// Scans a bucket: partition after partition, a page at a time. The cursor holds the whole state of a scan. As many partitions are
-// read at the same time as the page is expected to need, because each round of requests wakes the nodes.
+// Scans a bucket partition by partition, one page at a time. The cursor holds the entire state of a scan.
+// Each round of requests wakes the nodes, so a round reads as many partitions concurrently as the page is
+// expected to need.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -39,11 +40,14 @@ export const pageShape = { ...prefixShape, cursor: onUse, limit: onUse, keyType:
 const scanShape = { ...pageShape, values: checkFlag }
 
 const limitDefault = 128
-/** Partitions that are read at the same time. */
+/** The maximum number of partitions that are read concurrently. */
 export const parallelMax = 16
-/** The same for a page of keys alone. Each partition answers with a quarter of the bytes at most. */
+/**
+ * The maximum number of concurrent partitions for a keys-only page, where each response has at most a quarter
+ * of the bytes.
+ */
 const keyPartitionsMax = 64
-/** Three numbers and the longest key in base64. */
+/** A cursor consists of three numbers and a key in base64. */
 const cursorLengthMax = Math.ceil((limits.keyBytesMax * 4) / 3) + 40
 
 export interface Scanned {
@@ -67,7 +71,7 @@ export async function scanPage<T, K extends keyof KeyTypes>(
     )
   }
   const isText = keyType === 'text'
-  // Without values an entry needs no getter, which takes longer to make than the entry.
+  // Without values, an entry needs no getter, which would take longer to create than the entry itself.
   const entryOf = (key: Buffer) => ({ key: isText ? key.toString() : key, values: [] })
   return readPage(
     bucket,
@@ -78,7 +82,7 @@ export async function scanPage<T, K extends keyof KeyTypes>(
   )
 }
 
-/** Makes the entry of an object; undefined for a deleted or expired one. */
+/** Returns a function that converts an object to an entry, or to undefined if it is deleted or expired. */
 export function entryMaker<T, K extends keyof KeyTypes>(
   { keyType }: ScanOptions<K>,
   valuesOf: (object: StoredObject) => readonly T[],
@@ -93,7 +97,7 @@ export function entryMaker<T, K extends keyof KeyTypes>(
   }
 }
 
-/** The internal prefix of the keys that a listing is about: that of the bucket, and the user's behind it. */
+/** Returns the internal prefix of a listing: the bucket's prefix, followed by the user's. */
 export function internalPrefix(bucket: Scanned, prefix: KeyInput | undefined): string {
   const isEmpty = prefix === undefined || (prefix as { readonly length?: unknown }).length === 0
   return isEmpty ? bucket.prefix : bucket.prefix + keyText(prefix)
@@ -114,9 +118,10 @@ async function readPage<T, K extends keyof KeyTypes>(
   const { begunAt } = at
   const entries: ListedEntry<T, K>[] = []
   const widthMax = form === 'keys' ? keyPartitionsMax : parallelMax
-  // Most partitions of a small bucket have no keys. A page behind a cursor seldom meets one of these.
+  // Most partitions of a small bucket are empty, so a first page asks which ones have keys. Later pages
+  // rarely run into an empty one.
   let live = (options.cursor ?? undefined) === undefined ? await liveFrom(bucket, core, 0, waits) : undefined
-  // Partitions per round.
+  // The number of partitions per round.
   let width = Math.min(widthMax, partitionsFor(limit, live?.density ?? at.density))
   let partitionsRead = 0
   for (;;) {
@@ -133,7 +138,7 @@ async function readPage<T, K extends keyof KeyTypes>(
           ? { partition: partition + 1, after: '', begunAt }
           : { partition, after: answer.next, begunAt }
       partitionsRead++
-      // The cursor names one place, so the answers for partitions behind it are not used.
+      // The cursor can hold only one position, so the responses for later partitions are discarded.
       if (answer.next !== undefined) break
     }
     if (at.partition >= core.partitions) return { entries, cursor: undefined }
@@ -147,15 +152,15 @@ async function readPage<T, K extends keyof KeyTypes>(
   }
 }
 
-/** How many partitions have `limit` keys together, with some more because they differ. */
+/** Estimates how many partitions hold `limit` keys, with a margin because their sizes vary. */
 function partitionsFor(limit: number, density: number | undefined): number {
   return density === undefined ? 1 : Math.ceil((limit + Math.floor(limit / 16)) / density)
 }
 
 interface LivePartitions {
-  /** Those that have keys, or may have some. */
+  /** The partitions that have keys, or may have some. */
   readonly partitions: ReadonlySet<Partition>
-  /** Keys in each that has any, on average. Undefined: unknown. */
+  /** The mean number of keys per non-empty partition, or undefined if it is unknown. */
   readonly density: number | undefined
 }
 
@@ -172,7 +177,10 @@ async function liveFrom(
   }
 }
 
-/** Up to `width` partitions from `at` on, of those in `live` if it is known. In the middle of a partition, only that one. */
+/**
+ * Returns cursors for up to `width` partitions starting at `at`, restricted to `live` if that is known. If
+ * `at` is in the middle of a partition, it is the only one returned.
+ */
 function nextCursors(
   at: PartitionCursor,
   partitions: number,
@@ -198,7 +206,8 @@ export async function readPartition(
 ): Promise<ScanAnswered> {
   const { n, r, conflicts } = bucket.properties
   const { partition, after, begunAt } = cursor
-  // The bucket may have been cleared since the last page: then the listing goes on at the same place among the new keys.
+  // The bucket may have been cleared since the last page. The listing then continues at the same position in
+  // the new generation.
   const own = bucket.prefix
   const inGeneration = (text: string) => own + text.slice(text.indexOf('\0') + 1)
   const answer = await core.requests.send(
@@ -220,14 +229,14 @@ export async function readPartition(
   return answer as ScanAnswered
 }
 
-/** Of one page. Behind other requests a node may take some seconds. */
+/** The timeout for one page. A node that is busy with other requests may take several seconds. */
 const patientMs: Millis = 30_000
-/** For how long a page is asked for again. */
+/** How long a page is retried. */
 const triesMsMax: Millis = 60_000
 const pauseMsMin: Millis = 50
 const pauseMsMax: Millis = 2_000
 
-/** For work that outlives a request: waits for nodes that restart or are busy. */
+/** Reads a page with retries, for long-running work that must outlast restarting or busy nodes. */
 export async function readPatiently(
   core: ClusterCore,
   timing: Timing,
@@ -244,7 +253,7 @@ export async function readPatiently(
   }
 }
 
-/** The pages of one partition in order, each read patiently. */
+/** Yields the pages of one partition in order, retrying each as necessary. */
 export async function* patientPages(
   core: ClusterCore,
   timing: Timing,
@@ -286,7 +295,8 @@ export function readCursor(
     throw new RingspunError('cursor-invalid', 'the cursor did not come from a scan of this cluster')
   }
   const key = Buffer.from(after, 'base64url').toString('latin1')
-  // The clock begins again when the machine restarts. A node cannot wait until a later instant is flushed.
+  // The monotonic clock resets when the machine reboots, and a node cannot wait for a flush of a time that is
+  // still in the future.
   const begun = Math.min(Number(begunAt), now())
   return {
     partition: Number(partition),

@@ -1,4 +1,5 @@
-// Asks the nodes how many keys of a bucket live in each partition (core/protocol/key-list.ts). They know without reading any.
+// Asks the nodes how many live keys a bucket has in each partition (core/protocol/key-list.ts). They know
+// this without reading any keys.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -8,16 +9,18 @@ import type { BucketProperties, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
 
-/** The nodes answer at once. One that does not is stuck, and the others are read. */
+/**
+ * The nodes respond immediately. If one does not, it is hung, and the partitions are scanned on the others.
+ */
 const tallyMsMax: Millis = 1_000
 
 interface Tallied {
   keys: number
   expires: number
   expirySum: number
-  /** Partitions with keys. */
+  /** The partitions that have keys. */
   readonly live: Partition[]
-  /** Partitions of which the nodes do not know enough. */
+  /** The partitions for which the nodes could not give a count. */
   readonly unknown: Partition[]
 }
 
@@ -49,7 +52,7 @@ export async function tally(
 
 const passingCodes: ReadonlySet<string> = new Set(['deadline', 'expired', 'overloaded', 'unavailable'])
 
-/** True for an error of nodes that do not answer now. */
+/** Returns true for a transient error, caused by nodes that are not responding at the moment. */
 export function isPassing(error: unknown): boolean {
   return error instanceof RingspunError && passingCodes.has(error.code)
 }

@@ -1,5 +1,5 @@
-// Makes the threads that update one key take turns, first come, first served. Without turns the fastest thread
-// wins every race, and the others run into their timeouts. The line lives in the lease table
+// A first-come, first-served queue (a "line") for the threads that update one key. Without it, the fastest
+// thread would win every race, and the others would time out. The line lives in the lease table
 // (runtime/threads/leases.ts), and a thread joins it only when the key is contended.
 //
 // Invariant: the line only orders the writers. Whether a write succeeds is decided where the key is stored.
@@ -9,12 +9,14 @@ import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import { type Lease, type LeaseKey, Leases } from '../../runtime/threads/leases.js'
 import type { CacheTables } from '../cache/tables.js'
 
-/** A thread that does not renew its place for this long loses it, so a hung thread cannot block the others. */
+/**
+ * A thread that does not renew its place for this long loses it, so a hung thread cannot block the others.
+ */
 const placeMsMax: Millis = 1_000
 const renewEveryMs: Millis = 250
-/** For this long after it has met another writer, a thread joins the line before its first try. */
+/** For this long after a conflict with another writer, a thread joins the line before its first attempt. */
 const contestedMs: Millis = 1_000
-/** The number of keys that a thread remembers as contended. Forgetting one costs a wasted try at most. */
+/** The number of keys that a thread remembers as contended. Evicting one costs at most a wasted attempt. */
 const contestedMax = 1_000
 
 export class UpdateLine {
@@ -48,7 +50,9 @@ export class UpdateLine {
     return this.isJoined && now() > this.renewedAt + renewEveryMs
   }
 
-  /** Joins the line or renews the place in it. Resolves when it is this thread's turn or `isWanted` is false. */
+  /**
+   * Joins the line or renews the place in it. Resolves when it is this thread's turn or `isWanted` is false.
+   */
   async waitForTurn(isWanted: () => boolean): Promise<void> {
     const { leases } = this.tables
     while (isWanted()) {

@@ -1,9 +1,9 @@
-// Serves the updates of one key that are waiting in this thread. A round reads the key once, passes the value
+// Runs the updates of one key that are waiting in this thread. A round reads the key once, passes the value
 // through the functions in call order, and stores the last result with one conditional put. If another writer
-// came in between, the round is repeated, after this thread has waited for its turn (update-line.ts).
+// intervened, this thread waits for its turn (update-line.ts) and repeats the round.
 //
-// Invariant: an outcome that rests on an unstored value reaches its caller only after the put has succeeded.
-// Otherwise the function runs again.
+// Invariant: an outcome that depends on an unstored value reaches its caller only after the put has
+// succeeded. Otherwise the function runs again.
 
 import type { Millis } from '../../base/units.js'
 import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../core/protocol/write.js'
@@ -19,7 +19,9 @@ import { type FoundObject, readObject, readUnconfirmed, valuesIn } from './read-
 import { type Invocation, UpdateCall, type Version } from './update.js'
 import { UpdateLine } from './update-line.js'
 
-/** An update that starts a turn when it reaches the head of its queue, unless an earlier turn takes it along. */
+/**
+ * An update that starts a turn when it reaches the head of its queue, unless an earlier turn has included it.
+ */
 export class QueuedUpdate<T> extends UpdateCall<T> {
   start(queue: KeyQueue): void {
     this.scope.runInAsyncScope(() => void new UpdateTurn(this as Update, queue).run())
@@ -110,7 +112,7 @@ class UpdateTurn {
     let closesAt = Number.POSITIVE_INFINITY
     for (const update of isContinued ? [head] : this.updates) {
       const input = steps.at(-1)?.version ?? base
-      // The last try of an update must not depend on the fate of other updates.
+      // An update's last attempt must not depend on the fate of other updates.
       if (steps.length > 0 && (update.triesLeft <= 1 || now() >= closesAt)) break
       let outcome = this.outcomeOf(update, input)
       while (outcome === undefined && !update.isSettled) {
@@ -131,7 +133,9 @@ class UpdateTurn {
     if (steps.length > 0) await this.write(steps, base)
   }
 
-  /** Runs the function on `input` unless it is already running. Undefined if it has not returned yet. */
+  /**
+   * Runs the function on `input` unless it is already running. Returns undefined if it has not returned yet.
+   */
   private outcomeOf(update: Update, input: Version): Step['outcome'] | undefined {
     if (update.isSettled) return undefined
     let { invocation } = update
@@ -143,7 +147,9 @@ class UpdateTurn {
     return invocation.outcome
   }
 
-  /** Ends the turn, so that an update that stepped aside earlier does not wait for every remaining function. */
+  /**
+   * Ends the turn, so that an update that stepped aside earlier does not wait for every remaining function.
+   */
   private setAside(update: Update): void {
     const returned: Update[] = []
     this.queue.takeWhile(returned, (next) => next instanceof UpdateCall && next.invocation !== undefined)
@@ -222,7 +228,7 @@ class UpdateTurn {
     update.resolveWritten(outcome.value, context)
   }
 
-  /** The token of a read names the replica that answered first. */
+  /** Returns the context token. After a read, it names the replica that responded first. */
   private tokenOf(context: Context | undefined, read: Version | undefined): ContextToken | undefined {
     const { writes, key, hash } = this.first
     return context && writes.bucket.sourceOf(key).token(context, hash, read?.fastest ?? 0)

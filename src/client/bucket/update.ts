@@ -48,7 +48,7 @@ export interface Invocation<T> {
 export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
   readonly writes: Writes<T>
   readonly userKey: KeyInput
-  /** An explained update reads by messages, so that the explanation shows the read. */
+  /** An explained update reads with messages, so that the explanation shows the read. */
   readonly isExplained: boolean
   readonly how: PutOptions
   /** The invocation whose outcome has not been used yet. */
@@ -166,7 +166,7 @@ export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
     }
   }
 
-  /** Throws for a value or an option that a put would refuse. */
+  /** Builds the put for a new value. Throws if a put would refuse the value or an option. */
   putOf(value: T): Put {
     const { writes, how } = this
     return writes.makePut(this.userKey, how, valueChange(value, how, writes.bucket.properties.ttl))

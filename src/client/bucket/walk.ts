@@ -1,7 +1,7 @@
-// Walks over a whole bucket, or over the keys with a prefix: lists and clears them. Some partitions are read side by side,
-// page by page, so that the nodes work while the application uses a page.
+// Iterates over a whole bucket, or over the keys with a prefix, to list or clear them. Several partitions are
+// read ahead concurrently, page by page, so that the nodes work while the application processes a page.
 //
-// Invariant: a walk holds a bounded number of pages, and one page while they are large.
+// Invariant: a walk holds a bounded number of pages, and only one while the pages are large.
 
 import { type ErrorCode, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -29,7 +29,10 @@ const listingMsDefault: Millis = 60_000
 
 type Rows = ScanAnswered['rows']
 
-/** Keys between two turns of the event loop: other requests of the thread go on. */
+/**
+ * The number of keys after which the walk yields to the event loop, so that the thread's other requests make
+ * progress.
+ */
 const keysInRowMax = 1024
 
 export interface Walk {
@@ -37,21 +40,21 @@ export interface Walk {
   readonly core: ClusterCore
   readonly prefix: string
   readonly from: PartitionCursor
-  /** Only these partitions, in ascending order; undefined: all that have keys. */
+  /** The partitions to read, in ascending order. By default, all partitions that have keys are read. */
   readonly partitions?: readonly Partition[] | undefined
   readonly limit: number
   readonly form: PageForm
   readonly waits: RequestOptions
 }
 
-/** All pages of the walk that are not empty, in no useful order. */
+/** Yields all non-empty pages of the walk, in no particular order. */
 export async function* pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
   const { bucket, core, prefix, from, limit, form, waits } = walk
   const partitions = await livePartitions(walk)
   const underWay: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []
   const read = (cursor: PartitionCursor): void => {
     const answer = readPartition(bucket, core, prefix, cursor, limit, form, waits)
-    // The walk hears of a failure when the turn of this page comes, or not at all when the application has left the loop.
+    // A failure surfaces when this page is awaited, or never if the application has left the loop.
     answer.catch(() => {})
     underWay.push({ cursor, answer })
   }
@@ -78,7 +81,7 @@ export async function* pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
   }
 }
 
-/** Leaves out the partitions in which the bucket has no keys. */
+/** Returns the partitions to read, omitting those in which the bucket has no keys. */
 async function livePartitions({
   bucket,
   core,
@@ -97,7 +100,7 @@ function bytesOf(rows: Rows): number {
   return bytes
 }
 
-/** The entries of all pages. Wrong options reject the first entry. */
+/** Yields the entries of all pages. Invalid options reject the first iteration. */
 export function walkEntries<T, K extends keyof KeyTypes>(
   bucket: Scanned,
   core: ClusterCore,
@@ -121,7 +124,10 @@ export function walkEntries<T, K extends keyof KeyTypes>(
   )
 }
 
-/** The result of `make`, which runs at once: the caller may change its options later. */
+/**
+ * Runs the function immediately, because the caller may change its options later, and captures its result or
+ * error in a promise.
+ */
 function settled<R>(make: () => R): Promise<R> {
   const made = new Promise<R>((resolve) => resolve(make()))
   made.catch(() => {})
@@ -143,7 +149,7 @@ async function* entriesOf<E>(
   }
 }
 
-/** The keys alone, without their values. Wrong options reject the first key. */
+/** Yields the keys without their values. Invalid options reject the first iteration. */
 export function walkKeys<K extends keyof KeyTypes>(
   bucket: Scanned,
   core: ClusterCore,
@@ -177,7 +183,7 @@ async function* keysOf<K>(
   }
 }
 
-/** The walk of `count` and `clear`, whose default timeout is longer than that of a request. */
+/** Returns the walk for `count` or `clear`, whose default timeout is longer than a request's. */
 export function walkOf(
   bucket: Scanned,
   core: ClusterCore,
@@ -202,7 +208,7 @@ export interface Cleared extends Scanned {
   delete: Bucket<unknown>['delete']
 }
 
-/** Deletes each key that is listed, with the value that it has by then. */
+/** Lists the keys and deletes each one, whatever value it has by then. */
 export async function clearBucket(
   bucket: Cleared,
   core: ClusterCore,
@@ -234,7 +240,7 @@ export async function clearBucket(
   return cleared
 }
 
-/** An error that is not 'refused', because some keys are deleted already. */
+/** Converts a refusal to an indeterminate error, because some keys may already have been deleted. */
 function partialError(error: unknown, cleared: number): unknown {
   if (!(error instanceof RingspunError) || error.outcome !== 'refused') return error
   const codes: Partial<Record<ErrorCode, ErrorCode>> = { expired: 'deadline', aborted: 'aborted-in-flight' }

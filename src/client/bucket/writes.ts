@@ -1,5 +1,5 @@
-// The writes of a bucket. It validates a call, takes a place in the queue of the key (requests/write-queue.ts),
-// and handles the options `explain` and `home`.
+// The writes of a bucket. This file validates each call, reserves its place in the key's queue
+// (requests/write-queue.ts), and handles the options `explain` and `home`.
 //
 // Invariant: a call takes its place before it returns, so the order of the queue is the order of the calls.
 
