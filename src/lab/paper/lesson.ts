@@ -1,5 +1,6 @@
-// A lesson of the Dynamo paper: what it asks, and what a run of it gives, as plain data. The command line, the page and the pictures
-// show the same data.
+// A lesson is one experiment from section 6 of the Dynamo paper ("Experiences & Lessons Learned"). This file
+// defines a lesson and its results as plain data, which the command line, the HTML page and the pictures all
+// display. It also has the helpers that lessons share.
 
 import { cpus } from 'node:os'
 import type { RecordableHistogram } from 'node:perf_hooks'
@@ -15,14 +16,14 @@ import { millisAt, newHistogram } from '../load/measured.js'
 import type { LoadReport, Row } from '../load/scale.js'
 import type { WorkloadKind } from '../load/workload.js'
 
-/** How a number is written. */
+/** The unit in which a number is displayed. */
 type Unit = 'ms' | '%' | 'times' | 'nodes' | 'seconds' | 'ratio'
 
-/** A number of the paper beside ours. */
+/** A result from the paper, paired with the local result. */
 export interface Compared {
   readonly name: string
   readonly unit: Unit
-  /** A range where the paper has a curve; undefined where it has no number. */
+  /** The paper's result: a range if the paper shows a curve, and undefined if it gives no number. */
   readonly paper: number | readonly [number, number] | undefined
   readonly ours: number
 }
@@ -36,40 +37,42 @@ export interface Finding {
   readonly compared: readonly Compared[]
   readonly plots: readonly Plot[]
   readonly table?: Table
-  /** What was run, for repeating it: "puts a second: 1,000". */
+  /** The parameters of the run, so that it can be repeated. An example is "puts per second: 1,000". */
   readonly settings: Readonly<Record<string, string | number>>
-  /** Whether this run shows what the paper says. */
+  /** Whether this run confirms the paper's claim. */
   readonly holds: boolean
-  /** The same as a sentence with the numbers that matter. */
+  /** The conclusion in words, with the relevant numbers. */
   readonly verdict: string
 }
 
 type Method = 'measured on this machine' | 'simulated' | 'computed'
 
-/** What a lesson is given. */
+/** The environment in which a lesson runs. */
 export interface Laboratory {
   readonly isQuick: boolean
   readonly seed: number
-  /** Ends a measurement early. */
+  /** Stops a measurement early. */
   readonly signal: AbortSignal
-  /** The path of a directory that does not exist yet, on the disk to measure. */
+  /** Returns the path of a directory that does not exist yet, on the disk to be measured. */
   directory(): string
 }
 
 export interface Lesson {
-  /** Short, for the command line: `fig-5`. */
+  /** A short name for the command line, such as `fig-5`. */
   readonly id: string
-  /** Of the paper. */
+  /** The section of the paper. */
   readonly section: string
   readonly title: string
   readonly question: string
   readonly method: Method
-  /** How long it takes about, in seconds: in a quick run, and in a whole one. */
+  /** The approximate duration in seconds, for a quick run and for a full run. */
   readonly seconds: { readonly quick: number; readonly whole: number }
   run(laboratory: Laboratory): Promise<Finding>
 }
 
-/** A number with its unit, in three digits. Where too many requests failed there is none. */
+/**
+ * Formats a number with about three digits and its unit. The value is not finite if too many requests failed.
+ */
 export function amount(value: number, unit: Unit): string {
   if (!Number.isFinite(value)) return 'unknown'
   const digits = rounded(value)
@@ -94,7 +97,7 @@ export function rounded(value: number): string {
   return String(Number(value.toPrecision(value < 1 ? 2 : 3)))
 }
 
-/** What the paper says, as text. */
+/** Formats the paper's result. */
 export function paperAmount({ paper, unit }: Compared): string {
   if (paper === undefined) return '–'
   if (typeof paper === 'number') return amount(paper, unit)
@@ -106,13 +109,17 @@ export function meanOf(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0) / values.length
 }
 
-// What the measured lessons share: a cluster of their own on the disk to measure, and the requests that they send.
+// The measured lessons share the following helpers: a temporary cluster on the disk to be measured, and their
+// workloads.
 
 const MiB = 1024 * 1024
 export const value = Buffer.alloc(100, 'x')
 const keyOf = (index: number): string => `key${index}`
 
-/** Opens a cluster for `use`, and closes it. Its messages would disturb the progress line. */
+/**
+ * Opens a cluster, passes it to `use`, and closes it. The log is discarded, because it would disturb the
+ * progress line.
+ */
 export async function withCluster<T>(
   laboratory: Laboratory,
   use: (cluster: LocalCluster) => Promise<T>,
@@ -129,7 +136,7 @@ export async function withCluster<T>(
   }
 }
 
-/** Values of 100 bytes under keys that are equally popular. */
+/** Creates a workload with 100-byte values and uniformly distributed keys. */
 function requests(about: string, reads: number): WorkloadKind {
   return {
     about,
@@ -148,24 +155,27 @@ export const gets = requests('reads', 1)
 export const puts = requests('writes', 0)
 export const getsAndPuts = requests('half reads, half writes', 0.5)
 
-/** Between two pieces of a long calculation: lets the process react to Ctrl+C. */
+/** Yields to the event loop during a long computation, so that the process can react to Ctrl+C. */
 export async function pause(signal: AbortSignal): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve))
   signal.throwIfAborted()
 }
 
-// What lessons conclude from the runs of the load generator: typical latencies, and whether anything went wrong.
+// The following functions summarize load runs: their typical latencies, and whether anything went wrong.
 //
-// Invariant: a request that failed counts as one that took for ever.
+// Invariant: a failed request counts as infinitely slow.
 
-/** Of seconds or rounds: other programs disturb single ones, and hardly the middle one. */
+/**
+ * Lessons use the median over seconds or rounds, because other programs disturb single samples but rarely the
+ * median.
+ */
 export function medianOf(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[values.length >> 1] as number
 }
 
 type Requests = Pick<Row, 'operations' | 'latencies'>
 
-/** Of one second. Infinite if none of its requests succeeded. */
+/** Returns the p99.9 latency of one second. It is infinite if that rank falls on a failed request. */
 export function p999Of({ operations, latencies }: Requests): Millis {
   const { count, max, p999 } = latencies
   const rank = Math.ceil(operations * 0.999)
@@ -177,40 +187,40 @@ interface Rows {
   readonly rows: readonly Requests[]
 }
 
-/** The 99.9th percentile of the middle second. */
+/** Returns the median of the per-second p99.9 latencies. */
 export function typicalP999({ rows }: Rows): Millis {
   return medianOf(rows.map(p999Of))
 }
 
-/** Of the requests that succeeded, in the middle second. */
+/** Returns the median of the per-second mean latencies of successful requests. */
 export function typicalMean({ rows }: Rows): Millis {
   return medianOf(
     rows.map(({ latencies }) => (latencies.count === 0 ? Number.POSITIVE_INFINITY : latencies.mean)),
   )
 }
 
-/** For a plot, which has no place for a latency without an end. */
+/** Removes the points with an infinite latency, which a plot cannot show. */
 export function drawable(points: readonly Point[]): readonly Point[] {
   return points.filter(([, y]) => Number.isFinite(y))
 }
 
 export interface Second {
   readonly row: Pick<Row, 'second' | 'operations' | 'failed'>
-  /** Of the requests that succeeded, in nanoseconds. */
+  /** The latencies of the successful requests, in nanoseconds. */
   readonly latencies: RecordableHistogram
 }
 
-/** Some seconds in a row. */
+/** A window of consecutive seconds. */
 export interface Window {
-  /** Their middle. */
+  /** The midpoint of the window. */
   readonly second: number
   readonly p999: Millis
 }
 
-/** The slowest thousandth of fewer requests is one or two of them, and says little. */
+/** The minimum number of requests per window. With fewer, the p99.9 depends on only one or two requests. */
 export const windowRequests = 4_000
 
-/** Merges seconds until a window has enough requests. The last window takes those that are left. */
+/** Merges seconds into windows that have enough requests. The last window also takes the remainder. */
 export function windowsOf(seconds: readonly Second[]): readonly Window[] {
   const windows: Window[] = []
   let left = seconds.reduce((sum, { row }) => sum + row.operations, 0)
@@ -241,15 +251,15 @@ type Outcome = Pick<LoadReport, 'operations' | 'failed' | 'unsent'> & {
 }
 
 interface Trouble {
-  /** Share of the requests that failed or were never sent. */
+  /** The fraction of requests that failed or were never sent. */
   readonly share: number
-  /** Keys that lack an acknowledged write. */
+  /** The number of keys that are missing an acknowledged write. */
   readonly lost: number
-  /** To append to a verdict; empty if all is well. */
+  /** Sentences to append to a verdict. Empty if there were no problems. */
   readonly text: string
 }
 
-/** A run that is ended early leaves the requests of its last moment unsent. */
+/** A run that is stopped early leaves its last few requests unsent. Up to this many are ignored. */
 const unsentAtEndMax = 10
 
 export function troubleIn(reports: readonly Outcome[]): Trouble {
@@ -266,7 +276,10 @@ export function troubleIn(reports: readonly Outcome[]): Trouble {
   return { share: (failed + unsent) / Math.max(1, all), lost, text }
 }
 
-/** The finding of a lesson that compares latencies. It concludes nothing when a thousandth of the requests had no answer. */
+/**
+ * Qualifies the finding of a lesson that compares latencies. It is inconclusive if more than 0.1% of the
+ * requests got no response.
+ */
 export function judged(finding: Finding, reports: readonly Outcome[]): Finding {
   const { share, lost, text } = troubleIn(reports)
   const isMeasured = share <= 0.001 && finding.compared.every(({ ours }) => Number.isFinite(ours))
@@ -274,23 +287,26 @@ export function judged(finding: Finding, reports: readonly Outcome[]): Finding {
   return { ...finding, holds: finding.holds && isMeasured && lost === 0, verdict: `${verdict}${text}` }
 }
 
-// A disk as slow as those of the paper, as faults that delay.
+// Delay faults simulate a disk that is as slow as the disks in the paper.
 
-/** A disk with an arm, busy with other work now and then: 10 ms for a batch or a read on average, and up to 31. */
+/**
+ * A spinning disk that is occasionally busy with other work. A batch or a read takes 10 ms on average, and up
+ * to 31 ms.
+ */
 export const diskOf2007: readonly Fault[] = (['commit', 'read'] as const).flatMap((call) => [
   { type: 'delay', call, when: { chance: 1 }, delay: 5 },
   { type: 'delay', call, when: { chance: 0.5 }, delay: 6 },
   { type: 'delay', call, when: { chance: 0.1 }, delay: 20 },
 ])
 
-// The share of the processors that other programs have while a lesson measures. Requests that wait for a processor are late, whatever the
-// store does.
+// Measures the share of the CPU that other programs use during a lesson. A request that waits for a CPU is
+// slow regardless of what the store does.
 
-/** Processor time so far, of all processors together. */
+/** The cumulative CPU time, summed over all cores. */
 export interface ProcessorTime {
   readonly idle: Millis
   readonly busy: Millis
-  /** Of this process, within `busy`. */
+  /** The part of `busy` that this process used. */
   readonly own: Millis
 }
 
@@ -305,10 +321,13 @@ export function processorTime(): ProcessorTime {
   return { idle, busy, own: (user + system) / 1_000 }
 }
 
-/** A smaller share disturbs single seconds, and lessons take the middle one. */
+/** A smaller share disturbs only single seconds, which the median ignores. */
 const shareMin = 0.1
 
-/** To append to a lesson that did not succeed; empty when the machine did little else. */
+/**
+ * Returns a sentence to append to an unsuccessful lesson, or an empty string if the machine was otherwise
+ * idle.
+ */
 export function blame(from: ProcessorTime, to: ProcessorTime): string {
   const others = to.busy - from.busy - (to.own - from.own)
   const share = others / Math.max(1, to.busy - from.busy + to.idle - from.idle)

@@ -1,6 +1,7 @@
-// The report as one HTML file: no scripts, nothing that is loaded from elsewhere, light or dark as the reader's system.
+// Renders the report as one self-contained HTML file, with no scripts or external resources. It follows the
+// reader's light or dark color scheme.
 //
-// Invariant: every text of the report goes through `escaped`.
+// Invariant: every string from the report goes through `escaped`.
 
 import { drawPicture, drawSvg } from '../../monitor/charts/charts.js'
 import type { Plot } from '../../monitor/charts/plot.js'
@@ -18,7 +19,7 @@ import {
 } from './lesson.js'
 
 const wide = { width: 680, height: 340 }
-/** On a phone, a wide plot would have tiny letters. */
+/** A narrower plot for phones, on which the wide plot's text would be tiny. */
 const narrow = { width: 340, height: 300 }
 
 const style = `${chartStyle}
@@ -124,7 +125,8 @@ function escaped(text: string): string {
     .replaceAll('"', '&quot;')
 }
 
-// Runs lessons one after the other, and gathers what they found. A lesson that fails does not end the others.
+// The following code runs the lessons in order and collects their findings. A lesson that fails does not stop
+// the others.
 
 type LessonReport = Omit<Lesson, 'run' | 'seconds'> &
   (
@@ -134,21 +136,21 @@ type LessonReport = Omit<Lesson, 'run' | 'seconds'> &
 
 export interface PaperReport {
   readonly version: string
-  /** When it began, as in ISO 8601. */
+  /** The start time, in ISO 8601 format. */
   readonly date: string
-  /** Processor, cores, memory, disk, Node.js. */
+  /** A description of the CPU, cores, memory, disk and Node.js version. */
   readonly machine: string
   readonly isQuick: boolean
   readonly seed: number
-  /** Lessons that were not run, because the run was ended. */
+  /** The lessons that were not run because the run was stopped. */
   readonly missing: readonly string[]
   readonly lessons: readonly LessonReport[]
 }
 
-/** How much time after its end a lesson has to close its clusters. */
+/** How long an aborted lesson gets to close its clusters. */
 const closingMsMax = 5_000
 
-/** Aborting the signal of the laboratory ends the run: the lesson that was under way is left out. */
+/** Aborting the laboratory's signal stops the run, and the lesson in progress is omitted from the result. */
 export async function runLessons(
   chosen: readonly Lesson[],
   laboratory: Laboratory,
@@ -180,12 +182,13 @@ export async function runLessons(
   return reports
 }
 
-// The plots as pictures for documents, each a small SVG file that follows the colour scheme of its reader.
+// The plots are also exported as pictures for documents. Each is a small SVG file that follows the reader's
+// color scheme.
 
 const size = { width: 640, height: 320 }
 
 interface Picture {
-  /** That of the lesson, numbered from the second plot on: `fig-5`, `fig-5-2`. */
+  /** The lesson's id, with a number appended from the second plot on: `fig-5`, `fig-5-2`. */
   readonly name: string
   readonly svg: string
 }

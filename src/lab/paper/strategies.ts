@@ -1,11 +1,13 @@
-// The three partitioning strategies of Dynamo 6.2 behind one interface, for comparison. Clusters use the third (core/ring/ring.ts).
+// The three partitioning strategies of Dynamo 6.2, behind one interface so that they can be compared.
+// Clusters use the third (core/ring/ring.ts).
 //
-//     1  T random tokens a node; a range ends at a token           |--a-|-b-|------c-----|a|--b--|
-//     2  Q equal partitions, T random tokens a node                |  a  |  c  |  c  |  a  |  b  |
-//        that only place: first tokens from a partition's end          ^b    ^    ^c ^a      ^b
-//     3  Q equal partitions, Q/S a node                            |  a  |  b  |  c  |  a  |  b  |
+//     1  T random tokens per node; each range ends at a token      |--a-|-b-|------c-----|a|--b--|
+//     2  Q equal partitions and T random tokens per node; the      |  a  |  c  |  c  |  a  |  b  |
+//        first tokens after a partition's end get its replicas         ^b    ^    ^c ^a      ^b
+//     3  Q equal partitions, Q/S per node                          |  a  |  b  |  c  |  a  |  b  |
 //
-// Invariants: the ranges cover the hashes 0 to 2^32 - 1 once; a preference list names every node once.
+// Invariants: the ranges cover each hash from 0 to 2^32 - 1 exactly once. A preference list names every node
+// exactly once.
 
 import { assert } from '../../base/assert.js'
 import type { Random } from '../../base/random.js'
@@ -17,24 +19,24 @@ export type Strategy = 1 | 2 | 3
 export interface Partitioning {
   readonly name: Strategy
   readonly nodes: readonly NodeId[]
-  /** Number of ranges, at least 1. */
+  /** The number of ranges, at least 1. */
   readonly ranges: number
-  /** The range of a hash, 0 <= hash < 2^32. */
+  /** Returns the range that contains a hash, for 0 <= hash < 2^32. */
   rangeOf(hash: number): number
-  /** Size of a range as a share of the ring; all sum to 1. */
+  /** Returns the size of a range as a fraction of the ring. The fractions sum to 1. */
   share(range: number): number
-  /** All nodes in order of preference, each once, or the first `most` of them. A new array each time. */
+  /** Returns a new array of all nodes in order of preference, or of the first `most` of them. */
   preferenceList(range: number, most?: number): readonly NodeId[]
-  /** Bytes of membership metadata on each node: 4 for a token, 2 for a node. */
+  /** The size of the membership metadata on each node, at 4 bytes per token and 2 bytes per node id. */
   readonly metadataBytes: number
 }
 
 interface PartitioningOptions {
   readonly nodes: readonly NodeId[]
   readonly copies: number
-  /** T, the tokens of each node, for strategies 1 and 2. */
+  /** T, the number of tokens per node, for strategies 1 and 2. */
   readonly tokens?: number
-  /** Q, for strategies 2 and 3. */
+  /** Q, the number of partitions, for strategies 2 and 3. */
   readonly partitions?: number
   /** Draws the tokens of strategies 1 and 2. */
   readonly random: Random
@@ -59,7 +61,7 @@ export function partitioning(strategy: Strategy, options: PartitioningOptions): 
   }
 }
 
-/** Strategy 3 with given owners, for example after a change of members. */
+/** Strategy 3 with the given owners, for example after a membership change. */
 export function byOwners(nodes: readonly NodeId[], owners: Uint16Array): Partitioning {
   return {
     ...equalRanges(owners.length),
@@ -70,7 +72,7 @@ export function byOwners(nodes: readonly NodeId[], owners: Uint16Array): Partiti
   }
 }
 
-/** Strategy 1: a range ends at its token, inclusive, and begins after the token before. */
+/** Strategy 1: a range starts after the previous token, and ends at its own token, inclusive. */
 function byTokens(nodes: readonly NodeId[], tokens: Tokens): Partitioning {
   const { positions, owners } = tokens
   const ranges = positions.length
@@ -103,7 +105,7 @@ function placedByTokens(nodes: readonly NodeId[], partitions: number, tokens: To
   }
 }
 
-/** As `partitionOf` in core/ring/ring.ts. */
+/** Divides the hashes into equal ranges, as `partitionOf` in core/ring/ring.ts does. */
 function equalRanges(partitions: number): Pick<Partitioning, 'ranges' | 'rangeOf' | 'share'> {
   return {
     ranges: partitions,
@@ -112,7 +114,7 @@ function equalRanges(partitions: number): Pick<Partitioning, 'ranges' | 'rangeOf
   }
 }
 
-/** Distinct positions in ascending order, 0 <= position < 2^32, and the node of each. */
+/** Distinct token positions in ascending order, with 0 <= position < 2^32, and the node that owns each. */
 interface Tokens {
   readonly positions: Float64Array
   readonly owners: Uint16Array
@@ -136,7 +138,7 @@ function drawTokens(nodes: readonly NodeId[], each: number, random: Random): Tok
   }
 }
 
-/** The first token at or clockwise after `position`. */
+/** Returns the index of the first token at or clockwise after `position`. */
 function firstToken({ positions }: Tokens, position: number): number {
   let low = 0
   let high = positions.length
@@ -148,7 +150,7 @@ function firstToken({ positions }: Tokens, position: number): number {
   return low === positions.length ? 0 : low
 }
 
-/** Clockwise from an index, each node once; nodes without partitions come last. */
+/** Lists the distinct nodes clockwise from an index. Nodes without partitions come last. */
 function walk(
   owners: Uint16Array,
   from: number,
@@ -164,16 +166,17 @@ function walk(
   return [...seen]
 }
 
-// How evenly a partitioning spreads load (Dynamo 6.2, figure 8): "load balancing efficiency is the ratio of the average number
-// of requests served by each node to the maximum number of requests served by the hottest node". Measured by the share of
-// hashes that a node holds, or by given requests.
+// The following functions measure how evenly a partitioning spreads load (Dynamo 6.2, figure 8): "load
+// balancing efficiency is the ratio of the average number of requests served by each node to the maximum
+// number of requests served by the hottest node". Load is either a node's share of the hashes, or its number
+// of requests.
 //
 // Invariant: every range, and every request, counts once for each of its first `copies` nodes.
 
-/** Load of each node, as a share of the ring or as a number of requests. */
+/** The load of each node, as a fraction of the ring or as a number of requests. */
 export type Loads = ReadonlyMap<NodeId, number>
 
-/** The share of the ring that each node holds; all sum to `copies`. */
+/** Returns the fraction of the ring that each node holds. The fractions sum to `copies`. */
 export function ownership(partitioning: Partitioning, copies: number): Loads {
   const loads = noLoad(partitioning.nodes)
   for (let range = 0; range < partitioning.ranges; range++) {
@@ -183,7 +186,10 @@ export function ownership(partitioning: Partitioning, copies: number): Loads {
   return loads
 }
 
-/** Requests that each node serves. `requests` are the hashes of their keys, 0 <= hash < 2^32. */
+/**
+ * Counts how many of `requests` requests each node serves. `nextHash` returns the hash of each request's key,
+ * with 0 <= hash < 2^32.
+ */
 export function requestLoads(
   partitioning: Partitioning,
   copies: number,
@@ -204,12 +210,18 @@ export function requestLoads(
   return loads
 }
 
-/** Mean over maximum: 1 is perfect, 1 / S is all load on one of S nodes. */
+/**
+ * Returns the mean load divided by the maximum. 1 is perfect balance, and 1 / S means that one of S nodes has
+ * all the load.
+ */
 export function efficiency(loads: Loads): number {
   return meanOf(loads) / Math.max(...loads.values())
 }
 
-/** Share of the nodes whose load is 15 percent or more off the mean (figure 6: "out of balance"). */
+/**
+ * Returns the fraction of nodes whose load differs from the mean by 15 percent or more (figure 6: "out of
+ * balance").
+ */
 export function outOfBalance(loads: Loads): number {
   const mean = meanOf(loads)
   const off = [...loads.values()].filter((load) => Math.abs(load - mean) >= 0.15 * mean)

@@ -1,5 +1,6 @@
-// Latency, staleness and availability of every setting of n, r, w and dw, on this machine: the matrix of Dynamo 6. A cluster of its
-// own is measured for some seconds with a few settings; the others are predicted from them.
+// Computes the latency, staleness and availability of every combination of n, r, w and dw on this machine
+// (Dynamo 6). A temporary cluster is measured for a few seconds with some settings, and the other settings
+// are predicted from those.
 
 import { availableParallelism } from 'node:os'
 import type { Millis } from '../../base/units.js'
@@ -27,19 +28,28 @@ import {
 export interface MatrixRow extends Setting {
   readonly reads: Latencies
   readonly writes: Latencies
-  /** Whether puts with this n, w and dw were measured. Otherwise `writes` is predicted. Reads always are measured. */
+  /**
+   * Whether puts with this n, w and dw were measured. If not, `writes` is a prediction. Reads are always
+   * measured.
+   */
   readonly isMeasured: boolean
-  /** Share of reads that miss a write, from 0 to 1, so long after its acknowledgement as `staleAfterMs` says. Predicted. */
+  /**
+   * The predicted fraction of reads that miss a write, from 0 to 1, for each delay after the acknowledgement
+   * in `staleAfterMs`.
+   */
   readonly stale: readonly number[]
   /** How many nodes may be down. */
   readonly survived: Survived
 }
 
-/** Delays of one way, of puts that their gateway sends to all replicas. A read from shared memory has none. */
+/**
+ * The one-way delays of direct puts, which the gateway sends to all replicas. A read from shared memory has
+ * no such delay.
+ */
 interface OneWay {
-  /** From the beginning of the put until a replica has stored it. */
+  /** The time from the start of the put until a replica has stored it. */
   readonly write: Latencies
-  /** From then until the client has the answer. */
+  /** The time from storing the put until the client has the acknowledgement. */
   readonly acknowledge: Latencies
 }
 
@@ -48,39 +58,45 @@ export interface QuorumMatrix {
   readonly cores: number
   readonly conflicts: Conflicts
   readonly staleAfterMs: readonly Millis[]
-  /** Puts and gets that were measured, and how many failed. */
+  /** The numbers of measured puts and gets, and of failed requests. */
   readonly puts: number
   readonly gets: number
   readonly failures: number
-  /** Warnings of the cluster, for instance that a node was blocked because the machine is busy. */
+  /** The cluster's warnings, for example that a node was blocked because the machine is busy. */
   readonly warnings: readonly string[]
   readonly oneWay: OneWay
-  /** Every setting with up to five copies. */
+  /** One row for every setting with up to five replicas. */
   readonly rows: readonly MatrixRow[]
 }
 
 export interface MatrixOptions {
   /** A directory on the disk to measure. It must be empty or not exist. The caller deletes it afterwards. */
   readonly dir: string
-  /** Default: as many as `Cluster.open` makes. */
+  /** The number of nodes. The default is the same as for `Cluster.open`. */
   readonly nodes?: number | undefined
-  /** Default 'last-write-wins'. */
+  /** The conflict mode. The default is 'last-write-wins'. */
   readonly conflicts?: Conflicts | undefined
-  /** How long to measure, in all. Default 12,000. */
+  /** The total measuring time in milliseconds. The default is 12,000. */
   readonly durationMs?: Millis | undefined
-  /** Default 0, 0.1, 0.5, 1, 5 and 10. */
+  /**
+   * The delays after an acknowledgement for which staleness is predicted. The default is 0, 0.1, 0.5, 1, 5
+   * and 10 ms.
+   */
   readonly staleAfterMs?: readonly Millis[] | undefined
-  /** Told how much is done, from 0 to 1. */
+  /** Called with the completed fraction, from 0 to 1. */
   readonly progress?: ((done: number) => void) | undefined
 }
 
 export const staleAfterMsDefault: readonly Millis[] = readAfterMs
 const durationMsDefault: Millis = 12_000
-/** Every setting is measured so often, by turns: other programs may use the machine for a while. */
+/**
+ * Each setting is measured this many times, in rotation, because other programs may load the machine for a
+ * while.
+ */
 export const rounds = 3
 
 /**
- * Measures a cluster and closes it.
+ * Opens a cluster, measures it and closes it.
  * @example const { rows } = await quorumMatrix({ dir, nodes: 5 })
  */
 export async function quorumMatrix(options: MatrixOptions): Promise<QuorumMatrix> {
@@ -133,7 +149,7 @@ export async function measureMatrix(
   }
 }
 
-/** With w copies acknowledged, the last of them decides when the answer comes. */
+/** A put needs w acknowledgements, so the return trip is measured from the w-th replica to store it. */
 function oneWayOf(measured: readonly MeasuredPuts[]): OneWay {
   const plain = measured.filter(({ n, w, dw }) => dw === 0 && (n === 1 || w > 1))
   const back = plain.flatMap(({ w, puts }) =>

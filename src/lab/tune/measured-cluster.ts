@@ -1,6 +1,7 @@
-// A cluster of its own whose puts and gets are measured: how long each takes, and when each replica has stored a put.
+// A temporary cluster that measures its puts and gets: how long each takes, and when each replica stores a
+// put.
 //
-// Invariant: it holds no keys but those of the measurement, which are numbers.
+// Invariant: the cluster holds only the measurement's keys, which are numbers.
 
 import { Piscina } from 'piscina'
 import { bucketPrefix } from '../../base/internal-key.js'
@@ -18,20 +19,23 @@ import type { Setting } from './settings.js'
 import type { ReadsSeen, StaleReadsTask } from './stale-reads.js'
 
 export interface Measured extends RunSeen {
-  /** What the other thread has read. */
+  /** The results of the reader thread. */
   readonly reads: readonly ReadsSeen[]
 }
 
-/** When the other thread reads a write, since its acknowledgement. Much later the key is written again. */
+/**
+ * The delays after an acknowledgement at which the reader thread reads the key. The key is rewritten only
+ * much later.
+ */
 export const readAfterMs: readonly Millis[] = [0, 0.1, 0.5, 1, 5, 10]
 
 const MiB = 1024 * 1024
 const memoryBytes = 32 * MiB
 const pollMs: Millis = 1
 const controlMsMax: Millis = 10_000
-/** A busy machine may take long. */
+/** The timeout is long, because the machine may be busy. */
 const prepareMsMax: Millis = 60_000
-/** After it the last puts of a run are at all replicas. */
+/** After this delay, the last puts of a run have reached all replicas. */
 const settleMs: Millis = 30
 
 export class MeasuredCluster {
@@ -40,7 +44,7 @@ export class MeasuredCluster {
   readonly conflicts: Conflicts
   private readonly ring: Ring
   private readonly times = new Map<NodeId, PutTimes>()
-  /** By n and key: the context of the last put. */
+  /** The context of the last put, indexed by n and then by key. */
   private readonly contexts = new Map<number, ContextToken[]>()
   private readonly readers: Piscina
   private version = 0
@@ -55,7 +59,7 @@ export class MeasuredCluster {
     this.nodes = this.ring.nodes.length
   }
 
-  /** `dir`: an empty directory, or one that does not exist. */
+  /** `dir` must be an empty directory, or one that does not exist. */
   static async open(
     dir: string,
     nodes: number | undefined,
@@ -81,12 +85,12 @@ export class MeasuredCluster {
     return measured
   }
 
-  /** The name of the bucket with n copies. */
+  /** Returns the name of the bucket that has n replicas. */
   bucketOf(n: number): string {
     return `copies-${n}`
   }
 
-  /** Makes the bucket and all of its keys. */
+  /** Creates the bucket and all its keys. */
   async prepare(n: number): Promise<void> {
     const { conflicts } = this
     const w = Math.floor(n / 2) + 1
@@ -99,7 +103,10 @@ export class MeasuredCluster {
     )
   }
 
-  /** A read by messages and the reads of own writes depend on the properties of the bucket, not only on the options of a request. */
+  /**
+   * Applies a setting to the bucket. Request options are not enough, because reads through messages and reads
+   * of a client's own writes depend on the bucket's properties.
+   */
   private async set({ n, r, w, dw }: Setting): Promise<void> {
     const name = this.bucketOf(n)
     const { properties } = this.cluster.bucket(name)
@@ -107,7 +114,7 @@ export class MeasuredCluster {
       await this.cluster.setBucket(name, { r, w, dw })
   }
 
-  /** This thread writes, and another reads what it has written. */
+  /** Measures one setting. This thread writes, while another thread reads the written keys. */
   async measure(setting: Setting, ms: Millis): Promise<Measured> {
     const { n, r } = setting
     await this.set(setting)
@@ -135,7 +142,7 @@ export class MeasuredCluster {
     return { ...run.end(), reads }
   }
 
-  /** When each replica has stored the latest put of the key. */
+  /** Returns the time at which each replica stored the key's latest put. */
   private storedAt(n: number, key: number): readonly Millis[] {
     const hash = hashOf(this.ring, bucketPrefix(this.bucketOf(n)) + key)
     const replicas = preferenceList(this.ring, partitionOf(this.ring, hash)).slice(0, n)

@@ -1,10 +1,13 @@
-// Predicts the puts of every setting from those of a few that were measured.
+// Predicts the put latencies of every setting from the few settings that were measured.
 //
-//   w    All n replicas get a put at once, whatever w is. A larger w waits for a later one of them (order statistics).
-//   dw   The answer waits for dw replicas that have fsynced as well: the later of both counts.
+// - w: all n replicas receive a put at once, regardless of w. A larger w waits for a slower replica (order
+//   statistics).
+// - dw: the response also waits until dw replicas have fsynced. The later of the two conditions determines
+//   the latency.
 //
-// Invariant: a prediction uses only puts that took the same way. A put goes from its gateway to all replicas where two write quorums
-// overlap (2w > n) and the last write wins, and to a coordinator otherwise.
+// Invariant: a prediction uses only puts that took the same route. A put goes directly from its gateway to
+// all replicas if write quorums overlap (2w > n) and the bucket is last-write-wins. Otherwise it goes through
+// a coordinator.
 
 import type { Millis } from '../../base/units.js'
 import type { Conflicts } from '../../core/versions/object.js'
@@ -15,9 +18,9 @@ interface WriteSetting {
   readonly dw: number
 }
 
-/** One put, in milliseconds since it began. */
+/** The timing of one put, in milliseconds since its start. */
 export interface PutSeen {
-  /** When each replica had stored it, in the order of the preference list. */
+  /** When each replica stored the put, in preference list order. */
   readonly stored: readonly Millis[]
   readonly acknowledged: Millis
 }
@@ -26,13 +29,19 @@ export interface MeasuredPuts extends WriteSetting {
   readonly puts: readonly PutSeen[]
 }
 
-/** Whose answers decide: the replicas', the coordinator's own, or those that the coordinator waits for. */
+/**
+ * Returns the route of a put, which determines whose acknowledgements it waits for: those of the replicas
+ * ('direct'), only the coordinator's own ('coordinator'), or those that the coordinator collects
+ * ('coordinated').
+ */
 function wayOf({ n, w }: WriteSetting, conflicts: Conflicts): 'direct' | 'coordinator' | 'coordinated' {
   if (conflicts === 'last-write-wins' && 2 * w > n) return 'direct'
   return w === 1 ? 'coordinator' : 'coordinated'
 }
 
-/** The settings to measure: for each n the smallest w of each way, and each dw with the most copies. */
+/**
+ * Returns the settings to measure: for each n, the smallest w of each route, and every dw with the largest n.
+ */
 export function settingsToMeasure(copies: readonly number[], conflicts: Conflicts): readonly WriteSetting[] {
   const chosen: WriteSetting[] = []
   for (const n of copies) {
@@ -47,7 +56,8 @@ export function settingsToMeasure(copies: readonly number[], conflicts: Conflict
   const n = Math.max(...copies)
   const majority = Math.floor(n / 2) + 1
   for (let dw = 1; dw <= n; dw++) chosen.push({ n, w: Math.max(dw, majority), dw })
-  // Coordinators write to the logs of all nodes at once. The gateways of direct puts use one after the other, which is quicker.
+  // Coordinators write to the logs of all nodes concurrently. Direct puts use one log after another, which is
+  // faster, so both are measured.
   if (n > 1) chosen.push({ n, w: 1, dw: 1 })
   return chosen
 }
@@ -85,15 +95,16 @@ export function inOrder(times: readonly Millis[]): readonly Millis[] {
 }
 
 /**
- * How long after its acknowledgement each put is missed by reads, ascending. A read looks at the first r replicas of the preference
- * list, in shared memory. If one of them has the write and another not, it asks all replicas.
+ * Returns, in ascending order, how long after its acknowledgement each put is still missed by reads. A read
+ * checks the first r replicas of the preference list in shared memory. If some of them have the write and
+ * others do not, it queries all replicas.
  */
 export function missedTimes(puts: readonly PutSeen[], r: number): Float64Array {
   const first = Array.from({ length: r }, (_, replica) => replica)
   return Float64Array.from(puts, ({ stored, acknowledged }) => missedFor(stored, acknowledged, first)).sort()
 }
 
-/** The share of values that are greater. `sorted`: ascending. */
+/** Returns the fraction of values that are greater than `value`. `sorted` must be in ascending order. */
 export function shareAbove(sorted: Float64Array, value: number): number {
   let low = 0
   let high = sorted.length
@@ -106,9 +117,12 @@ export function shareAbove(sorted: Float64Array, value: number): number {
 }
 
 /**
- * How long after its acknowledgement a write is missed by a get of these replicas; 0 or less: never, as always with r + w > n. `stored`:
- * when each replica has stored the write, since the put began. This is "Probabilistically Bounded Staleness for Practical Partial Quorums"
- * (Bailis et al., VLDB 2012).
+ * Returns how long after its acknowledgement a write is missed by a get of these replicas. A result of 0 or
+ * less means never, which is always the case if r + w > n. `stored` has the time at which each replica stored
+ * the write, relative to the start of the put.
+ *
+ * This follows "Probabilistically Bounded Staleness for Practical Partial Quorums" (Bailis et al., VLDB
+ * 2012).
  */
 export function missedFor(
   stored: readonly Millis[],

@@ -1,4 +1,4 @@
-// Writes on this thread, several puts at a time with gets between them, and notes how long each takes.
+// Runs several concurrent puts on this thread, with gets in between, and records how long each takes.
 
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
@@ -6,27 +6,30 @@ import type { Bucket, ContextToken } from '../../client/api.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { PutSeen } from './predict.js'
 
-/** A key is written again after all others, long after its last read. */
+/** The number of keys. A key is rewritten only after all others, long after its last read. */
 export const keys = 1024
-/** Puts that are open at the same time. */
+/** The number of puts in flight. */
 const atOnce = 4
 
 export interface RunSeen {
   readonly puts: PutSeen[]
-  /** Every second put: the other thread does not read it. What it reads is predicted from these. */
+  /**
+   * Every second put, which the reader thread does not read. These puts are used to predict the reader's
+   * results.
+   */
   readonly putsNotRead: PutSeen[]
-  /** Durations of gets, by r - 1. */
+  /** The latencies of the gets, indexed by r - 1. */
   readonly gets: Millis[][]
-  /** Requests that failed, for instance because a node did not answer in time. */
+  /** The number of failed requests, for example because a node did not respond in time. */
   failures: number
 }
 
 interface Surroundings {
   readonly bucket: Bucket<number>
   readonly contexts: ContextToken[]
-  /** Receives the puts for another thread. */
+  /** Passes the acknowledged puts to the reader thread. */
   readonly acknowledged: AcknowledgedWrites
-  /** When each replica has stored the latest put of a key. */
+  /** Returns the time at which each replica stored a key's latest put. */
   readonly storedAt: (key: number) => readonly Millis[]
 }
 
@@ -40,7 +43,7 @@ export class PutRun {
   private readonly measured: RunSeen
   private readonly n: number
   private readonly around: Surroundings
-  /** By key: when its latest put began and was acknowledged. */
+  /** For each key, when its latest put started and was acknowledged. */
   private readonly open = new Map<number, OpenPut>()
   private next = 0
 
@@ -80,13 +83,13 @@ export class PutRun {
     }
   }
 
-  /** Takes up the latest put of a key, before the next. */
+  /** Records the timing of a key's latest put, before the next put overwrites it. */
   private collect(key: number): void {
     const put = this.open.get(key)
     if (put === undefined) return
     this.open.delete(key)
     const stored = this.around.storedAt(key).map((at) => at - put.begun)
-    // A replica that was not healthy gets the write later, as a hint.
+    // Skip the put if a replica was unhealthy, because that replica receives it later as a hint.
     if (!stored.every((ms) => ms > 0)) return
     const seen = { stored, acknowledged: put.ended - put.begun }
     this.measured.puts.push(seen)
@@ -99,9 +102,10 @@ export class PutRun {
   }
 }
 
-// The writes that one thread had acknowledged, in that order, for another thread that reads the same keys some time later.
+// A log in shared memory of one thread's acknowledged writes, in order, for another thread that reads the
+// same keys after a delay.
 //
-// Invariant: a write is complete here before it is counted.
+// Invariant: an entry is completely written before the count includes it.
 
 const writesMax = 1 << 17
 const headerBytes = 64
@@ -116,7 +120,7 @@ export class AcknowledgedWrites {
   private readonly keys: Int32Array
   private readonly versions: Int32Array
 
-  /** `memory`: of the other thread's. */
+  /** The reader thread passes the `memory` of the writer's instance. */
   constructor(memory?: SharedArrayBuffer) {
     this.memory = memory ?? createSharedMemory('acknowledged writes', headerBytes + writesMax * 16)
     this.header = new Int32Array(this.memory, 0, headerBytes / 4)
@@ -125,7 +129,7 @@ export class AcknowledgedWrites {
     this.versions = new Int32Array(this.memory, headerBytes + writesMax * 12, writesMax)
   }
 
-  /** What comes after `writesMax` is left out. */
+  /** Appends a write. Writes beyond `writesMax` are dropped. */
   note(key: number, version: number, at: Millis): void {
     const { count } = this
     if (count === writesMax) return
@@ -151,7 +155,7 @@ export class AcknowledgedWrites {
     return this.versions[write] as number
   }
 
-  /** The reader is there. */
+  /** Whether the reader has started. */
   get isReady(): boolean {
     return Atomics.load(this.header, readyWord) === 1
   }
@@ -160,7 +164,7 @@ export class AcknowledgedWrites {
     Atomics.store(this.header, readyWord, 1)
   }
 
-  /** No write follows. */
+  /** Whether the writer has finished. */
   get hasEnded(): boolean {
     return Atomics.load(this.header, endedWord) === 1
   }

@@ -1,4 +1,4 @@
-// The settings of a bucket that can be chosen, and how many nodes may be down with each (Dynamo 6).
+// The possible quorum settings of a bucket, and how many nodes may be down with each (Dynamo 6).
 
 import type { Millis } from '../../base/units.js'
 
@@ -9,14 +9,14 @@ export interface Setting {
   readonly dw: number
 }
 
-/** More copies than the paper considers. */
+/** The largest n to evaluate, which is more than the paper considers. */
 const copiesMax = 5
 
 export function copiesOf(nodes: number): readonly number[] {
   return Array.from({ length: Math.min(nodes, copiesMax) }, (_, index) => index + 1)
 }
 
-/** 1 <= r <= n, 1 <= w <= n, 0 <= dw <= w. */
+/** Returns all settings with 1 <= r <= n, 1 <= w <= n and 0 <= dw <= w. */
 export function settingsOf(nodes: number): readonly Setting[] {
   const all: Setting[] = []
   for (const n of copiesOf(nodes))
@@ -25,13 +25,16 @@ export function settingsOf(nodes: number): readonly Setting[] {
   return all
 }
 
-/** Nodes that may be down at the same time, whichever they are. */
+/** The number of arbitrary nodes that may be down at the same time. */
 export interface Survived {
-  /** Reads of keys that were not written since. More may be down when fallbacks fill the slots of all primaries that are. */
+  /**
+   * For reads of keys that were not written since the failure. More nodes may be down if fallbacks fill the
+   * slots of all failed primaries.
+   */
   readonly reads: number
-  /** Writes. Fallbacks take the place of primaries. */
+  /** For writes, with fallbacks taking the place of primaries. */
   readonly writes: number
-  /** Writes that only primaries may take (`pw` = w). */
+  /** For writes that only primaries may accept (`pw` = w). */
   readonly writesToPrimaries: number
 }
 
@@ -39,12 +42,12 @@ export function survivedBy({ n, r, w }: Setting, nodes: number): Survived {
   return { reads: n - r, writes: nodes - w, writesToPrimaries: n - w }
 }
 
-/** With overlapping quorums, a read sees every write that was acknowledged before. */
+/** With overlapping quorums, a read sees every write that was acknowledged before it. */
 export function isStrict({ n, r, w }: Setting): boolean {
   return r + w > n
 }
 
-// Percentiles of durations.
+// Latency percentiles.
 
 export interface Latencies {
   readonly p50: Millis
@@ -52,7 +55,7 @@ export interface Latencies {
   readonly p999: Millis
 }
 
-/** By nearest rank. */
+/** Computes the percentiles by the nearest-rank method. */
 export function latenciesOf(values: readonly Millis[]): Latencies {
   const sorted = Float64Array.from(values).sort()
   const at = (share: number) => sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? Number.NaN

@@ -1,5 +1,5 @@
-// Runs on a thread of its own: reads keys that another thread has written, at fixed times after each acknowledgement, and counts the
-// reads that miss the write.
+// The reader thread. It reads the keys that another thread has written, at fixed delays after each
+// acknowledgement, and counts the reads that miss the write.
 
 import type { Millis } from '../../base/units.js'
 import type { Bucket, ClusterHandle } from '../../client/api.js'
@@ -15,24 +15,24 @@ export interface StaleReadsTask {
   readonly afterMs: readonly Millis[]
 }
 
-/** Reads that were due so long after the acknowledgement. */
+/** The results of the reads that were due `dueMs` after the acknowledgement. */
 export interface ReadsSeen {
   readonly dueMs: Millis
-  /** When each read began, since the acknowledgement. */
+  /** When each read started, relative to the acknowledgement. */
   readonly beganMs: Millis[]
-  /** How many missed the write. */
+  /** The number of reads that missed the write. */
   stale: number
 }
 
 /**
- * The reader looks for acknowledgements without a pause, to read at once, and then sleeps: it must not take a core from the nodes. It
- * leaves out reads that were due while it slept.
+ * The reader busy-polls for acknowledgements so that it can read immediately, and then sleeps so that it does
+ * not take a core from the nodes. It skips the reads that fell due while it slept.
  */
 const looksForMs: Millis = 1
 const sleepsForMs: Millis = 3
-/** A read that is late by more than this, or by a tenth of its time, is left out. */
+/** A read is skipped if it is late by more than both this limit and a tenth of its delay. */
 const latenessMsMax: Millis = 0.05
-/** Between two turns of the event loop, which receives answers and news. */
+/** The number of polls between two turns of the event loop, which receives responses and cluster updates. */
 const looksMax = 64
 
 export async function countStaleReads(task: StaleReadsTask): Promise<readonly ReadsSeen[]> {
@@ -57,7 +57,7 @@ class StaleReader {
   private readonly bucket: Bucket<number>
   private readonly writes: AcknowledgedWrites
   private readonly options: { readonly r: number }
-  /** By time after the acknowledgement: the first write that was not read then. */
+  /** For each delay, the index of the first write that has not yet been read at that delay. */
   private readonly next: number[]
   private readonly open = new Set<Promise<void>>()
 
@@ -69,7 +69,7 @@ class StaleReader {
     this.next = afterMs.map(() => 0)
   }
 
-  /** Reads what is due, for some microseconds. True when all is read. */
+  /** Performs the reads that are due, for a few microseconds. Returns true when all writes have been read. */
   look(): boolean {
     const { writes, next } = this
     for (let looks = 0; looks < looksMax; looks++) {
@@ -102,7 +102,7 @@ class StaleReader {
     }
     const found = bucket.getSync(key, options)
     if (found !== undefined) return note(found.value)
-    // A read that fails is not stale.
+    // A failed read does not count as stale.
     const answered = bucket.get(key, options).then(
       ({ value }) => note(value),
       () => {},

@@ -1,5 +1,5 @@
-// Finds the n, r, w and dw that suit an application: it measures a cluster of its own, predicts every setting, chooses one, and then
-// measures the staleness that it predicted.
+// Finds the n, r, w and dw that suit an application. It measures a temporary cluster, predicts the behavior
+// of every setting, chooses one, and then measures staleness to verify the prediction.
 
 import type { Millis } from '../../base/units.js'
 import { type Choice, checkOf, choose, type StalenessCheck, type Wishes } from './check.js'
@@ -20,11 +20,14 @@ interface TuneOptions extends MatrixOptions {
 export interface TuneReport {
   readonly matrix: QuorumMatrix
   readonly choice: Choice
-  /** Of the chosen setting, and of three copies with quorums that do not overlap. */
+  /**
+   * The staleness checks for the chosen setting, and for the settings with n = 3 whose quorums do not
+   * overlap.
+   */
   readonly checks: readonly StalenessCheck[]
 }
 
-/** Part of the time that goes into the matrix. The checks have the rest. */
+/** The fraction of the time that is spent on the matrix. The checks get the rest. */
 const matrixShare = 0.6
 const durationMsDefault: Millis = 20_000
 
@@ -74,7 +77,7 @@ function settingsToCheck(nodes: number, { row }: Choice): readonly Setting[] {
   return [{ n, r, w, dw }, ...settings]
 }
 
-/** Checks with stale reads although r + w > n. That breaks a guarantee. */
+/** Returns the checks that saw stale reads although r + w > n, which violates a guarantee. */
 export function brokenIn(checks: readonly StalenessCheck[]): readonly StalenessCheck[] {
   return checks.filter((check) => isStrict(check) && check.shares.some(({ stale }) => stale > 0))
 }

@@ -1,4 +1,5 @@
-// Figure 4: mean and 99.9th percentile of reads and writes while the load rises and falls as over a day, which takes a minute or two here.
+// Figure 4: the mean and p99.9 latencies of reads and writes while the load rises and falls over a day. The
+// day is compressed into a minute or two.
 
 import type { Point } from '../../../monitor/charts/plot.js'
 import { runLoad } from '../../load/load.js'
@@ -22,14 +23,14 @@ import {
   withCluster,
 } from '../lesson.js'
 
-/** Of reads, and of writes. At night there are an eighth as many. */
+/** The peak rate of reads, and also of writes. At night, the rate is an eighth of this. */
 const peakPerSecond = 2_000
 const troughPerSecond = peakPerSecond / 8
 const keys = 5_000
 
 interface Day {
   readonly report: LoadReport
-  /** At night a second has too few requests for its slowest thousandth. */
+  /** Seconds are merged into windows, because one second at night has too few requests for a p99.9. */
   readonly windows: readonly Window[]
 }
 
@@ -46,7 +47,7 @@ export const figure4: Lesson = {
       const seconds = isQuick ? 20 : 96
       const rate = { type: 'sine', low: troughPerSecond, high: peakPerSecond } as const
       const shared = { target, arrivals: { rate }, seconds, warmUpSeconds: 2, keys, seed, signal }
-      // Together: reads and writes share the nodes.
+      // Reads and writes run concurrently, so they share the nodes.
       const measure = async (workload: WorkloadKind): Promise<Day> => {
         const all: Second[] = []
         const onRow: OnRow = (row, latencies) => {
@@ -60,7 +61,7 @@ export const figure4: Lesson = {
     }),
 }
 
-/** As the generator offers it: of reads or writes, a second. */
+/** Returns the offered load at this hour, in reads or writes per second. */
 function loadAt(hour: number): number {
   const day = (1 - Math.cos((2 * Math.PI * hour) / 24)) / 2
   return troughPerSecond + (peakPerSecond - troughPerSecond) * day

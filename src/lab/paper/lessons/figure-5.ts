@@ -1,5 +1,6 @@
-// Figure 5: puts through the object buffer against puts that are on disk before they are acknowledged, by their 99.9th percentile over
-// time. On this machine's disk, and on one that is as slow as in 2007: each batch waits there for the arm.
+// Figure 5: compares the p99.9 latency over time of buffered puts and of puts that reach the disk before they
+// are acknowledged. It runs on this machine's disk, and on a simulated disk from 2007, on which every batch
+// waits for a seek.
 
 import { runByTurns } from '../../load/load.js'
 import type { LoadReport } from '../../load/scale.js'

@@ -1,8 +1,9 @@
-// Figure 6: how many nodes are out of balance in each half hour of a day. Requests are drawn, and the ring's own code says which nodes
-// serve them.
+// Figure 6: the fraction of nodes that are out of balance in each half hour of a day. Requests are drawn at
+// random, and the real ring code determines which nodes serve them.
 //
-// At night few keys are popular, and each falls on three nodes; by day many keys are, and even each other out. So the number of popular
-// keys grows with the load here. Requests by Zipf's law over fixed keys would show no such curve: one key has 8 % of them at any hour.
+// At night, few keys are popular, and each loads three nodes. By day, many keys are popular, and their load
+// averages out. The number of popular keys therefore grows with the load here. A Zipf distribution over fixed
+// keys would not produce this curve, because one key would get 8% of the requests at any hour.
 
 import { type Random, seededRandom } from '../../../base/random.js'
 import type { NodeId } from '../../../base/units.js'
@@ -12,10 +13,10 @@ import { outOfBalance, type Partitioning, partitioning, requestLoads } from '../
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
 const copies = 3
 const windows = 48
-/** In a window, when most users are awake. At night there are an eighth as many. */
+/** The number of requests per window at the peak. At night, there are an eighth as many. */
 const requestsAtPeak = 64_000
 const requestsOfKey = 8
-/** The paper's nodes had random tokens then. It does not say how many. */
+/** The paper's nodes used random tokens at that time, but it does not say how many. */
 const tokens = 48
 const partitions = 960
 
@@ -47,7 +48,7 @@ export const figure6: Lesson = {
   },
 }
 
-/** Walks the ring once for each range, not in each half hour. */
+/** Caches the preference lists, so that the ring is walked once per range rather than in every window. */
 function remembered(placed: Partitioning): Partitioning {
   const lists: (readonly NodeId[])[] = []
   return {
@@ -59,7 +60,7 @@ function remembered(placed: Partitioning): Partitioning {
   }
 }
 
-/** Of the peak: an eighth at night. */
+/** Returns the load as a fraction of the peak. It is an eighth at night. */
 function loadAt(day: number): number {
   return 1 / 8 + (7 / 8) * ((1 - Math.cos(2 * Math.PI * day)) / 2)
 }

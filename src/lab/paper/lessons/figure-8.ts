@@ -1,5 +1,6 @@
-// Figure 8: how evenly the three strategies of partitioning spread load, for the memory that each node needs to know the ring. Computed
-// from the shares that nodes hold, by the code that clusters run (the third strategy) and its two predecessors.
+// Figure 8: how evenly the three partitioning strategies spread load, against the memory that each node needs
+// for the ring. The result is computed from each node's share of the ring, using the production code for the
+// third strategy and implementations of its two predecessors.
 
 import { seededRandom } from '../../../base/random.js'
 import { type Finding, type Lesson, meanOf, pause } from '../lesson.js'
@@ -8,7 +9,7 @@ import { efficiency, ownership, partitioning, type Strategy } from '../strategie
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
 const copies = 3
 
-/** Tokens a node, and the rings over which the mean is taken: a few tokens differ more from ring to ring. */
+/** The tokens per node, and the number of rings to average over. With few tokens, rings vary more. */
 const randomTokens = [
   { tokens: 8, rings: 60 },
   { tokens: 32, rings: 30 },
@@ -38,7 +39,7 @@ export const figure8: Lesson = {
     const byTokens = async (strategy: Strategy) => {
       const found: Measured[] = []
       for (const { tokens, rings } of randomTokens) {
-        // Partitions far smaller than the ranges between tokens.
+        // The partitions must be much smaller than the ranges between tokens.
         const partitions = Math.min(65_536, Math.max(4096, tokens * nodes.length * 8))
         const count = strategy === 1 ? rings * scale : Math.ceil((rings * scale) / 4)
         const reached: number[] = []

@@ -1,5 +1,5 @@
-// Section 6: what n, r and w cost and give. Latencies are measured on this machine, the share of stale reads is predicted from them
-// (src/lab/tune), and availability is tried in the simulated world.
+// Section 6: the costs and benefits of n, r and w. Latencies are measured on this machine, the fraction of
+// stale reads is predicted from them (src/lab/tune), and availability is tested in the simulator.
 
 import type { NodeId } from '../../../base/units.js'
 import type { SimNode } from '../../sim/node.js'
@@ -8,7 +8,7 @@ import { type MatrixRow, quorumMatrix } from '../../tune/matrix.js'
 import { amount, type Finding, type Lesson, pause, type Table, troubleIn } from '../lesson.js'
 
 const nodes = 5
-/** As the paper's services. */
+/** The replication factor of the paper's services. */
 const n = 3
 
 export const quorums: Lesson = {
@@ -28,7 +28,8 @@ export const quorums: Lesson = {
       durationMs,
       progress: () => signal.throwIfAborted(),
     })
-    // The disk would take longer than the other replicas, and hide how they differ.
+    // Only dw = 0 is used, because the disk would take longer than the other replicas and hide the
+    // differences between settings.
     const usual = rows.filter((row) => row.n === n && row.dw === 0)
     const finding = findingOf(usual, answered, cores)
     const requests = { operations: puts + gets + failures, failed: failures, unsent: 0, check: undefined }
@@ -122,15 +123,18 @@ function tableOf(
   }
 }
 
-// Which requests are answered while nodes are down, for each setting of n, r and w: tried in the simulated world, where nodes stay down
-// as long as a measurement needs.
+// Tests which requests succeed while nodes are down, for each setting of n, r and w. This runs in the
+// simulator, where nodes can stay down for as long as the measurement needs.
 
 export interface Availability {
   readonly n: number
   readonly r: number
   readonly w: number
   readonly down: number
-  /** Shares of the requests that were answered, from 0 to 1. Reads are of keys that were written before. */
+  /**
+   * The fractions of reads and writes that succeeded, from 0 to 1. Reads are for keys that were written
+   * before the failure.
+   */
   readonly reads: number
   readonly writes: number
 }
@@ -139,13 +143,13 @@ interface AvailabilityOptions {
   readonly seed: number
   readonly nodes: number
   readonly n: number
-  /** Keys that are read and written with each setting. */
+  /** The number of keys that are read and written with each setting. */
   readonly keys: number
-  /** Aborting it ends the trial with an error. */
+  /** Aborting the signal ends the test with an error. */
   readonly signal: AbortSignal
 }
 
-/** For every r and w, and for every number of nodes that are down. */
+/** Tests every combination of r, w and the number of nodes that are down. */
 async function availabilities(options: AvailabilityOptions): Promise<Availability[]> {
   const { seed, nodes, n, keys, signal } = options
   const world = new World({ seed, nodes, n, transcript: 'digest' }).start()
@@ -159,7 +163,7 @@ async function availabilities(options: AvailabilityOptions): Promise<Availabilit
       for (let w = 1; w <= n; w++) {
         await pause(signal)
         const gets = names.map((name) => world.client.get(name, { n, r }))
-        // Each round has keys of its own: hints of earlier ones do not answer the reads.
+        // Each round writes its own keys, so that hints from earlier rounds cannot satisfy the reads.
         const puts = names.map((name) => world.client.put(`${name} ${down} ${r} ${w}`, 'next', { n, w }))
         world.runUntil(() => [...gets, ...puts].every(({ answer }) => answer !== undefined))
         const share = (
@@ -173,9 +177,11 @@ async function availabilities(options: AvailabilityOptions): Promise<Availabilit
   return found
 }
 
-// Stops nodes of the simulated world for good.
 
-/** The supervisor learns that this was intended, so it restarts none. */
+/**
+ * Stops nodes of the simulated world permanently. The supervisor is told that this was intentional, so it
+ * does not restart them.
+ */
 export function takeDown(world: World, nodes: readonly NodeId[]): void {
   for (const number of nodes) {
     const node = world.nodes.get(number) as SimNode

@@ -1,5 +1,5 @@
-// Section 6.3: how many versions the reads of shopping carts find. A user writes one thing after the other and sees one version; robots
-// write a cart at once and leave several. Nodes that die leave some too.
+// Section 6.3: how many versions the reads of shopping carts find. A user writes sequentially and sees one
+// version. Robots write to a cart concurrently and leave several, and node failures also leave some.
 
 import type { LocalCluster } from '../../../client/cluster.js'
 import { runLoad } from '../../load/load.js'
@@ -16,11 +16,11 @@ import {
   withCluster,
 } from '../lesson.js'
 
-/** Shares of the operations. The second is the default of the workload `cart`. */
+/** The fractions of operations that robots perform. The second is the default of the `cart` workload. */
 const robotShares = [0, 0.0003, 0.003, 0.03, 0.3] as const
 const defaultShare = robotShares[1]
 const manyRobots = robotShares[3]
-/** Of the paper's reads, three of so many find several versions. */
+/** The minimum sample size. At the paper's rate, three of this many reads find several versions. */
 const readsMin = 5_000
 
 export const section63: Lesson = {
@@ -37,7 +37,7 @@ export const section63: Lesson = {
       let deaths = 0
       const withFailures = await measure(laboratory, cluster, 0, () => {
         const { nodes } = cluster.status()
-        // One at a time: two of three copies answer.
+        // Kill only one node at a time, so that two of three replicas respond.
         if (nodes.every(({ state, complete }) => state === 'up' && complete))
           cluster.faults.kill((deaths++ % nodes.length) + 1)
       })
@@ -45,7 +45,9 @@ export const section63: Lesson = {
     }),
 }
 
-/** `eachSecond` is called during the run, not in its last second: the clean-up after it needs all nodes. */
+/**
+ * `eachSecond` is called during the run but not near its end, because the cleanup afterwards needs all nodes.
+ */
 async function measure(
   laboratory: Laboratory,
   target: LocalCluster,
@@ -66,7 +68,7 @@ async function measure(
       if (second < 0) return
       reads += readsOf(versions)
       if (eachSecond !== undefined && second < seconds - 2) eachSecond()
-      // Not while nodes die: the clean-up needs them.
+      // A run that kills nodes is not stopped early, because the cleanup needs all nodes.
       if (isQuick && eachSecond === undefined && reads >= readsMin) hasEnough.abort()
     },
     warmUpSeconds: 0.5,
@@ -76,12 +78,12 @@ async function measure(
   })
 }
 
-/** Reads that found the cart. */
+/** Returns the number of reads that found the cart. */
 function readsOf({ one, two, more }: Versions): number {
   return one + two + more
 }
 
-/** Of these, in percent. */
+/** Returns the percentage of reads that found several versions, among those that found the cart. */
 function several(versions: Versions): number {
   return (100 * (versions.two + versions.more)) / readsOf(versions)
 }
@@ -125,7 +127,7 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
           {
             name: 'reads that find two or more; without a bar: none',
             as: 'bars',
-            // A logarithmic axis has no 0.
+            // A logarithmic axis cannot show 0.
             points: shares.flatMap((share, at) => (share > 0 ? [[at, share] as const] : [])),
           },
         ],

@@ -1,6 +1,6 @@
-// Section 6.5: requests while a node that has lost everything takes its data from the others, with admission control and without. The
-// rebuilding node and its sources have the same cores as the requests. Two clusters take turns, so that other work on the machine disturbs
-// both.
+// Section 6.5: request latency while a wiped node rebuilds its data from the others, with and without
+// admission control. The rebuilding node and its sources share the cores with the requests. The two clusters
+// take turns, so that other load on the machine affects both alike.
 
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis, NodeId } from '../../../base/units.js'
@@ -31,7 +31,7 @@ const rebuildSecondsMax = 90
 
 interface Rebuild {
   readonly before: LoadReport
-  /** Its rows begin when the node loses its data, and end when it has them again. */
+  /** The rows of this report start when the node loses its data, and end when it is rebuilt. */
   readonly during: LoadReport
   readonly ms: Millis
 }
@@ -59,12 +59,15 @@ export const section65: Lesson = {
     ),
 }
 
-/** Each on three of four nodes. */
+/** Returns the number of objects. Each is stored on three of the four nodes. */
 function objectsOf({ isQuick }: Laboratory): number {
   return isQuick ? 80_000 : 200_000
 }
 
-/** Fills a cluster. The function that `use` gets empties a node, and measures until it has its data again. */
+/**
+ * Fills a cluster, and passes `use` a function that wipes a node and measures requests until the node is
+ * rebuilt.
+ */
 function withRebuilds<T>(
   laboratory: Laboratory,
   yields: boolean,
@@ -99,7 +102,7 @@ async function rebuild(
   const running = runLoad({
     ...shared,
     seconds: rebuildSecondsMax,
-    // After the warm-up: the preparation of the run needs all nodes.
+    // The node is wiped only after the warm-up, because preparing the run needs all nodes.
     onRow: ({ second }) => {
       secondsDone = second + 1
       begin()
@@ -120,12 +123,12 @@ async function rebuild(
     return { before, during: { ...during, rows }, ms }
   } finally {
     isWhole.abort()
-    // The cluster is closed next.
+    // The run must finish before the cluster is closed.
     await running.catch(() => {})
   }
 }
 
-/** Empties the node. Resolves when it has its data again, with the time that this took. */
+/** Wipes the node, waits until it is rebuilt, and returns the time that this took. */
 async function loseAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSignal): Promise<Millis> {
   const statusOf = () => cluster.status().nodes[node - 1]
   const before = statusOf()?.generation ?? 0
@@ -146,7 +149,7 @@ const rowsOf = (some: readonly Rebuild[], when: 'before' | 'during'): readonly R
 
 function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], objects: number): Finding {
   const all = [...controlled, ...free]
-  // Without a rebuild both clusters are alike.
+  // The baseline combines both clusters, because they behave alike without a rebuild.
   const base = typicalP999({ rows: rowsOf(all, 'before') })
   const ratio = (some: readonly Rebuild[]) => typicalP999({ rows: rowsOf(some, 'during') }) / base
   const seconds = (some: readonly Rebuild[]) => meanOf(some.map(({ ms }) => ms)) / 1000
@@ -195,7 +198,7 @@ function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], obj
   }
 }
 
-/** The middle one of the rebuilds, second by second. */
+/** Returns the median p99.9 latency over all rebuilds, for each second. */
 function bySecond(some: readonly Rebuild[]): readonly (readonly [number, number])[] {
   const seconds = new Map<number, number[]>()
   for (const row of rowsOf(some, 'during'))

@@ -1,5 +1,5 @@
-// Table 2: requests that the client coordinates itself against requests that any node coordinates for it. Two clusters take turns, so that
-// other work on the machine disturbs both.
+// Table 2: compares requests that the client coordinates itself with requests that an arbitrary node
+// coordinates for it. The two clusters take turns, so that other load on the machine affects both alike.
 
 import { runByTurns } from '../../load/load.js'
 import type { LoadReport } from '../../load/scale.js'
