@@ -1,9 +1,10 @@
-// The properties of all buckets. Properties that were given override the defaults of the cluster. The owning
-// thread stores them in buckets.json; attached threads keep a copy without a directory.
+// The properties of all buckets. Explicitly given properties override the cluster's defaults. The owning
+// thread stores them in buckets.json, and attached threads keep a copy in memory.
 //
 // Invariants: a change takes effect only if it was stored. A bucket keeps the mode (`conflicts`) of its first
-// use, whatever options a later cluster has. A bucket without a mode in buckets.json has siblings, and so does
-// a bucket that is not in the file, unless its objects say otherwise or it belongs to a cache.
+// use, whatever options the cluster is opened with later. A bucket without a mode in buckets.json uses
+// siblings. So does a bucket that is not in the file, unless its objects show otherwise or it belongs to a
+// cache.
 
 import { RingspunError } from '../base/errors.js'
 import { cacheBucketPrefix, generationMax } from '../base/internal-key.js'
@@ -20,13 +21,22 @@ import { areSameIndexes, type Indexes } from './indexes.js'
 import { checkBucketName, isBucketName, isCacheBucket, isReservedName, isStoredName } from './keys.js'
 import { type ClusterSettings, checkBucketOptions, checkProperties } from './options.js'
 
-/** A key of the file that is no bucket's name. `{ named: true }`: the file has every bucket with objects. */
+/**
+ * A key in the file that is not a bucket name. `{ named: true }` means that the file lists every bucket with
+ * objects.
+ */
 const everyBucket = '*'
-/** By bucket. In a file of its own, because earlier versions know no indexes: they open the directory, and ignore it. */
+/**
+ * The indexes of each bucket. They have their own file so that earlier versions, which do not support
+ * indexes, can ignore it and still open the directory.
+ */
 const indexesFile = 'indexes.json'
-/** Directories need this from the first clear on. They have a buckets.json then. */
+/** The feature that a directory requires after its first clear. It then always has a buckets.json. */
 const generationsFeature = 'generations'
-/** Directories need this from the first exact bucket on: an earlier version would write to it as to any other. */
+/**
+ * The feature that a directory requires once it has an exact bucket, which an earlier version would treat as
+ * an ordinary one.
+ */
 const exactFeature = 'exact'
 
 /** The mode of a bucket, read from its objects. */
@@ -42,25 +52,27 @@ interface StoredBucket extends Partial<BucketProperties> {
 export class Buckets {
   private readonly settings: ClusterSettings
   private readonly directory: DataDirectory | undefined
-  /** Properties that were given. Defaults are not stored: the next opening may have others. */
+  /**
+   * The explicitly given properties. Defaults are not stored, because the next open may use different ones.
+   */
   private readonly given = new Map<string, Partial<BucketProperties>>()
   private readonly effective = new Map<string, BucketProperties>()
-  /** The file has every bucket with objects, so that any other bucket is new. */
+  /** True if the file lists every bucket with objects, so that any other bucket is new. */
   private areAllNamed: boolean
-  /** Which buckets were cleared, and how often. */
+  /** How often each bucket has been cleared. */
   readonly generations = new BucketGenerations({
     isInMemory: (name) => this.get(name).durability === 'memory',
     hasHome: (name) => this.get(name).home === 'all',
     write: () => this.storeGenerations(),
   })
 
-  /** Called before it is stored that a bucket has got a home. */
+  /** Called just before storing that a bucket now has a home. */
   joinsHome: () => void = () => {}
 
-  /** Called after given properties are stored. */
+  /** Called after given properties have been stored. */
   changed: (name: string, given: Partial<BucketProperties>) => void = () => {}
 
-  /** Called after a bucket that was used gets another mode. */
+  /** Called after the mode of an existing bucket has changed. */
   modeChanged: (name: string, from: Conflicts, to: Conflicts) => void = () => {}
 
   constructor(settings: ClusterSettings, directory: DataDirectory | undefined) {
@@ -79,7 +91,7 @@ export class Buckets {
       try {
         this.apply(name, checkBucketOptions(properties))
       } catch (error) {
-        // The caller has not given this option, so the message names the file.
+        // The caller did not pass this option, so the message names the file.
         const how = `bucket ${name}: ${(error as Error).message}`
         if ((error as RingspunError).code !== 'quorum-invalid' || !hasQuorums(properties))
           throw damaged(directory, `: ${how}`, error)
@@ -105,18 +117,24 @@ export class Buckets {
     return effective
   }
 
-  /** True for a bucket that was used, in this process or an earlier one. */
+  /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   has(name: string): boolean {
     return this.effective.has(name)
   }
 
-  /** True when the modes of buckets must be read from objects (`takeFound`) before any bucket is used. */
+  /**
+   * True if the modes of existing buckets must be read from their objects (`takeFound`) before any bucket is
+   * used.
+   */
   get needsModes(): boolean {
     const { directory, areAllNamed, settings } = this
     return directory !== undefined && !areAllNamed && settings.defaults.conflicts === 'last-write-wins'
   }
 
-  /** Stores the modes of all buckets with objects. Returns the buckets whose mode is not the cluster's default. */
+  /**
+   * Stores the modes of all buckets with objects. Returns the buckets whose mode is not the cluster's
+   * default.
+   */
   takeFound(modes: Iterable<FoundMode>): string[] {
     for (const { bucket, conflicts } of modes)
       if (!this.has(bucket)) this.apply(bucket, isCacheBucket(bucket) ? cacheProperties : { conflicts })
@@ -126,7 +144,10 @@ export class Buckets {
     return this.list().flatMap(({ name, properties }) => (properties.conflicts === conflicts ? [] : name))
   }
 
-  /** What is stored of a bucket at its first use: its mode, if a later opening could give it another. */
+  /**
+   * Returns the properties to store at a bucket's first use: its mode, if a later open could otherwise change
+   * it.
+   */
   private firstProperties(name: string): Partial<BucketProperties> {
     if (isCacheBucket(name)) return cacheProperties
     const { conflicts } = this.settings.defaults
@@ -141,8 +162,8 @@ export class Buckets {
   }
 
   /**
-   * Runs the writes for a change that was already applied in memory. If one fails, the bucket returns to the
-   * properties that it had `before`, so that a second attempt is a change again.
+   * Runs the writes for a change that was already applied in memory. If one fails, the bucket reverts to its
+   * properties from `before`, so that a second attempt counts as a change again.
    */
   private storeOrRevert(
     name: string,
@@ -163,7 +184,7 @@ export class Buckets {
         this.store()
         if (hasNewIndexes) this.storeIndexes()
       } catch {
-        // The first error says what is wrong with the disk.
+        // The first error already describes the problem with the disk.
       }
       throw error
     }
@@ -184,14 +205,17 @@ export class Buckets {
     if (this.directory === undefined) return
     const every = this.areAllNamed ? { [everyBucket]: { named: true } } : {}
     const { stored } = this.generations
-    // JSON leaves out what is undefined.
+    // JSON omits undefined properties.
     const all = [...this.given]
       .filter(([name]) => this.isListed(name))
       .map(([name, given]) => [name, { ...given, indexes: undefined, generation: stored.get(name) }])
     this.directory.writeJson(file, { ...every, ...Object.fromEntries(all) })
   }
 
-  /** An earlier version may have given a bucket siblings since, which have no indexes. */
+  /**
+   * Reads the stored indexes. It skips buckets that an earlier version has since switched to siblings, which
+   * cannot have indexes.
+   */
   private readIndexes(directory: DataDirectory): void {
     const stored = (directory.readJson(indexesFile) ?? {}) as Readonly<Record<string, Indexes>>
     try {
@@ -213,7 +237,8 @@ export class Buckets {
     const { directory } = this
     if (directory === undefined) return
     if (!directory.identity.needs.includes(generationsFeature)) {
-      // A directory that needs generations and has no file is damaged, so the file comes first.
+      // A directory that requires generations but has no file counts as corrupt, so the file is created
+      // first.
       if (directory.readJson(file) === undefined) directory.writeJson(file, {})
       directory.need(generationsFeature)
     }
@@ -221,26 +246,27 @@ export class Buckets {
   }
 
   /**
-   * Changes the given properties and keeps the others. They are on disk when it returns. `isDecided`: by the opener. This thread may have used
-   * the bucket with other ones before it heard of that.
+   * Changes the given properties, keeps the others, and returns once they are on disk. `isDecided` means that
+   * the owning thread has already accepted the change, even if this thread used the bucket with other
+   * properties before it was notified.
    */
   set(name: string, properties: Partial<BucketProperties>, isDecided = false): BucketProperties {
     if (!isStoredName(name)) checkBucketName(name)
     if (!this.isNews(name, properties)) return this.get(name)
     if (!isDecided) this.checkExact(name, properties)
     if (properties.home === 'all') this.checkHome(name)
-    // An exact bucket keeps the last write, whatever is the default.
+    // An exact bucket uses last-write-wins, whatever the default is.
     const first = properties.exact === true ? {} : this.firstProperties(name)
     const before = this.given.get(name)
     const wasListed = this.isListed(name)
     const { conflicts: mode, home } = this.effective.get(name) ?? {}
-    // An option with the value undefined counts as left out.
+    // An option with the value undefined counts as omitted.
     const wanted = Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined))
     const { nodes, memory } = this.settings
     if (properties.memory)
       checkMemories(this.effective, name, properties.memory, memoryForLimits(nodes, memory))
     const effective = this.apply(name, withoutNone({ ...(before ?? first), ...wanted }))
-    // The quorums of an exact bucket stay, whatever defaults a later cluster has.
+    // An exact bucket stores all its properties, so that its quorums do not change with later defaults.
     if (effective.exact) this.apply(name, effective)
     this.storeOrRevert(name, before, () => {
       if (effective.exact) this.directory?.need(exactFeature)
@@ -255,8 +281,8 @@ export class Buckets {
   }
 
   /**
-   * Whether a bucket is exact, and its quorums, are fixed at its first use: a thread that heard late of a change would write past the
-   * decider.
+   * Refuses changes to `exact` and to the quorums of an exact bucket, which are fixed at first use. A thread
+   * that learned of such a change late would bypass the decider.
    */
   private checkExact(name: string, properties: Partial<BucketProperties>): void {
     const known = this.effective.get(name)
@@ -274,7 +300,10 @@ export class Buckets {
     }
   }
 
-  /** A directory with more homed buckets than there is room for could not be opened again. */
+  /**
+   * Refuses a home if the cluster has none, or if there would be too many buckets with a home to reopen the
+   * directory.
+   */
   private checkHome(name: string): void {
     const homed = this.homed()
     let reason: string | undefined
@@ -285,7 +314,7 @@ export class Buckets {
     if (reason !== undefined) throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 
-  /** True when one of the properties was not given before, or had another value. */
+  /** Returns true if any of the properties is new, or differs from its previous value. */
   isNews(name: string, properties: Partial<BucketProperties>): boolean {
     const before = this.given.get(name) ?? {}
     return Object.entries(withoutNone(properties, before)).some(
@@ -309,14 +338,14 @@ export class Buckets {
     const { defaults, nodes, diskless } = this.settings
     const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
     const base = fitDefaults({ ...defaults, conflicts }, given)
-    // Callers get this object: a change of it would change later requests.
+    // The object is frozen because callers receive it, and modifying it would affect later requests.
     const effective = Object.freeze(checkProperties(given, base, nodes, diskless))
     this.given.set(name, given)
     this.effective.set(name, effective)
     return effective
   }
 
-  /** The buckets of users, without caches and databases of the Redis protocol. */
+  /** Lists the application's buckets, without those of caches and Redis databases. */
   list(): { readonly name: string; readonly properties: BucketProperties }[] {
     const own = [...this.effective].filter(([name]) => isBucketName(name))
     return own.map(([name, properties]) => ({ name, properties }))
@@ -326,7 +355,7 @@ export class Buckets {
     return [...this.effective.keys()]
   }
 
-  /** The n of each bucket, for the nodes. */
+  /** Returns the message that tells the nodes each bucket's n. */
   copiesChanged(): CopiesChanged {
     const { n: defaultN } = this.settings.defaults
     const nByBucket = [...this.effective].flatMap(([name, { n }]) =>
@@ -335,12 +364,12 @@ export class Buckets {
     return { type: 'copies-changed', defaultN, nByBucket }
   }
 
-  /** The bytes that each of `nodes` nodes gives to buckets with a limit of their own. */
+  /** Returns the bytes per node for each bucket with a memory budget, in a cluster of `nodes` nodes. */
   memoryLimits(nodes: number): (readonly [bucket: string, bytes: number])[] {
     return nodeLimits(this.effective, nodes, this.settings.memory)
   }
 
-  /** The largest n of any bucket, the cluster's default included. */
+  /** The largest n of any bucket, including the cluster's default. */
   copiesMax(): number {
     let most = this.settings.defaults.n
     for (const { n } of this.effective.values()) most = Math.max(most, n)
@@ -348,14 +377,15 @@ export class Buckets {
   }
 }
 
-/** True when the quorums are valid numbers, and only do not fit this cluster. */
+/** Returns true if the quorums are well-formed numbers, which then merely do not fit this cluster. */
 function hasQuorums({ n, r, w, dw }: Partial<BucketProperties>): boolean {
   const isQuorum = (value: unknown) => Number.isInteger(value) && Number(value) <= limits.copiesMax
   return [n, r, w, dw].every((value) => value === undefined || isQuorum(value))
 }
 
 /**
- * The stored properties. A file with another shape is refused: with defaults in their place, writes could break their promises.
+ * Reads the stored properties. A malformed file is refused, because falling back to defaults could weaken the
+ * guarantees of writes.
  */
 function readBuckets(directory: DataDirectory): Readonly<Record<string, StoredBucket>> {
   const stored = directory.readJson(file)
@@ -380,7 +410,10 @@ function damaged(directory: DataDirectory, how: string, cause?: unknown): Ringsp
   return corruptFile(directory.path, file, how, cause)
 }
 
-/** A bucket without a home has no such property, so that earlier versions can read the file. `before`: it has one that it loses. */
+/**
+ * Drops `home: 'none'`, so that earlier versions can read the file. It is kept if `before` has a `home`
+ * property, which it must override.
+ */
 function withoutNone(
   given: Partial<BucketProperties>,
   before: Partial<BucketProperties> = {},
@@ -391,8 +424,9 @@ function withoutNone(
 }
 
 /**
- * Defaults that fit the given properties: r <= n, w <= n, dw <= w, and dw = 0 for 'memory'; dw = w and r + w > n for exact ones. What
- * buckets with a home need.
+ * Adjusts the defaults to the given properties, so that r <= n, w <= n and dw <= w, with dw = 0 for 'memory'.
+ * An exact bucket gets dw = w and r + w > n. A bucket with a home gets a durability other than 'memory', and
+ * a larger version clock.
  */
 function fitDefaults(defaults: BucketProperties, given: Partial<BucketProperties>): BucketProperties {
   const n = given.n ?? defaults.n

@@ -1,16 +1,16 @@
-// Arguments of the application. They are copied at the call, because the caller may change them as soon as a method has returned.
-// Bytes and signals are recognised by what they are, not by their class: another JavaScript realm (node:vm, jest, jsdom) has its
-// own classes.
+// Checks and copies the application's arguments. They are copied at the call, because the caller may change
+// them as soon as the method returns. Bytes and signals are recognized without `instanceof`, because another
+// JavaScript realm (node:vm, jest, jsdom) has its own classes.
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import { RingspunError } from '../base/errors.js'
 import type { KeyInput } from './api.js'
 
-/** True for a Uint8Array of any realm, Buffers included. */
+/** True for a Uint8Array of any realm, including a Buffer. */
 export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Array
 
-/** Refuses bytes whose ArrayBuffer was transferred to another thread: their length is 0 from then on. */
+/** Refuses bytes whose ArrayBuffer was transferred to another thread, which leaves them with length 0. */
 export function checkNotTransferred(bytes: Uint8Array): void {
   if (bytes.length > 0) return
   try {
@@ -21,7 +21,7 @@ export function checkNotTransferred(bytes: Uint8Array): void {
   }
 }
 
-/** A copy of a key. A wrong type is refused later, by `keyText`. */
+/** Copies a key. An invalid type is refused later, by `keyText`. */
 export function copyKey(key: KeyInput): KeyInput {
   return typeof key !== 'string' && isBytes(key) ? Buffer.from(key) : key
 }
@@ -30,7 +30,7 @@ export function copyKeys(keys: readonly KeyInput[]): readonly KeyInput[] {
   return Array.from(keys, copyKey)
 }
 
-/** True for an AbortSignal of any realm, or an object that works like one. */
+/** True for an AbortSignal of any realm, or an object that behaves like one. */
 export function isSignal(value: unknown): value is AbortSignal {
   if (typeof value !== 'object' || value === null) return false
   const { aborted, addEventListener, removeEventListener } = value as Partial<AbortSignal>
@@ -41,7 +41,7 @@ export function isSignal(value: unknown): value is AbortSignal {
   )
 }
 
-/** Whether it is an object like `{}`, of any realm, and no instance of a class. */
+/** True for an object like `{}` from any realm, but not for an instance of a class. */
 export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return false
   const prototype: unknown = Object.getPrototypeOf(value)

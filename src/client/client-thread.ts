@@ -1,6 +1,6 @@
-// What each thread of the application needs to use a cluster: a host with a gateway, mailboxes to all nodes, its open requests,
-// and reads from shared memory. cluster.ts builds on it in the thread that opens the cluster, attach/attachment.ts in the
-// others.
+// The components that each application thread needs to use a cluster: a dispatcher with a gateway, mailboxes
+// to all nodes, the table of requests in flight, and shared-memory reads. The owning thread creates them in
+// cluster.ts, and other threads in attach/attachment.ts.
 
 import { randomBytes } from 'node:crypto'
 import { availableParallelism } from 'node:os'
@@ -46,7 +46,7 @@ import { ClientEvents } from './watch/client-events.js'
 interface ClientThreadOptions {
   readonly shared: SharedState
   readonly thread: NodeId
-  /** The life of this thread under its number. */
+  /** How many times this thread number has been used, which identifies this incarnation. */
   readonly generation: number
   readonly messageBytesMax: number
   readonly exchange: Exchange
@@ -57,14 +57,17 @@ interface ClientThreadOptions {
   readonly beginGeneration: ClusterCore['beginGeneration']
   readonly declareTypes: ClusterCore['declareTypes']
   readonly home: HomeLink | undefined
-  /** Receives envelopes for actors outside of the host, except the client. */
+  /** Receives envelopes for recipients outside the dispatcher, other than the client. */
   readonly outside?: (envelope: Envelope) => void
   /** Sees every request before it is sent. If it returns true, it has taken the request over. */
   readonly intercept?: (envelope: Envelope) => boolean
   readonly more?: Partial<DispatcherPorts>
-  /** Of the opener's thread, which watches the nodes by it. */
+  /** The heartbeat timer with which the owning thread monitors the nodes. */
   readonly pulse?: Pulse
-  /** In a process without the cluster's memory. `shared` is its copy, and `routing` is 'server'. */
+  /**
+   * Set in a process that cannot map the cluster's memory. `shared` is then a local copy, and `routing` is
+   * 'server'.
+   */
   readonly relay?: ClientRelay | undefined
 }
 
@@ -213,19 +216,19 @@ export class ClientThread {
     })
   }
 
-  /** Tells the actors of this thread of changed nodes or a new ring. */
+  /** Notifies this thread's actors of changed node states or a new ring. */
   tellActors(message: NodesChanged | RingChanged): void {
     const self = singleAddress('host', this.options.thread)
     this.receive({ to: self, from: self, request: 0, deadline: 0, message })
   }
 
-  /** Hands an envelope to an actor of this thread. */
+  /** Passes an envelope to an actor in this thread. */
   receive(envelope: Envelope): void {
     this.dispatcher.receive(envelope)
     this.loop.wake()
   }
 
-  /** Sends an envelope to an actor of this thread or of a node. */
+  /** Sends an envelope to an actor in this thread or on a node. */
   deliver(envelope: Envelope): void {
     this.transport.endRest()
     if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
@@ -233,7 +236,10 @@ export class ClientThread {
     this.loop.wakeNow()
   }
 
-  /** With routing 'client' the gateway of this thread, with 'server' those of the healthy nodes in turn. */
+  /**
+   * Picks the gateway for a request: this thread's own with routing 'client', or the healthy nodes in
+   * round-robin order with 'server'.
+   */
   private gateway(): NodeId {
     const { settings, thread } = this.options
     if (settings.routing === 'client') return thread
@@ -241,7 +247,7 @@ export class ClientThread {
     return this.gateways.next(this.dispatcher.gateway, now(), isAlive) ?? thread
   }
 
-  /** Refuses new requests and waits up to `msMax` for those that are open. */
+  /** Refuses new requests, and waits up to `msMax` for those in flight. */
   async finishRequests(msMax: number): Promise<void> {
     const { requests } = this.core
     this.events.close()
@@ -256,14 +262,14 @@ export class ClientThread {
     requests.close()
   }
 
-  /** Waits up to `msMax` for answers to the requests that were sent. */
+  /** Waits up to `msMax` for the responses to requests that were already sent. */
   async finishSent(msMax: number): Promise<void> {
     const until = now() + msMax
     while (this.core.requests.unanswered > 0 && now() < until)
       await new Promise((resolve) => setTimeout(resolve, 5))
   }
 
-  /** Receives what the mailboxes still have. */
+  /** Drains the remaining messages from the mailboxes. */
   receiveRest(msMax: number): Promise<void> {
     return this.loop.settle(msMax)
   }
@@ -275,7 +281,7 @@ export class ClientThread {
   }
 }
 
-/** A thread of the application makes versions, and stores nothing. */
+/** The incarnation of an application thread, which creates versions but stores nothing. */
 class ClientLife implements Life {
   readonly incarnation = newIncarnation()
   readonly catchUp = undefined
@@ -285,7 +291,7 @@ class ClientLife implements Life {
     this.status = status
   }
 
-  /** No earlier life of any node has used a later stamp. */
+  /** No earlier incarnation of any node has used a later timestamp. */
   get stampFloor(): Timestamp {
     return this.status.greatest('stampFloor')
   }

@@ -1,4 +1,5 @@
-// What an application can do with a cluster in every thread, whether its nodes belong to this thread, to another one or to another process.
+// The cluster methods that are available in every thread, whether the nodes belong to this thread, another
+// thread or another process.
 
 import type { Ring } from '../core/ring/ring.js'
 import type { Counters } from '../runtime/shared/counters.js'
@@ -24,7 +25,7 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   protected abstract readonly buckets_: Buckets
   protected abstract readonly client: ClientThread;
 
-  /** For `console.log`: the rest is long, and holds the secret that signs contexts. */
+  /** A summary for `console.log`. The full object is large, and contains the secret that signs contexts. */
   [printed](): object {
     return { options: this.options }
   }
@@ -34,20 +35,20 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     return this.storedBucket(name, options)
   }
 
-  /** Opens a bucket by its stored name, also a reserved one. */
+  /** Opens a bucket by its stored name, which may be a reserved name. */
   storedBucket<T>(name: string, options: BucketOptions<T>): ClusterBucket<T> {
     this.useBucket(name, checkBucketOptions(options))
     return new ClusterBucket<T>(this.core, name, options)
   }
 
-  /** The properties count at once in this thread. */
+  /** Applies a bucket's properties, which take effect in this thread immediately. */
   protected abstract useBucket(name: string, properties: Partial<BucketProperties>): void
 
   cache<T>(name: string, options: CacheOptions<T> = {}): OpenedCache<T> {
     return openCache(this, name, options)
   }
 
-  /** Whether a bucket was used, in this process or an earlier one. */
+  /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   hasBucket(name: string): boolean {
     return this.buckets_.has(name)
   }
@@ -75,7 +76,7 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
 
   abstract status(options?: StatusOptions): ClusterStatus
 
-  /** What all threads count. */
+  /** The shared counters of all threads. */
   get counters(): Counters {
     return this.client.status.counters
   }

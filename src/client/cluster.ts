@@ -1,5 +1,6 @@
-// An open cluster, in the thread that opened it: shared memory, node threads, members, buckets, and in this thread a host with
-// the supervisor, the claimant and the gateway of this thread's requests.
+// An open cluster in its owning thread. It holds the shared memory, the node threads, the membership and the
+// bucket properties. This thread's dispatcher runs the supervisor, the claimant, and the gateway for this
+// thread's requests.
 
 import { gossipDefaults } from '../actors/gossip/gossip.js'
 import { RingspunError } from '../base/errors.js'
@@ -48,12 +49,12 @@ import { type Kept, Membership } from './operator/membership.js'
 import { statusOf } from './operator/status.js'
 import { type ClusterSettings, checkBucketOptions, publicOptions } from './options.js'
 
-/** Bytes of a message beside its objects: addresses, the key, contexts. */
+/** The size of a message apart from its objects: addresses, the key and contexts. */
 const messageOverheadBytes = 1024 * 1024
 
 export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabases {
   readonly options: ClusterApi['options']
-  /** The threads of the nodes. Tests use it. */
+  /** The node threads. Exposed for tests. */
   readonly machine: Machine
   readonly faults: Faults
   readonly admin: LocalAdmin
@@ -65,17 +66,17 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   protected readonly buckets_: Buckets
   protected readonly client: ClientThread
   readonly core: ClusterCore
-  /** Undefined during the constructor, when first news may arrive. */
+  /** Still undefined during part of the constructor, when the first notifications may already arrive. */
   private readonly attached: AttachedThreads
   private readonly serving: ServingTable
   private readonly openedAt = now()
   private closing: Promise<void> | undefined
   directoryLost: (error: RingspunError) => void = () => {}
-  /** Called when other processes are about to be able to open the directory. */
+  /** Called just before the directory is unlocked for other processes. */
   leaving: () => void = () => {}
-  /** The data directory says that it holds data types. */
+  /** Whether the data directory is known to be marked as containing data types. */
   private hasTypes = false
-  /** Modes of buckets with objects, as the nodes report them while they start. */
+  /** The modes of buckets with objects, as reported by the nodes during startup. */
   private readonly modes: BucketMode[] = []
 
   constructor(
@@ -96,7 +97,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.options = publicOptions(settings, ring)
     const shared = createSharedState(ring, settings.memory)
     this.buckets_.generations.share(new Generations(shared.generations))
-    // The largest message is an answer with the objects of n replicas, each as large as its object buffer allows. A merge is twice as large.
+    // The largest message is a response with the objects of n replicas, each as large as an object buffer
+    // allows. A merge can be twice the size of one object.
     const copies = Math.max(2, Math.min(settings.nodes, limits.copiesMax))
     const messageBytesMax = objectBytesMaxOf(settings.memory) * copies + messageOverheadBytes
     this.serving = new ServingTable(shared.serving, shared.partitions)
@@ -231,7 +233,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return new Machine(shared, options, events)
   }
 
-  /** The n of each bucket: nodes have earlier values copied when it was raised. */
+  /** Sends each bucket's n to the nodes, which copy existing values if it was raised. */
   private tellCopiesWanted(nodes = this.ring.nodes): void {
     const wanted = this.buckets_.copiesChanged()
     this.tellNodes(nodes, (control) => control.wantCopies(wanted))
@@ -242,13 +244,16 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.tellNodes(nodes, (control) => control.declareIndexes(declared))
   }
 
-  /** How much of a node's memory each bucket may take. */
+  /** Tells the nodes how much of their memory each bucket may use. */
   private tellMemoryLimits(nodes = this.ring.nodes): void {
     const wanted = this.buckets_.memoryLimits(this.ring.nodes.length)
     this.tellNodes(nodes, (control) => control.limitMemory(wanted))
   }
 
-  /** A node that is down is told when it is up again. */
+  /**
+   * Makes a control call to each node. Failures are ignored, because a node that is down is updated when it
+   * restarts.
+   */
   private tellNodes(nodes: readonly NodeId[], tell: Parameters<RemoteControl['call']>[0]): void {
     for (const node of nodes)
       this.machine
@@ -263,7 +268,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.client.receive({ to, from, request: 0, deadline: 0, message })
   }
 
-  /** Messages of this thread's actors to the machine and to this class. */
+  /** Handles the messages that this thread's actors send to the machine and to this class. */
   private receiveOutside(envelope: Envelope): void {
     const { message } = envelope
     if (message.type === 'spawn') void this.machine.spawn(message.node)
@@ -284,7 +289,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.tellClaimant({ type: 'ring-persisted', epoch: ring.epoch })
   }
 
-  /** The stored ring, with its change if partitions are moving. */
+  /** The stored ring, including the change in progress if partitions are moving. */
   get ring(): Ring {
     return this.membership.ring
   }
@@ -294,7 +299,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.tellClaimant({ type: 'change-owners', owners: Array.from(owners), copies })
   }
 
-  /** Any node can issue a change of members: gossip tells the others. */
+  /** Issues a membership change. Any node can do that, and gossip informs the others. */
   private issueChanges(changes: readonly Change[]): Promise<unknown> {
     const { nodes } = this.ring
     const node = nodes.find((each) => this.machine.status.state(each) === 'up') ?? (nodes[0] as NodeId)
@@ -308,7 +313,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.client.receive({ to, from, request: 0, deadline: 0, message })
   }
 
-  /** Ends a node that has left the cluster, when it has delivered its hints or `hintsMsMax` have passed. */
+  /** Stops a node that has left the cluster, once it has delivered its hints or `hintsMsMax` has passed. */
   private async removeNode(node: NodeId): Promise<void> {
     const { status } = this.machine
     const until = now() + hintsMsMax
@@ -328,13 +333,16 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.settings.log('info', `node ${node} has left the cluster`)
   }
 
-  /** Starts all nodes. If anything fails, everything is stopped. `isNewRing`: the ring is not on disk yet. */
+  /**
+   * Starts all nodes, and stops everything if anything fails. `isNewRing` is true if the ring is not on disk
+   * yet.
+   */
   async start(isNewRing: boolean): Promise<void> {
     try {
       // A later version may place partitions differently, so the placement is stored.
       if (isNewRing) this.membership.write()
       await this.machine.openAll()
-      // The nodes need the processors.
+      // Sleep between polls, because the nodes need the CPUs.
       while (!this.allThreadsKnowAllNodes()) await new Promise((resolve) => setTimeout(resolve, 1))
       if (this.buckets_.needsModes) this.keepModes()
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
@@ -351,7 +359,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     if (others.length > 0) this.settings.log('warn', keptModesText(this.settings, others))
   }
 
-  /** Until every thread knows that all nodes are up, requests could be refused without need. */
+  /** Until every thread knows that all nodes are up, requests could be refused unnecessarily. */
   private allThreadsKnowAllNodes(): boolean {
     const { view } = this.dispatcher
     const { nodes } = this.ring
@@ -360,7 +368,10 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return nodes.every((node) => this.machine.status.counter(node, 'view') >= view.version)
   }
 
-  /** Ends the cluster as a crash would, and then calls `directoryLost`: to write on could harm what lies at the path now. */
+  /**
+   * Stops the cluster as a crash would, and then calls `directoryLost`. Further writes could corrupt whatever
+   * is now at the directory's path.
+   */
   loseDirectory(error: RingspunError): void {
     if (this.closing !== undefined) return
     this.closing = this.abandon(error)
@@ -412,7 +423,10 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return this.attached.handle()
   }
 
-  /** Attaches another process, at the other end of this port. `isRelayed`: it cannot have the memory of this one. */
+  /**
+   * Attaches the process at the other end of this port. `isRelayed` is true if it cannot map this process's
+   * memory.
+   */
   attachProcess(port: AttachPort, isRelayed: boolean): void {
     this.attached.attach(port, isRelayed)
   }
@@ -427,7 +441,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private async closeAll(): Promise<void> {
     this.membership.close()
     const left = this.attached.close(closeMsMax)
-    // The home gets what attached threads have written last, and what this one is writing.
+    // Replication closes only after the last writes of attached threads and this thread's writes in flight,
+    // so that the home receives them.
     if (this.home !== undefined)
       await Promise.all([left, this.client.finishSent(sentMsMax)]).then(() => this.home?.close())
     await Promise.all([left, this.client.finishRequests(closeMsMax)])
@@ -436,7 +451,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       this.client.stop()
       this.leaving()
       this.directory?.close()
-      // Later, when the caller can have dropped the cluster too. The timer does not keep the process alive.
+      // Deferred, so that the caller can drop its reference to the cluster first. The timer does not keep the
+      // process alive.
       const { memory, nodes } = this.settings
       setImmediate(() => collectSharedMemorySoon(memory * nodes)).unref()
     })
@@ -451,15 +467,21 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 }
 
-/** How long `close` waits for open requests, and then for flushes. */
+/** How long `close` waits for requests in flight, and then again for flushes. */
 const closeMsMax = 10_000
-/** A host that merges much from its home always has requests under way. */
+/**
+ * How long `close` waits for sent requests before it closes replication. It is short because a host that is
+ * merging a lot from its home always has requests in flight.
+ */
 const sentMsMax = 1_000
 const issueMsMax = 10_000
-/** How long a node may take to hear of changed buckets. */
+/** The timeout for notifying a node of changed buckets. */
 const controlMsMax = 10_000
-/** How long a node that leaves may go on delivering its hints. */
+/** How long a node that leaves may continue to deliver its hints. */
 const hintsMsMax = 60_000
 const hintsPollMs = 50
-/** Each node begins ten comparisons a second: a few messages each, and 256 partitions in about a minute. */
+/**
+ * Each node starts ten comparisons per second. Each takes a few messages, and 256 partitions are covered in
+ * about a minute.
+ */
 const antiEntropyEveryMs = 100

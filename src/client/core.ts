@@ -1,4 +1,4 @@
-// What a bucket uses of its cluster. Cluster and attached cluster provide the same.
+// The interface through which buckets use their cluster. Opened and attached clusters provide the same one.
 
 import type { GatewayState } from '../actors/gateway/state.js'
 import type { Partition } from '../base/units.js'
@@ -22,11 +22,11 @@ import type { ClientEvents } from './watch/client-events.js'
 
 export interface ClusterCore {
   readonly requests: Requests
-  /** Reads from shared memory; undefined with routing 'server'. */
+  /** Shared-memory reads, or undefined with routing 'server'. */
   readonly shared: SharedReads | undefined
-  /** Gets that were called together; undefined when `shared` is. */
+  /** Batches the gets that were called together. Undefined if `shared` is. */
   readonly group: ReadGroup | undefined
-  /** Decoded values that the caches of this thread keep; undefined when `shared` is. */
+  /** The decoded values of this thread's caches. Undefined if `shared` is. */
   readonly decoded: DecodedMemory | undefined
   readonly generations: Generations
   readonly homes: Homes
@@ -37,34 +37,43 @@ export interface ClusterCore {
   readonly flow: Flow
   readonly secret: Secret
   readonly valueBytesMax: number
-  /** Undefined: the cluster shares no buckets with other hosts. */
+  /** Undefined if the cluster shares no buckets with other hosts. */
   readonly home: HomeLink | undefined
-  /** Undefined: the nodes have stores. */
+  /** Undefined if the nodes have stores on disk. */
   readonly diskless: Diskless | undefined
   readonly partitions: number
-  /** What requests need that are explained (explain.ts). */
+  /** The components that explained requests use (explain.ts). */
   readonly observed: {
-    /** Notes what this thread sends and receives. */
+    /** Records the messages that this thread sends and receives. */
     readonly record: Recorder['record']
     readonly decisions: Decisions
     gateway(): GatewayState
   }
-  /** Calls `end` when the cluster is closed, or this handle of it. Returns a function that unsubscribes. */
+  /** Calls `end` when the cluster or this handle of it is closed. Returns a function that unsubscribes. */
   atClose(end: () => void): () => void
   hash(key: string): number
   /** Packs and hashes a key (`packAndHash` in core/ring/ring.ts). */
   hashKey(words: KeyWords, key: string): number
   propertiesOf(bucket: string): BucketProperties
-  /** What a bucket with a `memory` of its own uses on all nodes, each copy counted. Undefined for other buckets. */
+  /**
+   * Returns the memory that a bucket with a budget uses across all nodes, counting every replica. Returns
+   * undefined for other buckets.
+   */
   memoryOf(bucket: string): PoolUse | undefined
   /**
-   * Notes in the data directory that it holds data types, before the first operation: older versions refuse it then. Undefined: that
-   * is done, or there is no directory.
+   * Marks the data directory as containing data types, so that older versions refuse to open it. It is called
+   * before the first operation, and returns undefined if the mark already exists or there is no directory.
    */
   declareTypes(): Promise<void> | undefined
-  /** More than a few of all clients' requests wait for their nodes: background work lets them go first. */
+  /**
+   * Returns true if more than a few requests, from any client, are waiting for their nodes. Background work
+   * then yields to them.
+   */
   areRequestsLate(): boolean
-  /** Has the opener clear a bucket by a new generation. False: its keys must be deleted one by one, and nothing has happened. */
+  /**
+   * Asks the owning thread to clear a bucket by starting a new generation. Resolves to false, with no effect,
+   * if the keys must be deleted one by one instead.
+   */
   beginGeneration(bucket: string): Promise<boolean>
 }
 
@@ -72,6 +81,6 @@ export type PartitionCursor = {
   readonly partition: Partition
   readonly after: string
   readonly begunAt: number
-  /** Keys in a partition, about, as the last page has found them. Undefined: unknown. */
+  /** The approximate number of keys per partition on the previous page, if known. */
   readonly density?: number | undefined
 }

@@ -1,5 +1,6 @@
-// The databases of the Redis protocol (`SELECT`): buckets with reserved names, which only the Redis server can open. So a
-// database never shares keys with a bucket of the application. Database 0 is the bucket `default`.
+// The databases of the Redis protocol (`SELECT`). They are buckets with reserved names that only the Redis
+// server can open, so they never share keys with an application's bucket. The exception is database 0, which
+// is the bucket `default`.
 
 import type { Bucket, BucketOptions, BucketProperties, Cluster } from './api.js'
 import type { KeyCount } from './bucket/count.js'
@@ -8,25 +9,26 @@ import { cacheProperties } from './cache/bucket-properties.js'
 import { checkBucketName, databaseBucket, isCacheBucket, isDatabaseBucket } from './keys.js'
 import { defaultsOf } from './options.js'
 
-/** Methods of a cluster for the Redis server. They are not public. */
+/** The private methods that a cluster provides for the Redis server. */
 export interface WithDatabases {
-  /** Opens a bucket by its stored name, also a reserved one. */
+  /** Opens a bucket by its stored name, which may be a reserved name. */
   storedBucket<T>(name: string, options: BucketOptions<T>): Bucket<T>
-  /** Names of all buckets, databases included. */
+  /** Returns the names of all buckets, including databases. */
   storedNames(): readonly string[]
-  /** Counts the keys of a bucket, and those that expire. */
+  /** Counts the keys of a bucket, and how many of them expire. */
   countStored(name: string): Promise<KeyCount>
-  /** Reads of a bucket by its stored name. */
+  /** Returns the fast read path for a bucket, by its stored name. */
   valueReads?(name: string): ValueReads
 }
 
-/** The bucket of database 0 to 15. */
+/** Returns the bucket name of a database from 0 to 15. */
 function nameOfDatabase(index: number): string {
   return index === 0 ? 'default' : databaseBucket(index)
 }
 
 /**
- * The properties of a bucket, by its stored name. To look at them is no use of the bucket: until its first request it can become exact.
+ * Returns the properties of a bucket, by its stored name. This does not count as using the bucket, which can
+ * still become exact until its first request.
  */
 export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
   const known = cluster as Cluster & WithDatabases
@@ -35,7 +37,7 @@ export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
   return firstPropertiesOf(cluster.options, name)
 }
 
-/** What a bucket gets at its first use, unless it is given other properties. */
+/** Returns the properties that a bucket gets at its first use, unless others are given. */
 export function firstPropertiesOf(defaults: Cluster['options'], name: string): BucketProperties {
   if (isCacheBucket(name)) return { ...defaultsOf(defaults), ...cacheProperties }
   const isDatabase = name === nameOfDatabase(0) || isDatabaseBucket(name)
@@ -46,19 +48,22 @@ export function propertiesOfDatabase(cluster: Cluster, index: number): BucketPro
   return propertiesOf(cluster, nameOfDatabase(index))
 }
 
-/** Reads of database 0 to 15 that make no result object; undefined where the cluster has none. */
+/**
+ * Returns the fast read path for a database from 0 to 15, which allocates no result objects, or undefined if
+ * the cluster has none.
+ */
 export function readsOfDatabase(cluster: Cluster, index: number): ValueReads | undefined {
   return (cluster as Cluster & WithDatabases).valueReads?.(nameOfDatabase(index))
 }
 
-/** The figures of database 0 to 15 for `INFO keyspace`. */
+/** Returns the key statistics of a database from 0 to 15, for `INFO keyspace`. */
 export function countDatabase(cluster: Cluster, index: number): Promise<KeyCount> {
   return (cluster as Cluster & WithDatabases).countStored(nameOfDatabase(index))
 }
 
 /**
- * The bucket of database 1 to 15, in which the last write wins, as in Redis. The first call for a database stores its properties,
- * which takes some milliseconds.
+ * Opens a database from 1 to 15 as a last-write-wins bucket, as in Redis. The first call for a database
+ * stores its properties, which takes a few milliseconds.
  */
 export function openDatabase<T>(
   cluster: Cluster,
@@ -70,7 +75,7 @@ export function openDatabase<T>(
   return known.storedBucket(name, { ...options, conflicts: 'last-write-wins' })
 }
 
-/** Changes properties of database 1 to 15, and returns all of them. */
+/** Changes properties of a database from 1 to 15, and returns all its properties. */
 export function setDatabase(
   cluster: Cluster,
   index: number,
@@ -81,7 +86,7 @@ export function setDatabase(
   return known.storedBucket(databaseBucket(index), options).properties
 }
 
-/** The databases from 1 on that were ever opened, in ascending order. All others are empty. */
+/** Returns the databases other than 0 that have ever been opened, in ascending order. The rest are empty. */
 export function databasesInUse(cluster: Cluster): readonly number[] {
   const names = (cluster as Cluster & WithDatabases).storedNames()
   const numbers = names.flatMap((name) => (isDatabaseBucket(name) ? Number(name.slice(1)) : []))

@@ -1,24 +1,27 @@
-// The default number of nodes and the default memory of each, from the cores and the memory of the machine or
-// container. They never change an option that was given, nor the node count of an existing directory.
+// Derives the default number of nodes and the default memory per node from the cores and memory of the
+// machine or container. The defaults never override a given option, or the node count of an existing
+// directory.
 
 import { availableParallelism } from 'node:os'
 import { limits } from '../base/limits.js'
 import { availableBytes } from '../base/system/machine-memory.js'
 
 const MiB = 1024 * 1024
-/** Enough for three copies, as in the paper. */
+/** Enough for three replicas, as in the paper. */
 const nodesMin = 3
-/** What a node needs under load besides its objects: its heap, its mailboxes and RocksDB's buffers. */
+/**
+ * The memory that a node needs under load besides its objects: its heap, its mailboxes and RocksDB's buffers.
+ */
 const nodeOverheadBytes = 128 * MiB
 /** The cluster leaves at least this share of the memory to the application. */
 const applicationShare = 0.2
 const memoryMax = 256 * MiB
-/** Has room for objects of 4 MiB: a value of 1 MiB with some siblings. */
+/** Enough for objects of 4 MiB, such as a 1 MiB value with a few siblings. */
 const memoryMin = 32 * MiB
 
 /**
- * One node per core, from 3 to `copiesMax`, and never fewer than `n`. The overhead of the nodes may take half of
- * the memory. More than `copiesMax` nodes cost more in threads than they gain.
+ * One node per core, from 3 to `copiesMax`, and never fewer than `n`. The overhead of the nodes may take half
+ * of the memory. More than `copiesMax` nodes cost more in threads than they gain.
  */
 export function nodesDefault(
   n: unknown,
@@ -30,7 +33,10 @@ export function nodesDefault(
   return Math.max(nodesMin, copies, Math.min(cores, limits.copiesMax, affordable))
 }
 
-/** Bytes per node. Objects take at most half of the memory, but each node has 16 times `valueBytesMax`. */
+/**
+ * Returns the bytes per node. Objects take at most half of the memory, but each node gets at least 16 times
+ * `valueBytesMax`, up to `memoryMax`.
+ */
 export function memoryDefault(
   nodes: number,
   valueBytesMax: unknown,
@@ -43,8 +49,9 @@ export function memoryDefault(
 }
 
 /**
- * The memory against which the `memory` limits of buckets are checked. With the default `memory` it can exceed
- * what the nodes have: limits may count on half of the machine, and are then scaled down (bucket-memory.ts).
+ * Returns the total against which the `memory` budgets of buckets are checked. With the default `memory`, it
+ * can exceed what the nodes have: budgets may assume half of the machine, and are then scaled down
+ * (bucket-memory.ts).
  */
 export function memoryForLimits(
   nodes: number,

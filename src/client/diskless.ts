@@ -1,11 +1,11 @@
-// Clusters that keep nothing on disk, and what they refuse.
+// Describes a cluster that stores nothing on disk, and refuses the features that need a disk.
 
 import { type ErrorCode, RingspunError } from '../base/errors.js'
 
-/** Why a cluster keeps nothing on disk. Plain data. */
+/** The reason why a cluster stores nothing on disk, as plain data. */
 export interface Diskless {
   readonly code: ErrorCode
-  /** Completes a sentence that begins with what needs the disk. */
+  /** The rest of a sentence whose subject is the feature that needs the disk. */
   readonly reason: string
 }
 
@@ -14,7 +14,7 @@ export const withoutDirectory: Diskless = {
   reason: 'needs a data directory: set the option dir',
 }
 
-/** `what` needs the disk: refuses it where the cluster has none. */
+/** Throws if the cluster has no disk. `what` names the feature that needs one. */
 export function checkDisk(what: string, diskless: Diskless | undefined): void {
   if (diskless !== undefined) throw new RingspunError(diskless.code, `${what} ${diskless.reason}`)
 }

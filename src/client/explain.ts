@@ -1,4 +1,4 @@
-// Implements the option `explain`: which nodes should hold the key, which were asked, what each answered and
+// Implements the `explain` option: which nodes should hold the key, which were asked, what each responded and
 // when, which version won, and what the threads decided in the meantime. The request uses messages, and every
 // thread records the messages for its key (core/protocol/explain.ts).
 
@@ -23,12 +23,15 @@ import { copyKey } from './call-arguments.js'
 import type { ClusterCore } from './core.js'
 import { cacheBucket } from './keys.js'
 
-/** A node that does not answer in this time is explained without what it has noted. */
+/** If a node does not respond within this time, its records are omitted from the explanation. */
 const silentMsMax: Millis = 250
-/** How long answers are awaited that the request did not need. */
+/** How long to wait for late responses that the request did not need. */
 const restMsMax: Millis = 200
 
-/** Explains a call for one key. `run` is called at once, and must not send anything before `ready` resolves. */
+/**
+ * Explains a call for one key. `run` is called immediately, and must not send anything before `ready`
+ * resolves.
+ */
 export function explainCall<R extends object>(
   core: ClusterCore,
   bucket: string,
@@ -53,7 +56,7 @@ async function withExplanation<R extends object>(notes: Notes, run: () => Promis
   }
 }
 
-/** Explains how a page of a range is found. Its values are read as ever: mostly without a message. */
+/** Explains how a page of a range is found. Its values are read as usual, mostly without messages. */
 export function explainPage<R extends { readonly entries: readonly unknown[] }>(
   { name, prefix }: { readonly name: string; readonly prefix: string },
   core: ClusterCore,
@@ -122,11 +125,11 @@ export async function explainLoad<T>(
   return value
 }
 
-/** What all threads take notes of. */
+/** The key for which all threads record messages. */
 interface Subject {
-  /** For people. */
+  /** The key in readable form. */
   readonly text: string
-  /** For a range, the prefix of its bucket. */
+  /** The internal key or, for a range, the prefix of its bucket. */
   readonly key: Key
   readonly hash: number
 }
@@ -144,7 +147,7 @@ const onOneLine = { breakLength: Number.POSITIVE_INFINITY }
 class Notes {
   private readonly core: ClusterCore
   private readonly bucket: string
-  /** Its name, or that of a cache, for people. */
+  /** The name of the bucket or cache, for display. */
   private readonly shown: string
   private readonly operation: string
   private readonly text: string
@@ -152,7 +155,7 @@ class Notes {
   private readonly begunAt = now()
   private sentAt: Millis = 0
   private readonly decidedBefore: number
-  /** All threads take notes. */
+  /** Resolves when all threads are recording. */
   private readonly begun: Promise<{ readonly silent: readonly NodeId[] }>
   readonly remarks: string[] = []
 
@@ -172,7 +175,10 @@ class Notes {
     this.sentAt ||= now()
   }
 
-  /** Has this thread and all nodes begin or end to take notes, and returns them. */
+  /**
+   * Tells this thread and all nodes to record until the given time, or to stop if it is 0. Returns their
+   * records, and the nodes that did not respond.
+   */
   private async tellAll(until: Millis): Promise<{ steps: Step[]; silent: NodeId[] }> {
     const { core, wanted } = this
     const nodes = core.observed.gateway().nodes.flatMap((view) => view?.node ?? [])
@@ -193,7 +199,7 @@ class Notes {
   async explain(outcome: string): Promise<Explanation> {
     const endedAt = now()
     const { silent: silentAtFirst } = await this.begun
-    // Answers that the request did not wait for.
+    // Give the responses that the request did not wait for time to arrive.
     await new Promise((resolve) => setTimeout(resolve, Math.min(restMsMax, 20 + endedAt - this.begunAt)))
     const { steps, silent } = await this.tellAll(0)
     const { core, wanted, bucket, operation, text } = this
@@ -230,7 +236,7 @@ function rounded(ms: Millis): Millis {
   return Math.round(ms * 100) / 100
 }
 
-/** What an ordinary get does: most are answered by shared memory, without a message. */
+/** Describes what an ordinary get would do, since most are served from shared memory without a message. */
 function inMemory(core: ClusterCore, bucket: string, words: KeyWords): string {
   const { n, r, exact } = core.propertiesOf(bucket)
   if (exact === true)
@@ -247,7 +253,7 @@ const holderRole = 'should hold the key'
 const fallbackRole = 'is a fallback while a primary is down'
 const rangeRole = 'lists the keys that it holds'
 
-/** Pairs each message with its answer. Both were noted by their sender and by their receiver. */
+/** Pairs each message with its response. Both were recorded by their sender and by their receiver. */
 function exchangesOf(steps: readonly Step[], since: Millis): Exchange[] {
   const exchanges = new Map<string, { -readonly [K in keyof Exchange]: Exchange[K] }>()
   const sorted = [...steps].sort((a, b) => a.at - b.at)
@@ -268,7 +274,7 @@ function exchangesOf(steps: readonly Step[], since: Millis): Exchange[] {
   return [...exchanges.values()]
 }
 
-/** All versions that were seen, the winner first. */
+/** Returns all versions that were seen, starting with the winner. */
 function versionsOf(steps: readonly Step[]): Explanation['versions'] {
   const found = new Map<string, Version & { readonly nodes: Set<string> }>()
   for (const { from, to, isAnswer, versions } of steps) {

@@ -1,4 +1,5 @@
-// The option `indexes` of a bucket: names, each with the fields by which a range sorts.
+// Validates the `indexes` option of a bucket, which maps index names to the fields by which a range is
+// sorted.
 
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
@@ -10,14 +11,14 @@ import { describe } from './keys.js'
 export type Indexes = NonNullable<BucketProperties['indexes']>
 
 const nameForm = /^[A-Za-z0-9_.:-]{1,64}$/
-/** Bytes of the name of a field, with those of the objects around it. */
+/** The maximum length of a field's path, such as `address.city`, in bytes. */
 const fieldBytesMax = 256
 
 function refuse(reason: string): never {
   throw new RingspunError('option-invalid', reason, { option: 'indexes' })
 }
 
-/** A frozen copy. */
+/** Validates the indexes, and returns a frozen copy. */
 export function checkIndexes(indexes: unknown): Indexes {
   if (!isPlainObject(indexes)) refuse(`indexes must be an object, got ${describe(indexes)}`)
   const names = Object.keys(indexes)
@@ -44,7 +45,7 @@ function checkFields(name: string, fields: unknown): readonly string[] {
   )
 }
 
-/** A bucket of siblings has none. */
+/** Refuses indexes on a bucket with siblings. */
 export function checkIndexed(
   indexes: Indexes,
   conflicts: BucketProperties['conflicts'],
@@ -53,7 +54,7 @@ export function checkIndexed(
   return refuse("indexes need conflicts 'last-write-wins': a merge function can make values that no node has")
 }
 
-/** The fields of every index of these buckets, for the nodes. */
+/** Returns the fields of every index of these buckets, for the nodes. */
 export function declaredIndexes(
   buckets: readonly (readonly [string, Partial<BucketProperties>])[],
 ): DeclaredIndexes {
@@ -62,7 +63,6 @@ export function declaredIndexes(
   )
 }
 
-/** Whether both have the same indexes. */
 export function areSameIndexes(a: Indexes | undefined, b: Indexes | undefined): boolean {
   return JSON.stringify(a ?? {}) === JSON.stringify(b ?? {})
 }

@@ -1,4 +1,4 @@
-// Names of buckets and keys, checked; and the user's part of internal keys (base/internal-key.ts).
+// Validates bucket names and keys, and extracts the user's key from an internal key (base/internal-key.ts).
 
 import { Buffer } from 'node:buffer'
 import { latin1Slice } from '../base/bytes.js'
@@ -24,14 +24,14 @@ export function checkBucketName(name: unknown): asserts name is string {
   }
 }
 
-/** Databases of the Redis protocol (`SELECT`). Database 0 is the bucket `default`. */
+/** The number of databases in the Redis protocol (`SELECT`). Database 0 is the bucket `default`. */
 export const databasesMax = 16
 
 const databaseName = /^@([1-9]|1[0-5])$/
 
 /**
- * The bucket of database 1 to 15. Users cannot name it, because `@` is reserved. The Redis server opens it by `openDatabase`
- * (databases.ts).
+ * Returns the bucket name of a database from 1 to 15. Applications cannot use it, because `@` is reserved.
+ * The Redis server opens it with `openDatabase` (databases.ts).
  */
 export function databaseBucket(index: number): string {
   const name = `@${index}`
@@ -48,7 +48,7 @@ export function isDatabaseBucket(name: string): boolean {
 const cacheName = /^[A-Za-z0-9_.:-]{1,48}$/
 const cacheBucketName = /^@cache:[A-Za-z0-9_.:-]{1,48}$/
 
-/** The bucket of a cache. Users cannot name it, because `@` is reserved. */
+/** Returns the bucket name of a cache. Applications cannot use it, because `@` is reserved. */
 export function cacheBucket(name: unknown): string {
   if (typeof name === 'string' && cacheName.test(name)) return cacheBucketPrefix + name
   throw new RingspunError(
@@ -57,32 +57,41 @@ export function cacheBucket(name: unknown): string {
   )
 }
 
-/** How loads have ended whose value is not in its cache, for calls of other threads (cache/entries.ts). */
+/**
+ * The bucket that holds the outcomes of loads whose value was not cached, for calls in other threads
+ * (cache/entries.ts).
+ */
 export const outcomesBucket = '@loads'
 
-/** True for the buckets in which caches keep their entries. */
+/** True for the buckets that caches use. */
 export function isCacheBucket(name: string): boolean {
   return cacheBucketName.test(name) || name === outcomesBucket
 }
 
-/** True for every bucket that this version can store: a user's, a cache's, or a database of the Redis protocol. */
+/**
+ * True for the name of any bucket that this version can store: an application's bucket, a cache or a Redis
+ * database.
+ */
 export function isStoredName(name: string): boolean {
   return isBucketName(name) || isDatabaseBucket(name) || isCacheBucket(name)
 }
 
-/** Names with `@` in front, or `#` and a number behind, are reserved for the store. */
+/** Names that start with `@`, or end with `#` and a number, are reserved for internal use. */
 const reservedName = /^@?[A-Za-z0-9_.:-]{1,64}(#[0-9]{1,16})?$/
 
-/** True for a name that a later version may have stored. It is refused as a format, not as damage. */
+/**
+ * True for a name that a later version may have stored. It is refused as an unsupported format, not as
+ * corruption.
+ */
 export function isReservedName(name: string): boolean {
   return !isStoredName(name) && reservedName.test(name)
 }
 
-/** The user's key as a binary string. Throws `key-invalid`, `key-empty` or `key-too-large`. */
+/** Returns the user's key as a binary string. Throws `key-invalid`, `key-empty` or `key-too-large`. */
 export function keyText(key: KeyInput): string {
   let bytes: string
   if (typeof key === 'string') {
-    // ASCII has as many bytes as characters, and is its own binary string.
+    // An ASCII string has as many bytes as characters, and is already a binary string.
     bytes = Buffer.byteLength(key) === key.length ? key : utf8Key(key)
   } else if (isBytes(key)) {
     const view = Buffer.isBuffer(key) ? key : Buffer.from(key.buffer, key.byteOffset, key.byteLength)
@@ -104,14 +113,14 @@ export function keyText(key: KeyInput): string {
 
 function utf8Key(key: string): string {
   const utf8 = Buffer.from(key, 'utf8')
-  // UTF-8 has no half of a surrogate pair: it would become U+FFFD, and different keys would become the same.
+  // UTF-8 cannot encode a lone surrogate. It would become U+FFFD, so distinct keys would collide.
   if (utf8.toString('utf8') !== key) {
     throw new RingspunError('key-invalid', 'the key contains a lone surrogate and cannot be encoded as UTF-8')
   }
   return utf8.toString('latin1')
 }
 
-/** The user's key, as bytes, of an internal key of any generation. */
+/** Extracts the user's key, as bytes, from an internal key of any generation. */
 export function userKey(key: Key): Uint8Array {
   return Buffer.from(key.slice(key.indexOf('\0') + 1), 'latin1')
 }
@@ -120,7 +129,7 @@ export function splitKey(key: Key): { readonly bucket: string; readonly key: Uin
   return { bucket: bucketOf(key), key: userKey(key) }
 }
 
-/** A wrong argument, for the end of a message: `got 65`, `got "three"`, `got a Map`. */
+/** Describes an invalid argument for the end of a message, as in `got 65`, `got "three"` or `got a Map`. */
 export function describe(value: unknown): string {
   try {
     if (value === null || value === undefined) return String(value)
@@ -130,7 +139,7 @@ export function describe(value: unknown): string {
     if (typeof value === 'object') return withArticle(value.constructor?.name ?? 'Object')
     return typeof value === 'string' ? JSON.stringify(value.slice(0, 40)) : String(value).slice(0, 40)
   } catch {
-    // A proxy, or a getter that throws.
+    // The value is a proxy, or has a getter that throws.
     return `a value of type ${typeof value}`
   }
 }

@@ -42,7 +42,7 @@ export function recordOptions(directory: DataDirectory, options: ClusterOptions)
   }
 }
 
-/** The recorded options, if they are valid for a cluster with `n` copies. */
+/** Returns the recorded options, if they are valid for a cluster with `n` replicas. */
 export function lastOptionsOf(dir: string, n: number | undefined): LastOptions {
   const found = readIfValid(join(dir, file))
   if (found === undefined) {

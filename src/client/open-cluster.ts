@@ -1,4 +1,4 @@
-// Opens a cluster: reads or makes its data directory and its ring, and starts the nodes.
+// Opens a cluster: reads or creates its data directory and its ring, and starts the nodes.
 
 import { randomBytes } from 'node:crypto'
 import type { RingspunError } from '../base/errors.js'
@@ -20,12 +20,12 @@ import { type ClusterSettings, checkClusterOptions } from './options.js'
 
 const partitionsDefault = 256
 
-/** The stored ring, for the n of this opening: the cluster's default n may have changed. */
+/** Adapts the stored ring to the cluster's default n, which may have changed since the last open. */
 function withCopies(ring: Ring, n: number): Ring {
   return ringFromJson({ ...ringToJson(ring), copies: Math.min(n, ring.nodes.length) })
 }
 
-/** Where no store can be opened, a cluster that only has memory does without. */
+/** If the system cannot open stores, a memory-only cluster runs without them. */
 function withStores(settings: ClusterSettings, { path }: DataDirectory): ClusterSettings {
   const missing = settings.defaults.durability === 'memory' ? whyWithoutStores(path) : undefined
   if (missing === undefined) return settings
@@ -38,8 +38,8 @@ function withStores(settings: ClusterSettings, { path }: DataDirectory): Cluster
 }
 
 /**
- * `experiment`: for measurements of the paper. `locked` is called when no other process can open the directory any more, before the first
- * piece of shared memory is made.
+ * Opens a cluster in this thread. `experiment` is for the measurements from the paper. `locked` is called
+ * once the directory is locked against other processes, before any shared memory is created.
  */
 export async function openCluster(
   options: ClusterOptions = {},
@@ -56,7 +56,8 @@ export async function openCluster(
     const identity = directory?.identity
     prepareThreads(identity?.nodes ?? asked.nodes)
     if (directory !== undefined) await locked(directory.path)
-    // An existing directory fixes the number of nodes; `openDataDirectory` refuses an explicit `nodes` that differs.
+    // An existing directory fixes the number of nodes; `openDataDirectory` refuses an explicit `nodes` that
+    // differs.
     const checked =
       identity === undefined ? asked : checkClusterOptions({ ...options, nodes: identity.nodes })
     const settings = directory === undefined ? checked : withStores(checked, directory)
@@ -98,8 +99,8 @@ export async function openCluster(
 const lookEveryMs: Millis = 500
 
 /**
- * Calls `lost` once, when the directory is gone: deleted, renamed, replaced by another one, or on a disk that was taken away. The watch ends
- * with the directory's `close`.
+ * Calls `lost` once if the directory is deleted, renamed or replaced, or its disk is removed. Polling stops
+ * when the directory is closed.
  */
 function watchDirectory(directory: DataDirectory, lost: (error: RingspunError) => void): void {
   let isLooking = false

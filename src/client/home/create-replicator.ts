@@ -1,4 +1,4 @@
-// Makes the carrier. Only clusters with a home load this module, and all that it needs.
+// Creates the replicator. Only clusters with a home load this module and its dependencies.
 
 import type { LocalCopies } from '../../replication/home.js'
 import type { ReplicatorOptions } from '../../replication/parts.js'
@@ -8,7 +8,10 @@ export function createReplicator(options: ReplicatorOptions): Replicator {
   return new Replicator({ ...options, local: toldCopies(options.local, options.log) })
 }
 
-/** Without counters, maps and sets, which a bucket may have from before it got its home: no other host could take them. */
+/**
+ * Wraps the local copies to hide counters, maps and sets, which other hosts could not accept. A bucket may
+ * still have some from before it got its home.
+ */
 function toldCopies(copies: LocalCopies, log: ReplicatorOptions['log']): LocalCopies {
   const logged = new Set<string>()
   return {

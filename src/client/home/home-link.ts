@@ -1,24 +1,24 @@
-// What the buckets of one thread use of the home of their cluster. The thread that has opened the cluster has the carrier (host-home.ts), and
-// the others ask it (attach/attachment.ts).
+// The interface through which one thread's buckets use the cluster's home. The owning thread runs the
+// replicator (host-home.ts), and other threads forward their calls to it (attach/attachment.ts).
 
 import type { HomedKey } from '../../replication/home.js'
 import type { HomeStatus } from '../api-reports.js'
 import type { Secret } from '../bucket/results.js'
 
-/** What changes while the cluster is open. */
+/** The home's state that changes while the cluster is open. */
 export interface HomeNews {
   readonly status: HomeStatus
-  /** What the home takes as one entry, in bytes. 0: this host has not connected yet. */
+  /** The largest entry that the home accepts, in bytes, or 0 if this host has not connected yet. */
   readonly entryBytesMax: number
 }
 
 export interface HomeLink {
-  /** Signs contexts that are valid on all hosts. */
+  /** The secret that signs contexts which are valid on all hosts. */
   readonly secret: Secret
   readonly entryBytesMax: number
-  /** Resolves when the home has all that this host held at the call. */
+  /** Resolves when the home has every version of the key that this host had at the time of the call. */
   carried(key: HomedKey): Promise<unknown>
-  /** Resolves when this host has what the home had at the call. */
+  /** Resolves when this host has every version of the key that the home had at the time of the call. */
   refresh(key: HomedKey): Promise<unknown>
   status(): HomeStatus
 }

@@ -1,5 +1,5 @@
-// The extra work for buckets with a home: their contexts are valid on all hosts, their values must fit into the
-// home, and a request with `home: true` waits for the home.
+// The extra work for buckets with a home: their contexts are valid on all hosts, their values must fit into
+// the home, and a request with `home: true` waits for the home.
 //
 // Invariant: a write that fails with `home-pending` has happened on this host and reaches the home later.
 
@@ -21,12 +21,12 @@ import { timeoutOf } from '../option-checks.js'
 import type { HomeLink } from './home-link.js'
 import { waitForHome } from './settings.js'
 
-/** Of an object in the home beside its key and value: clock, dots, stamps. */
+/** The size of an object in the home apart from its key and value: the clock, dots and timestamps. */
 const headBytesMax = 4 * 1024
-/** Concurrent values of a key travel together. */
+/** The number of siblings to leave room for, because all values of a key are stored in one entry. */
 const siblingsWithRoom = 4
 
-/** The longest value that a bucket takes. */
+/** Returns the size of the largest value that a bucket accepts. */
 export function valueBytesMaxOf({ valueBytesMax, home, propertiesOf }: ClusterCore, bucket: string): number {
   if (home === undefined || home.entryBytesMax === 0) return valueBytesMax
   const { home: record, conflicts } = propertiesOf(bucket)
@@ -36,7 +36,8 @@ export function valueBytesMaxOf({ valueBytesMax, home, propertiesOf }: ClusterCo
   return Math.min(valueBytesMax, Math.max(1, each))
 }
 
-// Contexts of a bucket with a home have the secret of the home, and a hash of the key that all hosts have.
+// The contexts of a bucket with a home are signed with the home's secret, and use a hash of the key that is
+// the same on all hosts.
 
 const sharedHash = (key: Key) => crc32(Buffer.from(withoutGeneration(key), 'latin1'))
 
@@ -62,7 +63,10 @@ export class HomedSource<T> implements ResultSource<T> {
   }
 }
 
-/** Reads the context of a write. One of this host alone counts too: the key had it before its bucket had a home. */
+/**
+ * Decodes the context of a write. A context that is local to this host is accepted too, because it may date
+ * from before the bucket had a home.
+ */
 export function readSeen(
   { home, secret }: ClusterCore,
   key: Key,
@@ -74,7 +78,7 @@ export function readSeen(
     : readToken(token, hash, secret)
 }
 
-/** Undefined unless the call has `home: true`. */
+/** Returns undefined unless the call has `home: true`. */
 export function homeWaitsFor(
   core: ClusterCore,
   bucket: string,
@@ -84,7 +88,7 @@ export function homeWaitsFor(
   return options.home === true ? new HomeWaits(core, bucket, keys, options) : undefined
 }
 
-/** Waits for the home on behalf of one call. Tracers see each wait as a call of its own. */
+/** Waits for the home on behalf of one call. Tracers see each wait as a separate call. */
 export class HomeWaits {
   readonly name: string
   private readonly core: ClusterCore

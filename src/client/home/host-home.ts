@@ -1,7 +1,7 @@
-// The home of a cluster, in the thread that has opened it: begins the carrier, keeps its record in the data directory, and answers what
-// all threads of the cluster ask of the home.
+// The cluster's home in the owning thread. It starts the replicator, stores the replicator's record in the
+// data directory, and serves the calls that any thread of the cluster makes to the home.
 //
-// Invariant: the directory says that it needs this feature before it has anything of a home.
+// Invariant: the directory is marked as requiring the home feature before any home state is written to it.
 
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
@@ -28,7 +28,7 @@ import type { CheckedHomeSettings } from './settings.js'
 const file = 'home.json'
 const feature = 'home'
 
-/** How long the end of the cluster waits until the home has everything. */
+/** How long a closing cluster waits for its remaining writes to reach the home. */
 const closeMsMax: Millis = 5_000
 const newsEveryMs: Millis = 1_000
 
@@ -41,7 +41,7 @@ const clock = {
   },
 }
 
-/** What the home uses of the cluster. */
+/** The parts of the cluster that the home uses. */
 interface Served {
   readonly cluster: HostCluster
   readonly copies: ClusterCopies
@@ -55,7 +55,7 @@ export class HostHome implements HomeLink {
   private served: Served | undefined
   private replicator: Replicator | undefined
   private ownSecret: Secret | undefined
-  /** The record must be on disk at once. */
+  /** True while the record must be written to disk synchronously. */
   private isUrgent = false
   /** The replicator only retries a failed write of its record, but `bucketJoins` must report it. */
   private readonly urgentFailures: unknown[] = []
@@ -69,7 +69,10 @@ export class HostHome implements HomeLink {
     this.log = log
   }
 
-  /** Call it before the nodes begin: they must know which buckets have a home. `tell` is called about once a second. */
+  /**
+   * Connects the home to its cluster. Call this before the nodes start, because they must know which buckets
+   * have a home. `publish` is called about once per second.
+   */
   serve(cluster: HostCluster, tell: (news: HomeNews) => void): void {
     const isHomed = (bucket: string) => cluster.core.propertiesOf(bucket).home === 'all'
     const host: HostCluster = {
@@ -82,7 +85,10 @@ export class HostHome implements HomeLink {
     this.served = { cluster, tell, copies: new ClusterCopies(host, isHomed) }
   }
 
-  /** Makes a bucket that another host has brought to the home. It has no keys here, so the home lacks none of them. */
+  /**
+   * Creates a bucket that another host has added to the home. It has no keys here, so there is nothing to
+   * upload.
+   */
   private adopt<R>(make: () => R): R {
     this.isAdopting = true
     try {
@@ -92,7 +98,7 @@ export class HostHome implements HomeLink {
     }
   }
 
-  /** Resolves when this host belongs to the home. Only the first time the home must answer for that. */
+  /** Resolves when this host has joined the home. The home only needs to be reachable the first time. */
   async start(travelMsMax: Millis): Promise<void> {
     const { directory, log, settings } = this
     const { copies, tell } = this.served as Served
@@ -108,7 +114,8 @@ export class HostHome implements HomeLink {
       keep: (changed) => this.keep(changed),
       clock,
       random: () => randomBytes(4).readUInt32LE(0) / 2 ** 32,
-      // What was under way at the end fails with the cluster, and is carried by the next one.
+      // Work in flight fails when the cluster closes. That is not logged, because it is replicated after the
+      // next open.
       log: (level, text) => this.isClosed || log(level, text),
       travelMsMax,
     })
@@ -150,7 +157,10 @@ export class HostHome implements HomeLink {
     await this.replicator?.refresh(key)
   }
 
-  /** A bucket will have a home, which lacks all its keys. The record says so before the bucket does: this process may end between the two. */
+  /**
+   * Called when a bucket is about to get a home, which has none of its keys yet. The replicator's record is
+   * written before the bucket's properties, because the process may exit between the two.
+   */
   bucketJoins(): void {
     if (this.isAdopting) return
     this.isUrgent = true
@@ -176,7 +186,7 @@ export class HostHome implements HomeLink {
     return { ...status, oldestOwedMs: owed, behindMs: behind, clockSkewMs: skew }
   }
 
-  /** Carries what the home lacks, for a bounded time. The next opening carries the rest. */
+  /** Uploads the pending writes, for up to `closeMsMax`. The rest are uploaded after the next open. */
   async close(): Promise<void> {
     clearInterval(this.telling)
     await this.replicator?.close(closeMsMax).catch((error: Error) => {

@@ -1,8 +1,9 @@
-// What the carrier needs of its own cluster (src/replication/home.ts), in the thread that opened it. Make it before the nodes begin: until
-// then their reapers do not know which buckets have a home.
+// The replicator's access to the local cluster (src/replication/home.ts), in the owning thread. Create it
+// before the nodes start, because until then their reapers do not know which buckets have a home.
 //
-// Invariants: `read` and `merge` answer with each write that `follow` had told for the last time before the call. Objects come and go without
-// their encoded bytes, whose checksum holds on one host.
+// Invariants: the results of `read` and `merge` include every write whose last notification through `follow`
+// came before the call. Objects are passed in and out without their encoded bytes, whose checksum is only
+// valid on one host.
 
 import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
@@ -31,7 +32,7 @@ import { type Timing, threadTiming } from '../watch/event-queue.js'
 export interface HostCluster {
   readonly core: ClusterCore
   hasBucket(name: string): boolean
-  /** Makes a bucket with these options, and a home. */
+  /** Creates a bucket with these options and a home. */
   storedBucket(name: string, options: BucketOptions<unknown>): unknown
   storedNames(): readonly string[]
 }
@@ -50,7 +51,7 @@ export class ClusterCopies implements LocalCopies {
     for (const name of cluster.storedNames()) this.bucketChanged(name)
   }
 
-  /** To be called when a bucket may have got a home, or lost it. */
+  /** Call this when a bucket may have gained or lost its home. */
   bucketChanged(bucket: string): void {
     const { homes } = this.cluster.core
     const isHomed = this.isHomed(bucket)
@@ -83,14 +84,15 @@ export class ClusterCopies implements LocalCopies {
 
   async read(key: HomedKey): Promise<StoredObject | undefined> {
     const { bucket } = partsOf(key)
-    // What a bucket keeps when it leaves its home is this host's alone.
+    // Once a bucket has left its home, its data is private to this host.
     if (!this.cluster.hasBucket(bucket) || !this.isHomed(bucket)) return undefined
     const properties = this.cluster.core.propertiesOf(bucket)
     const answer = this.readAs(key, properties)
-    // Mostly memory answers, at once.
+    // Most reads are served synchronously from shared memory.
     const { object: found } = answer instanceof Promise ? await answer : answer
     if (found === undefined) return undefined
-    // The last write may come from a host on which the bucket has the other mode, which then decides (core/versions/mode.ts).
+    // The last write may come from a host on which the bucket has the other mode, and that mode then applies
+    // (core/versions/mode.ts).
     const conflicts = conflictsOf(found)
     if (conflicts === properties.conflicts) return withoutBytes(found)
     const { object } = await this.readAs(key, { ...properties, conflicts })
@@ -115,22 +117,26 @@ export class ClusterCopies implements LocalCopies {
     core.requests.check(undefined)
     const { internal, words } = this.prepare(key)
     const stored = readShared(core, properties, words)?.object
-    // Mostly a comparison tells versions that this host has.
+    // Most of the versions that a comparison with the home delivers are already on this host.
     if (stored !== undefined && merge(stored, incoming, conflictsOf(incoming, stored)) === stored)
       return withoutBytes(stored)
     const { hash } = words
     const value = encodeObject(withoutBytes(incoming), hash)
-    // The carrier does not ask the home for this object again, so a power cut must not take it.
+    // The replicator will not fetch this object from the home again, so it must survive a power failure.
     const dw = isVolatile ? 0 : Math.max(1, properties.dw)
     const level = isVolatile ? 'memory' : 'disk'
     const needs = { conflicts, n, r, w, dw, level, clockEntriesMax: clockEntries } as const
     await mergeObject(core, { key: internal, hash }, value, needs)
-    // The coordinator may be the one replica that lacks a write of this host.
+    // Read the key again, because the coordinator may be the one replica that is missing a write of this
+    // host.
     const held = await this.read(key)
     return held === undefined ? incoming : merge(held, incoming, conflictsOf(incoming, held))
   }
 
-  /** Of a bucket that may take this object. A bucket that is new on this host gets the object's mode. */
+  /**
+   * Returns the properties of a bucket, or throws if it cannot accept this object. A bucket that is new on
+   * this host gets the object's mode.
+   */
   private propertiesFor(bucket: string, object: StoredObject): BucketProperties {
     const { cluster } = this
     let reason: string | undefined
@@ -146,7 +152,7 @@ export class ClusterCopies implements LocalCopies {
     })
   }
 
-  /** `words` hold until the next call. */
+  /** Returns the internal key. `words` is only valid until the next call. */
   private prepare(key: HomedKey): { readonly internal: Key; readonly words: KeyWords } {
     const { bucket, text } = partsOf(key)
     let keys = this.keys.get(bucket)
@@ -181,10 +187,12 @@ function withoutBytes({ clock, siblings }: StoredObject): StoredObject {
   return { clock, siblings }
 }
 
-// Walks over the keys of a bucket that have a version of some stamp or later, also deleted and expired ones, for the carrier. One page at a time,
-// which r replicas read when other requests leave them time.
+// Yields, for the replicator, the keys of a bucket that have a version at or after a timestamp, including
+// deleted and expired keys. It fetches one page at a time, which r replicas read when other requests leave
+// them time.
 //
-// Invariant: each key that the bucket has from the begin to the end of the walk comes at least once, whatever happens to nodes and ring.
+// Invariant: every key that exists throughout the walk is yielded at least once, whatever happens to the
+// nodes and the ring.
 
 async function* keysSince(
   core: ClusterCore,
@@ -201,8 +209,8 @@ async function* keysSince(
   }
 }
 
-// Watches all buckets that have a home, for the carrier. It hears of each write by its key and stamp, at the latest when
-// reads see it, and often several times.
+// Watches all buckets that have a home, for the replicator. Each write is reported with its key and
+// timestamp, no later than reads can see it, and often more than once.
 
 export class HomedWatches {
   private readonly events: Pick<ClientEvents, 'watch' | 'unwatch'>
@@ -221,7 +229,10 @@ export class HomedWatches {
     this.missed = missed
   }
 
-  /** Until all nodes tell of these buckets, some writes may not be told. One node that is silent does not hold up what the others tell. */
+  /**
+   * Starts watching these buckets. Writes may be missed until all nodes have confirmed the watch, but one
+   * unresponsive node does not delay the events from the others.
+   */
   add(buckets: readonly string[]): void {
     if (buckets.length === 0) return
     const added = buckets.map((bucket) => {
@@ -245,7 +256,7 @@ export class HomedWatches {
     else if (event.type === 'missed') this.tellMissed()
   }
 
-  /** Each bucket has a watch, and all of them hear that events are missing. */
+  /** Reports missed events only once per tick, although the watch of every bucket is notified of them. */
   private tellMissed(): void {
     if (this.hasToldMissed) return
     this.hasToldMissed = true

@@ -1,4 +1,5 @@
-// Checks the settings of a home. They come from the application, or from a module of its own that the process with the nodes loads.
+// Validates the settings of a home. They come from the application, or from a separate module that the
+// process with the nodes loads.
 
 import { pathToFileURL } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
@@ -45,7 +46,10 @@ export type CheckedHomeSettings = {
   readonly [Name in keyof HomeSettings]-?: NonNullable<HomeSettings[Name]>
 }
 
-/** `given`: the settings, or the path of a module that exports them as `home`. */
+/**
+ * Returns the validated settings. `given` is either the settings, or the path of a module that exports them
+ * as `home`.
+ */
 export async function readHomeSettings(given: HomeSettings | string): Promise<CheckedHomeSettings> {
   return checkHomeSettings(typeof given === 'string' ? await load(given) : given)
 }
@@ -91,15 +95,15 @@ async function load(path: string): Promise<unknown> {
   throw new RingspunError('option-invalid', reason, { option: 'home' })
 }
 
-// Waits until the home has answered, for a bounded time.
+// Waits for the home to respond, with a timeout.
 
 interface HomeFailures {
-  /** `why`: half a sentence. */
+  /** Creates the error for a failed wait. `why` is a clause to include in the message. */
   readonly failed: (why: string, cause?: unknown) => Error
   readonly aborted: () => Error
 }
 
-/** Resolves when all promises of `work` do. */
+/** Resolves when all promises returned by `work` have resolved. */
 export async function waitForHome(
   work: () => readonly Promise<unknown>[],
   msMax: Millis,

@@ -1,4 +1,5 @@
-// `cluster.admin`: changes of members, and hints and flushes, which go through the control of each node.
+// `cluster.admin` in the owning thread. It handles membership changes, and runs hint operations and flushes
+// through each node's control channel.
 
 import type { TransferState } from '../../actors/claimant/claimant.js'
 import { RingspunError } from '../../base/errors.js'
@@ -19,9 +20,9 @@ import { movedPartitions, primaryPartitions } from './status.js'
 import { writeBackup } from './write-backup.js'
 
 const controlMsMax: Millis = 10_000
-/** Half of a node's memory may be unflushed, on a slow disk. */
+/** The timeout for a flush. Up to half of a node's memory may have to be written to a slow disk. */
 const flushMsMax: Millis = 600_000
-/** Pause before a node that is down is tried again. */
+/** The pause before retrying a node that is down. */
 const flushRetryMs: Millis = 20
 
 type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore }
@@ -136,13 +137,16 @@ export class LocalAdmin implements Admin {
       throw new RingspunError('unavailable', 'no node is up, so nothing could be flushed')
   }
 
-  /** Waits up to `msMax` for flushes that have begun, but not for nodes that are down. */
+  /** Waits up to `msMax` for flushes in progress, but not for nodes that are down. */
   async finishFlushes(msMax: Millis): Promise<void> {
     this.closing = true
     await within(this.flushing, { ms: msMax })
   }
 
-  /** If the node dies, its next life flushes. False: the node has failed or left, and has no next life for now. */
+  /**
+   * Flushes one node. If the node dies, its next incarnation is flushed instead. Returns false if the node
+   * has failed or left, and so will not restart soon.
+   */
   private async flushNode(node: NodeId, until: Millis): Promise<boolean> {
     const { machine } = this
     while (machine.has(node) && machine.status.state(node) !== 'failed') {
@@ -170,7 +174,10 @@ export class LocalAdmin implements Admin {
     return all.flat().filter(({ count, paused }) => count > 0 || paused)
   }
 
-  /** Empty for a node that is down: its hints are unknown until it has restarted. */
+  /**
+   * Returns the hints that a node stores. For a node that is down, the list is empty, because its hints are
+   * unknown until it restarts.
+   */
   private async hintsOf(keeper: NodeId): Promise<HintReport[]> {
     try {
       const kept = await this.machine.control(keeper)?.call((control) => control.hints(), controlMsMax)
@@ -194,7 +201,7 @@ export class LocalAdmin implements Admin {
     await this.operateHints(await this.checkOwner(owner), 'drop')
   }
 
-  /** A new life of a node does not know which hints are paused. */
+  /** Reapplies the pauses, because a restarted node does not know which hints are paused. */
   nodeStarted(node: NodeId): void {
     for (const owner of this.paused) void this.operateHintsOn(node, owner, 'pause')
   }
@@ -213,11 +220,11 @@ export class LocalAdmin implements Admin {
         .control(keeper)
         ?.call((control) => control.operateHints(owner, operation), controlMsMax)
     } catch {
-      // The node is down. It learns of a pause when it restarts; a drop has to be repeated.
+      // The node is down. A pause is reapplied when it restarts, but the operator must repeat a drop.
     }
   }
 
-  /** A member, or a node that has left the cluster while other nodes keep hints for it. */
+  /** Accepts a member, or a node that has left the cluster while other nodes still have hints for it. */
   private async checkOwner(node: NodeId): Promise<NodeId> {
     if (this.nodes.includes(node)) return node
     const owners = (await this.hints()).map(({ owner }) => owner)

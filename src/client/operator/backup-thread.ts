@@ -1,5 +1,6 @@
-// The thread that makes a backup. Reading and compressing a million objects takes seconds of CPU time, which
-// the application's threads need for requests. It runs the holder's program, which contains all of this code.
+// The thread that creates a backup. Reading and compressing a million objects takes seconds of CPU time,
+// which the application's threads need for requests. It runs the holder's program, which contains all of this
+// code.
 
 import { givePieces } from '../../runtime/threads/aside.js'
 import type { MessagePort } from '../../runtime/threads/rendezvous.js'
@@ -27,7 +28,7 @@ async function* framesOf(
   open: Open,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
   const cluster = await open(source)
-  // The reader may have stopped, and never ask for more.
+  // The reader may have stopped, and may never ask for more.
   const forget = cluster.core.atClose(() => port.close())
   try {
     return yield* backupOf(cluster, only)

@@ -1,8 +1,9 @@
-// Makes a backup of a cluster that goes on (storage/backup/frames.ts has its format). One bucket after the other is read as r replicas hold it, a
-// page at a time.
+// Creates a backup of a running cluster, in the format of storage/backup/frames.ts. The buckets are read one
+// after another, a page at a time, with quorum reads.
 //
-// Invariants: every write that was acknowledged before the beginning is in the backup, in its bucket's w copies or more. A bucket that is
-// cleared meanwhile begins anew, so none is there by half.
+// Invariants: the backup contains every write that was acknowledged before it started, by at least its
+// bucket's w replicas. A bucket that is cleared during the backup is restarted, so the backup never contains
+// a partially cleared bucket.
 
 import { constants, deflateSync } from 'node:zlib'
 import { RingspunError } from '../../base/errors.js'
@@ -28,24 +29,27 @@ import { noOptions } from '../option-checks.js'
 import { defaultNames } from '../options.js'
 import { threadTiming } from '../watch/event-queue.js'
 
-/** What a backup uses of a cluster, in the thread that has opened it or in another one. */
+/** The parts of a cluster that a backup uses, in the owning thread or another one. */
 export interface BackedUp {
   readonly core: ClusterCore
   readonly ring: Ring
   readonly options: Cluster['options']
   hasBucket(name: string): boolean
-  /** The properties that were set, by bucket. */
+  /** Returns the explicitly set properties of each bucket. */
   givenProperties(): readonly (readonly [string, Partial<BucketProperties>])[]
 }
 
-/** How often a bucket begins anew. */
+/** The maximum number of attempts to read one bucket. */
 const beginningsMax = 20
-/** Partitions that are searched for buckets at the same time. */
+/** The number of partitions that are searched for buckets concurrently. */
 const searchedAtOnce = 16
 
 const quickly = { level: constants.Z_BEST_SPEED, chunkSize: 64 * 1024 }
 
-/** The bytes of a backup, a frame at a time, as fast as they are taken. `only`: this bucket alone, also one that is in memory only. */
+/**
+ * Yields the bytes of a backup one frame at a time, at the pace of the consumer. With `only`, it backs up
+ * just that bucket, even if it is memory-only.
+ */
 export async function* backupOf(
   cluster: BackedUp,
   only?: string,
@@ -78,7 +82,10 @@ function knownBucket(name: string, cluster: BackedUp, stored: readonly string[])
 
 const keptNames = ['nodes', 'partitions', 'memory', 'valueBytesMax', ...defaultNames]
 
-/** Those that a restored cluster needs. Others belong to the machine: a backup must not choose a module to load. */
+/**
+ * Returns the options that a restored cluster needs. The rest are specific to the machine: for example, a
+ * backup must not be able to choose a module to load.
+ */
 export function keptOptions(options: Readonly<Record<string, unknown>>): ClusterOptions {
   return Object.fromEntries(keptNames.map((name) => [name, options[name]]))
 }
@@ -99,7 +106,7 @@ async function* bucketFrames(
       )
     const { generations } = core
     const generation = generations.of(name)
-    // The process with the nodes may have been replaced.
+    // The generation table is also replaced when another process takes over the nodes.
     const isSame = () => core.generations === generations && generations.of(name) === generation
     const [, properties = {}] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
     yield writer.bucket({ name, properties })
@@ -107,7 +114,7 @@ async function* bucketFrames(
     const rows = new Rows()
     let isWhole = true
     for await (const page of pagesOf(cluster, name, generation)) {
-      // Nodes drop cleared keys at once.
+      // The nodes drop cleared keys immediately, so after a clear this page may be incomplete.
       isWhole = isSame()
       if (!isWhole) break
       addPage(rows, page, core)
@@ -120,7 +127,10 @@ async function* bucketFrames(
   throw new RingspunError('unavailable', reason, { bucket: name })
 }
 
-/** Here and now: while nodes read and this thread compresses, requests would find no free processor on a machine with two. */
+/**
+ * Compresses synchronously. If the nodes were reading while this thread compresses, requests would find no
+ * free CPU on a two-core machine.
+ */
 function packed(rows: Rows): [packed: Uint8Array, count: number] {
   const { count } = rows
   return [deflateSync(rows.take(), quickly), count]
@@ -133,16 +143,22 @@ function addPage(rows: Rows, page: ScanAnswered, core: ClusterCore): void {
   }
 }
 
-/** So many replicas that one of them has each acknowledged write, also in a bucket where gets may read less. */
+/**
+ * Returns the bucket's properties with r raised so that every read overlaps every acknowledged write, even if
+ * its gets use a smaller quorum.
+ */
 function quorumOf(cluster: BackedUp, name: string): BucketProperties {
-  // To look at a bucket is no use of it: until then it can become exact.
+  // Inspecting a bucket must not count as using it, because an unused bucket can still become exact.
   const isUsed = cluster.hasBucket(name)
   const properties = isUsed ? cluster.core.propertiesOf(name) : firstPropertiesOf(cluster.options, name)
   const { n, r, w } = properties
   return { ...properties, r: Math.max(r, n - w + 1) }
 }
 
-/** A restart would empty the others. */
+/**
+ * Returns whether a bucket is persistent. Memory-only buckets are skipped, because a restart would empty them
+ * anyway.
+ */
 function isKept(cluster: BackedUp, name: string): boolean {
   return quorumOf(cluster, name).durability !== 'memory'
 }
@@ -168,15 +184,16 @@ async function* pagesOf(cluster: BackedUp, name: string, generation: number): As
     })
 }
 
-/** What the requests for pages of this bucket have in common. */
+/** Returns the fields that all page requests for this bucket share. */
 function strictRead(cluster: BackedUp, name: string) {
   const { n, r, conflicts } = quorumOf(cluster, name)
   return { form: 'objects', conflicts, n, r, isStrict: true } as const
 }
 
 /**
- * All buckets. The data directory lists only those that were given properties, so each partition is asked for the first key of every
- * bucket. One that is not listed has the cluster's defaults.
+ * Returns the names of all buckets. The data directory lists only buckets with explicit properties, so each
+ * partition is also searched for the first key of every bucket. An unlisted bucket has the cluster's
+ * defaults.
  */
 export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
   const { core } = cluster
@@ -203,11 +220,11 @@ async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerat
     const page = await readPatiently(cluster.core, threadTiming, { ...question, after, limit })
     const key: Key | undefined = page.rows[0]?.key
     if (key !== undefined) yield bucketOf(key)
-    // Deleted keys may come first, and many of them.
+    // There may be many deleted keys before the first live one.
     limit = key === undefined ? limits.walkRowsMax : 1
     after = key === undefined ? page.next : `${key.slice(0, key.indexOf('\0'))}\x01`
   }
 }
 
-/** Has the defaults of the cluster. */
+/** An impossible bucket name, which gets the cluster's defaults. */
 const noBucket = '\0'

@@ -1,4 +1,4 @@
-// Compares all replicas, for `verify` and `admin.repair`: a request to a gateway for each partition.
+// Compares all replicas, for `verify` and `admin.repair`, with one gateway request per partition.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -10,13 +10,13 @@ import type { ClusterCore } from '../core.js'
 import { splitKey } from '../keys.js'
 import { checkFlag, checkOptions, onUse, requestShape, timeoutOf } from '../option-checks.js'
 
-/** Partitions that are compared at the same time. */
+/** The number of partitions that are compared concurrently. */
 const parallelMax = 4
 const comparisonMsDefault: Millis = 600_000
 
 export type CompareOptions = RequestOptions & { readonly deep?: boolean }
 
-/** `copies`: the largest n of any bucket. */
+/** Compares and repairs all replicas. `copies` is the largest n of any bucket. */
 export function repairReplicas(
   core: ClusterCore,
   copies: number,
@@ -61,7 +61,7 @@ async function compare(
         sum = addReports(sum, answer.report)
         if (answer.missing.length > 0) missing++
       } catch (error) {
-        // The node that compared this partition has died. The other partitions go on.
+        // The node that was comparing this partition has died. Continue with the other partitions.
         if (!(error instanceof RingspunError) || error.code !== 'unavailable') throw error
         missing++
       }

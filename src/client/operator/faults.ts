@@ -1,4 +1,4 @@
-// `cluster.faults`: ends and blocks threads, empties directories and drops messages on purpose.
+// `cluster.faults`: deliberately kills and blocks threads, wipes directories and drops messages.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'

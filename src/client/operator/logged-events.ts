@@ -1,4 +1,4 @@
-// What the log says of nodes and buckets, and of all decisions if the operator wants them.
+// The log messages about nodes and buckets, and the optional logging of all decisions.
 
 import type { NodeId } from '../../base/units.js'
 import { type Decisions, describeDecision } from '../../runtime/shared/decisions.js'
@@ -31,10 +31,12 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
   }
 }
 
-/** By then a decision that came again and again was counted. */
+/** The delay before a decision is logged, so that its repetitions have been counted. */
 const tellAfterMs = 1_000
 
-/** Returns what ends it, and tells the rest. */
+/**
+ * Starts logging decisions, if that is enabled. Returns a function that stops it and logs the remaining ones.
+ */
 export function logDecisions(decisions: Decisions, log: ClusterSettings['log']): () => void {
   if (!areDecisionsLogged()) return () => {}
   let last = 0
@@ -57,10 +59,10 @@ export function fullText(node: NodeId): string {
   return `the disk of node ${node} is full: the node still serves reads, and will accept writes again when there is space`
 }
 
-/** Buckets that one line names. */
+/** The maximum number of buckets named in one log line. */
 const namesMax = 20
 
-/** `buckets` have objects of another mode than the cluster's default. */
+/** Returns the warning for `buckets` whose objects have a different mode than the cluster's default. */
 export function keptModesText({ defaults }: ClusterSettings, buckets: readonly string[]): string {
   const names = buckets.length > namesMax ? [...buckets.slice(0, namesMax), '...'] : buckets
   return `conflicts '${defaults.conflicts}' applies to new buckets only; these buckets keep their mode: ${names.join(', ')}`

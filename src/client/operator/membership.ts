@@ -1,9 +1,10 @@
-// Changes of members (Dynamo 4.8.1, 4.9, 6.2). `commit` issues a plan through one of the nodes, which stores it and spreads it by
-// gossip. This thread learns of every change by gossip too, starts the new nodes, and has the claimant move partitions. A node
-// that has left is ended when no thread counts it as a member any more.
+// Membership changes (Dynamo 4.8.1, 4.9, 6.2). `commit` issues a plan through one of the nodes, which stores
+// it and spreads it by gossip. This thread also learns of every change by gossip, starts any new nodes, and
+// tells the claimant to move partitions. A node that has left is stopped once no thread considers it a
+// member.
 //
-// Invariant: one change of the ring at a time. Later changes of members wait until it is done. A ring is used
-// only after it is on disk.
+// Invariants: the ring undergoes one change at a time, and later membership changes wait until it is
+// complete. A ring is used only after it is on disk.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -28,20 +29,23 @@ import type { JoinOptions, PlanOptions } from '../api-operator.js'
 import type { Plan } from '../api-reports.js'
 import { checkInteger, checkOptions, onUse } from '../option-checks.js'
 
-/** From the ring without a node to the node's end: by then all threads use that ring. */
+/**
+ * The delay between adopting a ring without a node and stopping that node. By then, all threads use the new
+ * ring.
+ */
 const leaveMs: Millis = 10_000
 /** The pause before a failed write of the ring is retried. */
 const retryMs: Millis = 1_000
 
 export interface Kept {
   readonly ring: Ring
-  /** All changes that are known. */
+  /** All known changes. */
   readonly history: History
-  /** The changes that the ring already has. */
+  /** The changes that have already been applied to the ring. */
   readonly settled: History
 }
 
-/** The stored ring; undefined in a new directory. */
+/** Returns the stored ring, or undefined for a new directory. */
 export function readRing(directory: DataDirectory | undefined): Kept | undefined {
   if (directory === undefined) return undefined
   const { path, identity } = directory
@@ -68,7 +72,7 @@ export function foundingHistory(nodes: readonly NodeId[]): History {
   return appendChange(emptyHistory, issuerOf(nodes), wall(), joins)
 }
 
-/** Plans of this thread are issued in the name of the first member. */
+/** This thread issues its plans in the name of the first member. */
 function issuerOf(nodes: readonly NodeId[]): NodeId {
   return nodes[0] as NodeId
 }
@@ -78,15 +82,15 @@ interface MembershipPorts {
   readonly directory: DataDirectory | undefined
   /** The largest n of any bucket. */
   readonly copies: () => number
-  /** Bytes of all nodes together, estimated. */
+  /** Returns the estimated total bytes on all nodes. */
   readonly bytes: () => number
-  /** Has the claimant move partitions to these owners. */
+  /** Tells the claimant to move partitions to these owners. */
   readonly beginChange: (owners: Uint16Array) => void
   /** Asks a node to issue changes. Resolves when the node has stored them. */
   readonly issue: (changes: readonly Change[]) => Promise<unknown>
-  /** Called when a ring of the claimant is on disk. */
+  /** Called when a ring from the claimant is on disk. */
   readonly stored: (ring: Ring, before: Ring) => void
-  /** Ends a node. */
+  /** Stops and removes a node. */
   readonly remove: (node: NodeId) => void
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
 }
@@ -103,12 +107,15 @@ export class Membership {
   private failure: RingspunError | undefined
   private retry: NodeJS.Timeout | undefined
   private committing = false
-  /** New nodes are starting for the next change. */
+  /** True while new nodes are starting for the next change. */
   private startsNodes = false
   private closed = false
-  /** Calls of `commit` that wait for their change to begin. Each answers true when it has. */
+  /**
+   * The `commit` calls that are waiting for their change to start. Each callback returns true once it has
+   * settled its call.
+   */
   private waiting: (() => boolean)[] = []
-  /** Timers of nodes that have left and are not ended yet. */
+  /** The timers of nodes that have left, but have not been stopped yet. */
   private readonly leaving = new Set<NodeJS.Timeout>()
 
   constructor(kept: Kept, ports: MembershipPorts) {
@@ -118,13 +125,16 @@ export class Membership {
     this.ports = ports
   }
 
-  /** Stores a ring of the claimant, which tells the nodes only after `ports.stored`. */
+  /** Stores a ring from the claimant, which notifies the nodes only after `ports.stored`. */
   keep(ring: Ring): void {
     this.unstored = { ...this.unstored, ring }
     this.storeUpdate()
   }
 
-  /** Merges changes that gossip has brought. The nodes have stored them, but they start only once we have too. */
+  /**
+   * Merges changes that were received by gossip. The nodes have already stored them, but they start only once
+   * this thread has stored them too.
+   */
   merge(history: History): void {
     const known = this.unstored?.history ?? this.history
     const merged = mergeHistories(known, history)
@@ -176,7 +186,7 @@ export class Membership {
     this.ports.log('info', `ring epoch ${ring.epoch} has the nodes ${ring.nodes.join(' ')}`)
   }
 
-  /** Begins the change that the history asks for, if no other is going on. */
+  /** Starts the next change that the history calls for, unless another is in progress. */
   async beginNextChange(): Promise<void> {
     if (this.closed || this.startsNodes || this.isChanging) return
     const { history, ports } = this
@@ -287,7 +297,9 @@ export class Membership {
     return changes
   }
 
-  /** Resolves when the claimant works on these changes, or when they change nothing in the ring. */
+  /**
+   * Resolves when the claimant has started on these changes, or when they turn out not to affect the ring.
+   */
   private whenBegun(changes: readonly Change[]): Promise<void> {
     const text = JSON.stringify(changes)
     const isSettled = () => this.settled.entries.some((entry) => JSON.stringify(entry.changes) === text)
@@ -319,7 +331,7 @@ export class Membership {
       for (const node of added) await ports.machine.add(node)
       await ports.issue(staged.changes)
     } catch (error) {
-      // If the change was issued all the same, `beginNextChange` starts them again.
+      // If the change was issued after all, `beginNextChange` starts these nodes again.
       for (const node of added) ports.remove(node)
       throw error
     } finally {
@@ -336,7 +348,10 @@ interface Staged {
   readonly joined: readonly NodeId[]
 }
 
-/** From the issue of a change to its beginning: the start of new nodes, a round of gossip, and the end of an earlier change. */
+/**
+ * The timeout from issuing a change until it starts. It covers starting new nodes, a round of gossip, and the
+ * end of an earlier change.
+ */
 const begunMsMax: Millis = 60_000
 
 function memberOf(join: JoinOptions): { weight: number; host: string; zone: string } {

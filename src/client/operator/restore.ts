@@ -34,7 +34,7 @@ export interface BucketSurvey extends BackupBucket {
   readonly largest: { readonly key: string; readonly bytes: number }
 }
 
-/** `dir` is missing or empty. Options that are left out are taken from the backup. */
+/** Starts a restore into `dir`, which must be missing or empty. Omitted options are taken from the backup. */
 export async function beginRestore(
   dir: string,
   { hash, seed, options: kept }: BackupHead,
