@@ -1,13 +1,13 @@
-// The directory of a cluster. An opening checks everything before it writes anything, so a refusal leaves the directory as it was.
-// docs/internals/data-directory.md has all formats.
+// A cluster's data directory. Opening it checks everything before writing anything, so a failed check leaves
+// the directory unchanged. docs/internals/data-directory.md describes all formats.
 //
-//     DIR/ringspun.json   identity of the cluster: format, needs, id, partitions, nodes, hash, seed
-//     DIR/ring.json       which node owns what; written before the first node begins
-//     DIR/buckets.json    properties of buckets
-//     DIR/home.json       what this host has in common with its home, if it has one
-//     DIR/LOCK            locked by the process that has the directory open; the kernel releases it when that process dies
-//     DIR/processes/      what processes share that use the cluster together
-//     DIR/node-N/         store and high-water file of node N; owner.json names cluster and node
+//     DIR/ringspun.json   the cluster's identity: format, needs, id, partitions, nodes, hash, seed
+//     DIR/ring.json       which node owns what; written before the first node starts
+//     DIR/buckets.json    the properties of buckets
+//     DIR/home.json       this host's replication state with its home, if it has one
+//     DIR/LOCK            locked while a process has the directory open; the kernel releases it on exit
+//     DIR/processes/      the state that processes share when they use the cluster together
+//     DIR/node-N/         node N's store and high-water file; owner.json names the cluster and node
 
 import { randomBytes } from 'node:crypto'
 import { accessSync, constants, existsSync, readdirSync, statSync } from 'node:fs'
@@ -23,16 +23,17 @@ import { createHighWater, highWaterFile } from './high-water.js'
 import { notWritten, readJson as readFile, repairJson, replaceJson, writeJson } from './json-files.js'
 
 /**
- * 2: stores have a redo log. 3: the log has files of its own. 4: objects have lines, attempts and types;
- * later additions are named in `needs`. Older formats are subsets of this one, so no row is rewritten. The
- * first write to the directory sets the new number, so an older version opens the directory whole or not at
- * all.
+ * The format version. In 2, stores gained a redo log. In 3, the log got its own files. In 4, objects gained
+ * lines, attempts and types. Later additions are listed in `needs`.
+ *
+ * Older formats are subsets of this one, so no row is rewritten. The first write to the directory sets the
+ * new number, so an older version of ringspun either reads the whole directory or refuses it.
  */
 const format = 4
 
 /**
- * Features that this version can read. To add one, add its name with the code that reads it, and call `need`
- * before its first use. A name is never used twice.
+ * The features that this version can read. To add one, add its name together with the code that reads it, and
+ * call `need` before its first use. A name is never reused.
  */
 const featuresKnown: readonly string[] = ['generations', 'types', 'exact', 'home']
 const identityFile = 'ringspun.json'
@@ -43,19 +44,22 @@ const processesFolder = 'processes'
 const lockFileName = 'LOCK'
 const partitionsDefault = 256
 
-/** Files with a second copy, besides the owner's of each node. home.json has a checksum of its own, and is written each second. */
+/**
+ * The files that have a second copy, in addition to each node's owner.json. home.json has its own checksum
+ * instead, and is written every second.
+ */
 const copied: readonly string[] = [identityFile, ringFile, bucketsFile]
 
 interface ClusterIdentity {
   readonly format: number
-  /** Features that a reader must know besides the format. */
+  /** The features that a reader must support in addition to the format. */
   readonly needs: readonly string[]
   /** The version that last raised the format or added a feature, if it did not create the directory. */
   readonly neededBy?: string
   readonly id: string
   readonly partitions: number
   readonly nodes: number
-  /** Nodes at the creation, if members have joined or left since. */
+  /** The initial number of nodes, if members have joined or left since. */
   readonly nodesAtFirst?: number
   readonly hash: 'halfsip' | 'md5'
   readonly seed: readonly [number, number]
@@ -63,43 +67,49 @@ interface ClusterIdentity {
   readonly created: string
 }
 
-/** Options of the application; undefined accepts those of the directory. */
+/** The application's options. Undefined accepts the directory's value. */
 export interface WantedLayout {
   readonly partitions: number | undefined
   readonly nodes: number | undefined
   readonly hash: 'halfsip' | 'md5' | undefined
-  /** Of a backup, for a new directory. Undefined: another one each time. */
+  /** A backup's seed, for a new directory. If undefined, a random seed is generated. */
   readonly seed?: readonly [number, number]
 }
 
 export interface DataDirectory {
   readonly path: string
   readonly identity: ClusterIdentity
-  /** This opening created the cluster. */
+  /** True if this call to open created the cluster. */
   readonly created: boolean
-  /** Sentences about weak permissions. They do not prevent the opening. */
+  /** Warnings about weak permissions. They do not prevent opening. */
   readonly concerns: readonly string[]
-  /** Makes the folder when it is missing: it may have been deleted since the node's last life. */
+  /**
+   * Returns a node's directory. Creates it if it is missing, because it may have been deleted since the node
+   * last ran.
+   */
   nodeDirectory(node: NodeId): string
   /**
-   * Only versions that know this feature can open the directory afterwards. Call it before the feature's
-   * first use. On disk when it returns.
+   * Marks the directory as requiring a feature, so that only versions that support it can open the directory.
+   * Call it before the feature's first use. The change is on disk when it returns.
    */
   need(feature: string): void
-  /** The number of nodes has changed. */
+  /** Records a new number of nodes. */
   setNodes(count: number): void
-  /** Undefined if the file is missing. */
+  /** Returns undefined if the file is missing. */
   readJson(file: string): unknown
-  /** Replaces the file atomically. On disk when it returns. */
+  /** Replaces the file atomically. The file is on disk when this returns. */
   writeJson(file: string, value: unknown): void
-  /** The same without blocking this thread. Resolves when this value is on disk, or a later one. */
+  /** Replaces the file without blocking this thread. Resolves when this value, or a later one, is on disk. */
   replaceJson(file: string, value: unknown): Promise<void>
   /**
-   * Makes damaged files and missing second copies whole again, and returns a sentence for each file that was damaged. Call it when all of
-   * them were read and found valid.
+   * Restores corrupt files and missing second copies, and returns a message for each file that was corrupt.
+   * Call it once all the files have been read and validated.
    */
   repair(): string[]
-  /** Why this process must not use the directory any more: it is no longer at its path. */
+  /**
+   * Returns an error if the directory is no longer at its path, in which case this process must stop using
+   * it.
+   */
   loss(): Promise<RingspunError | undefined>
   readonly isOpen: boolean
   close(): void
@@ -114,8 +124,8 @@ export function openDataDirectory(
 ): DataDirectory {
   const reader = { version, features }
   const dir = resolve(path)
-  // Before the lock, because locking creates a file and a refusal must not. And once more behind it, because
-  // another process may have created the cluster in between.
+  // Check before locking, because locking creates a file and a failed check must not. Check again afterwards,
+  // because another process may have created the cluster in between.
   checkDirectory(dir, wanted, reader)
   const lock = takeLock(dir)
   try {
@@ -133,7 +143,8 @@ export function openDataDirectory(
 }
 
 /**
- * What an opening would check before it takes the lock: another process may have the directory open. Makes a missing directory.
+ * Runs the checks that opening performs before it takes the lock, so another process may have the directory
+ * open. Creates the directory if it is missing.
  */
 export function checkDataDirectory(path: string, wanted: WantedLayout, version: string): void {
   checkDirectory(resolve(path), wanted, { version, features: featuresKnown })
@@ -146,7 +157,7 @@ export function isDataDirectoryFree(path: string): boolean {
   return lock !== undefined
 }
 
-/** Keeps other processes from reading the memory that the last process with this directory has left. */
+/** Prevents other processes from reading the memory left by the last process that had this directory open. */
 function fenceOthers(dir: string): void {
   const path = processesDirectory(dir)
   try {
@@ -156,12 +167,12 @@ function fenceOthers(dir: string): void {
   }
 }
 
-/** Where processes that use one cluster find each other. */
+/** Returns the folder in which the processes that share a cluster find each other. */
 export function processesDirectory(dir: string): string {
   return join(resolve(dir), processesFolder)
 }
 
-/** The version that opens the directory. */
+/** The version of ringspun that opens the directory. */
 interface Reader {
   readonly version: string
   readonly features: readonly string[]
@@ -175,7 +186,7 @@ function opened(
   { version, features }: Reader,
 ): DataDirectory {
   let identity = found
-  /** By file, those that have blocked this thread. */
+  /** The number of synchronous writes to each file. */
   const writes = new Map<string, number>()
   let replacing: Promise<void> = Promise.resolve()
   const place = placeOf(dir, lock)
@@ -190,7 +201,7 @@ function opened(
     write(identityFile, next)
     identity = next
   }
-  /** Before anything else is written, so that no older version opens the directory from then on. */
+  /** Runs before anything else is written, so that no older version opens the directory from then on. */
   const raiseFormat = () => {
     if (identity.format !== format) change({})
   }
@@ -242,7 +253,9 @@ function repairAll(dir: string, { nodes }: ClusterIdentity): string[] {
   return damaged.map((file) => `${join(dir, file)} was damaged, and is restored from its second copy`)
 }
 
-/** Whether this process may write at the path of the directory. Otherwise what lies there belongs to others. */
+/**
+ * Whether this process may write at the path of the directory. Otherwise what lies there belongs to others.
+ */
 function placeOf(dir: string, lock: number) {
   const path = join(dir, lockFileName)
   let isOpen = true
@@ -272,7 +285,7 @@ function nodePath(dir: string, node: NodeId): string {
   return join(dir, `node-${node}`)
 }
 
-/** `how`: what is wrong, after a colon. */
+/** `how` describes the problem, and starts with a colon. */
 export function corruptFile(dir: string, file: string, how = '', cause?: unknown): RingspunError {
   return invalid(dir, `has a damaged ${file}${how}. ${restoring}`, cause)
 }
@@ -283,7 +296,10 @@ function invalid(dir: string, reason: string, cause?: unknown): RingspunError {
   return new RingspunError('data-dir-invalid', `${dir} ${reason}`, { dir }, cause)
 }
 
-/** The cluster in the directory, or undefined if it is empty. Throws if it cannot be opened. */
+/**
+ * Returns the identity of the cluster in the directory, or undefined if it is empty. Throws if it cannot be
+ * opened.
+ */
 function checkDirectory(dir: string, wanted: WantedLayout, reader: Reader): ClusterIdentity | undefined {
   if (prepareDirectory(dir)) return undefined
   const identity = readIdentity(dir, reader)
@@ -292,7 +308,10 @@ function checkDirectory(dir: string, wanted: WantedLayout, reader: Reader): Clus
   return identity
 }
 
-/** With the store of another node, all writes that it lacks would count as never made. */
+/**
+ * Verifies that a node's directory belongs to it. With another node's store, all writes missing from that
+ * store would be treated as if they had never happened.
+ */
 function checkOwner(dir: string, { id }: ClusterIdentity, node: NodeId): void {
   const owner = readJson(dir, join(`node-${node}`, ownerFile))
   if (owner === undefined) return
@@ -305,7 +324,9 @@ function checkOwner(dir: string, { id }: ClusterIdentity, node: NodeId): void {
   throw invalid(dir, `has in node-${node} what belongs to node ${number} of ${whose}`)
 }
 
-/** `hasBegun`: the nodes of this cluster have been started, so a missing store may have held data. */
+/**
+ * `hasBegun` is true if this cluster's nodes have been started before, so a missing store may have held data.
+ */
 function makeNodeDirectory(dir: string, { id }: ClusterIdentity, node: NodeId, hasBegun: boolean): void {
   const path = nodePath(dir, node)
   try {
@@ -317,7 +338,10 @@ function makeNodeDirectory(dir: string, { id }: ClusterIdentity, node: NodeId, h
   if (!existsSync(join(path, ownerFile))) writeJson(join(path, ownerFile), { cluster: id, node }, true)
 }
 
-/** These are only reported: volumes of containers are often open to all, or owned by another user. */
+/**
+ * These problems are only reported, because container volumes are often world-writable or owned by another
+ * user.
+ */
 function concernsOf(dir: string): string[] {
   if (process.getuid === undefined) return []
   const concerns: string[] = []
@@ -332,8 +356,8 @@ function concernsOf(dir: string): string[] {
 }
 
 /**
- * Files that a directory may hold and still count as empty: traces of an interrupted first opening, and
- * files that file systems, file managers and Git repositories put into new directories.
+ * The files that a directory may contain and still count as empty: leftovers of an interrupted first open,
+ * and files that file systems, file managers and Git repositories put into new directories.
  */
 const ignored: readonly string[] = [
   lockFileName,
@@ -348,7 +372,7 @@ const ignored: readonly string[] = [
   'desktop.ini',
 ]
 
-/** Creates a missing directory. True if there is no cluster in it. */
+/** Creates the directory if it is missing. Returns true if it contains no cluster. */
 function prepareDirectory(dir: string): boolean {
   try {
     if (!existsSync(dir)) makeDirectory(dir)
@@ -366,7 +390,7 @@ function prepareDirectory(dir: string): boolean {
   }
 }
 
-/** Undefined: the directory is open already. */
+/** Returns undefined if the directory is already open. */
 function takeLockOf(dir: string): number | undefined {
   try {
     return lockFile(join(dir, lockFileName))
@@ -428,7 +452,7 @@ function checkLayout(dir: string, identity: ClusterIdentity, wanted: WantedLayou
       throw new RingspunError('data-dir-layout', reason, { [name]: identity[name], wanted: value })
     }
   }
-  // A program may keep the number of nodes with which it created the cluster.
+  // An application may keep passing the number of nodes with which it created the cluster.
   if (wanted.nodes !== identity.nodesAtFirst) differs('nodes', `${identity.nodes} nodes`, `${wanted.nodes}`)
   differs('partitions', `${identity.partitions} partitions`, `${wanted.partitions}`)
   differs('hash', `the hash ${identity.hash}`, `${wanted.hash}`)

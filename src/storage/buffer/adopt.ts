@@ -1,13 +1,15 @@
-// A node's new life takes over the object buffer of the last one, whose thread may have died at any instruction. It checks each slot
-// of the index and repairs what a half-done step left. It rebuilds nothing, since it may die as well, and readers go on meanwhile.
+// Adoption: a node's new incarnation takes over the object buffer of the previous one, whose thread may have
+// died at any instruction. It checks each index slot and repairs whatever a half-finished step left behind.
+// It rebuilds nothing, because it may crash too, and readers keep reading in the meantime.
 //
-// What a death can leave                                      Repair
+//     What a crash can leave                                    Repair
 //     a put before its last store: an entry without a slot      none: its bytes are free
-//     a removal: two slots that point to one entry, or a slot   `index.remove`, which may itself die at any instruction
-//       with its new hash and still its old entry
+//     a removal: two slots that point to one entry, or a slot `index.remove`, which may itself be interrupted
+//       with its new hash but still its old entry
 //     a growing index: slots in the area that is not in use     `index.clearUnusedArea`
 //
-// Invariant: each object whose put returned true is still there, or counts as `dropped` because its bytes fail the check.
+// Invariant: every object whose put returned true is either still there, or counted as `dropped` because its
+// bytes fail the check.
 
 import type { Key } from '../../base/units.js'
 import { scanSegment } from './expiry.js'
@@ -20,18 +22,19 @@ export type IsWhole = (key: Key, hash: number, value: Uint8Array) => boolean
 export interface Adoption {
   readonly objects: number
   readonly unflushed: number
-  /** Entries that failed the check: the node has lost these objects. */
+  /** The number of entries that failed the check. The node has lost these objects. */
   readonly dropped: number
 }
 
-/** Fills `entries`, which are new, from their memory. */
+/** Initializes a newly created `entries` from the contents of its memory. */
 export function adoptMemory(
   entries: LiveEntries,
   isWhole: IsWhole,
 ): Adoption & { readonly sequence: number } {
   const { index, words, arena } = entries
   index.clearUnusedArea()
-  // Deleted objects may still have rows. Only the store can tell now whether a key that memory lacks exists.
+  // Deleted objects may still have rows, so only the store can now tell whether a key that is not in memory
+  // exists.
   if (entries.hasPendingDeletes) {
     entries.hasAllRows = false
     entries.isLogRestored = false
@@ -49,7 +52,7 @@ export function adoptMemory(
         entries.hasAllRows = false
         entries.isLogRestored = false
       }
-      // The next entry of the same probe sequence may move here: it is checked as well.
+      // The next entry in the same probe sequence may move here, and is then checked as well.
       index.remove(slot)
     }
   }
@@ -72,12 +75,12 @@ export function adoptMemory(
 }
 
 /**
- * Drops every entry that is marked flushed. For a store that has lost rows: such an entry may be the node's only
- * copy, and nothing would write its row again.
+ * Drops every entry that is marked flushed. Used when the store has lost rows: such an entry may be the
+ * node's only copy, and nothing would write its row again.
  */
 export function dropFlushed(entries: LiveEntries): void {
   const { index } = entries
-  // First, see LiveEntries.
+  // This must come first. See the invariants in live-entries.ts.
   entries.hasAllRows = false
   for (let slot = 0; slot < index.slots; slot++) {
     // A removal may move the next entry of the probe sequence to this slot.
@@ -88,7 +91,10 @@ export function dropFlushed(entries: LiveEntries): void {
   }
 }
 
-/** `moving`: left by a removal. `damaged`: a live entry whose bytes are wrong. */
+/**
+ * Classifies a slot as intact, left over from an interrupted removal, or pointing to a live entry whose bytes
+ * are corrupt.
+ */
 function checkSlot(
   entries: LiveEntries,
   slot: number,
@@ -109,7 +115,7 @@ function checkSlot(
   return isWhole(key, hash >>> 0, value) ? 'whole' : 'damaged'
 }
 
-/** Counts all live entries into the arena. Returns the sequence of the newest. */
+/** Adds all live entries to the arena's counts. Returns the sequence number of the newest. */
 function recount(entries: LiveEntries): number {
   const { arena, index, words } = entries
   entries.pools.clearAllCounts()
@@ -126,7 +132,7 @@ function recount(entries: LiveEntries): number {
   for (let slot = 0; slot < index.slots; slot++) {
     const unit = index.unit(slot)
     if (unit === 0) continue
-    // Sequences wrap at 2^32, so age counts back from the newest.
+    // Sequence numbers wrap at 2^32, so age is measured back from the newest.
     const age = -((newest - (words[unit * 2 + entryWord.sequence] as number)) >>> 0)
     arena.recount(unit, entries.units(unit), age)
   }

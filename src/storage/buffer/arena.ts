@@ -1,12 +1,16 @@
-// The segments of an object buffer, as in a log-structured file system. New entries are appended to an open segment. An entry larger
-// than a segment has a run: neighbouring segments of its own. Here is what each segment holds; reclaim.ts empties them.
+// The segments of an object buffer, managed as in a log-structured file system. New entries are appended to
+// an open segment. An entry larger than a segment gets a run of adjacent segments to itself. This file tracks
+// what each segment holds, and reclaim.ts empties them.
 //
-//     free --openNext--> open --seal--> sealed --reserve--> reserved --unreserve--> free, or sealed if an entry is still alive
+//     free --openNext--> open --seal--> sealed --reserve--> reserved --unreserve--> free
+//                                                               (or sealed, if an entry is still live)
 //
-// Invariants, in units: 0 <= unflushed <= live <= used for each segment. When a put returns, at least one segment is free, so that the
-// live entries of another can be moved. A segment gets a new generation after its last entry died and before it is written again.
-// The lowest free segment is taken first, so that memory that is never needed is never resident.
-// Each pool (pools.ts) has two queues, and a segment belongs to one queue.
+// Each pool (pools.ts) has two queues, and a segment belongs to one queue. The lowest free segment is used
+// first, so that memory that is never needed never becomes resident.
+//
+// Invariants: for each segment, 0 <= unflushed <= live <= used, in units. When a put returns, at least one
+// segment is free, so that another segment's live entries can be moved. A segment gets a new generation after
+// its last entry has died and before it is written again.
 
 import { assert } from '../../base/assert.js'
 import { headerWord } from './layout.js'
@@ -14,11 +18,11 @@ import type { Geometry } from './levels.js'
 import type { Pools } from './pools.js'
 
 /**
- * The queues of S3-FIFO: new entries are in the small one; those that were used again, or came back, in the
- * main one. Pool p has the queues 2p and 2p + 1.
+ * The queues of S3-FIFO. New entries go to the small queue. Entries that were used again, or that returned
+ * after an eviction, go to the main queue. Pool p has the queues 2p and 2p + 1.
  */
 export type Queue = number
-/** Queues of pool 0. */
+/** The queues of pool 0. */
 export const smallQueue: Queue = 0
 export const mainQueue: Queue = 1
 
@@ -37,12 +41,12 @@ export function poolOf(queue: Queue): number {
 
 // States of a segment.
 export const free = 0
-/** The one segment of each queue that takes new entries. */
+/** The one segment in each queue that receives new entries. */
 export const open = 1
 export const sealed = 2
-/** First segment of a run. */
+/** The first segment of a run. */
 export const runStart = 3
-/** Later segment of a run. */
+/** A later segment of a run. */
 const runRest = 4
 /** About to be emptied, or to become part of a run. */
 const reserved = 5
@@ -57,33 +61,33 @@ export class Arena {
   private readonly pools: Pools
   readonly state: Uint8Array
   readonly queues: Uint8Array
-  /** Units up to the end of the segment's last entry. */
+  /** The number of units up to the end of each segment's last entry. */
   private readonly used: Int32Array
   readonly live: Int32Array
   readonly unflushed: Int32Array
-  /** Number of the opening at which the segment began: its place in the queue. */
+  /** The order in which the segments were opened, which is their position in the queue. */
   readonly openedAt: Float64Array
-  /** When enough of the segment has expired for another scan (expiry.ts). */
+  /** When enough of each segment will have expired to justify another scan (expiry.ts). */
   readonly scanAt: Float64Array
-  /** Units from the start of a segment that hold no live entry (trim.ts). */
+  /** The number of units at the start of each segment that hold no live entry (trim.ts). */
   readonly trimmed: Int32Array
-  /** Length of a run, at its first segment. */
+  /** The length of each run, stored at its first segment. */
   private readonly runSegments: Int32Array
   private openings = 0
-  /** Segments of each queue that are not free. */
+  /** The number of segments in each queue that are not free. */
   readonly queueSegments: Int32Array
-  /** Open segment of each queue, or -1. */
+  /** The open segment of each queue, or -1. */
   private readonly openSegment: number[]
-  /** Unit of the next entry of each queue, and end of its open segment. */
+  /** For each queue, the unit at which the next entry goes, and the end of its open segment. */
   private readonly appendAt: number[]
   private readonly appendEnd: number[]
-  /** Nothing is evicted from this segment now; -1 for none. */
+  /** A segment that is temporarily exempt from eviction, or -1. */
   spared = -1
   /** The segment of each queue that is being trimmed, or -1. */
   readonly trimming: number[]
-  /** All segments below are in use. */
+  /** All segments below this one are in use. */
   freeFrom = 0
-  /** All segments from here on were never used. */
+  /** The segments from this one on have never been used. */
   touched = 0
   freeSegments: number
   liveUnits = 0
@@ -140,12 +144,12 @@ export class Arena {
     return this.queues[segment] as Queue
   }
 
-  /** Segments that a pool uses. */
+  /** Returns the number of segments that a pool uses. */
   segmentsOfPool(pool: number): number {
     return (this.queueSegments[pool * 2] as number) + (this.queueSegments[pool * 2 + 1] as number)
   }
 
-  /** Live units of segments `first` to `end` - 1. */
+  /** Returns the live units in the segments from `first` to `end` - 1. */
   liveIn(first: number, end = first + 1): number {
     let live = 0
     for (let segment = first; segment < end; segment++) live += this.live[segment] as number
@@ -156,7 +160,7 @@ export class Arena {
     return this.unflushed[segment] as number
   }
 
-  /** No more entries are appended to it. */
+  /** True if no more entries are appended to the segment. */
   isFull(segment: number): boolean {
     return this.state[segment] === sealed || this.state[segment] === runStart
   }
@@ -165,7 +169,7 @@ export class Arena {
     return this.state[segment] === runStart
   }
 
-  /** Units that an entry occupies: whole segments if it has a run. */
+  /** Returns the units that an entry occupies, which are whole segments if it has a run. */
   footprint(units: number): number {
     const { segmentUnits } = this
     return units <= segmentUnits ? units : Math.ceil(units / segmentUnits) * segmentUnits
@@ -180,7 +184,7 @@ export class Arena {
     return this.appendAt[queue] as number
   }
 
-  /** Counts the entry that was written at `nextUnit`, right before the index points to it. */
+  /** Counts the entry that was written at `nextUnit`. Call it just before the index points to the entry. */
   append(units: number, queue: Queue): void {
     const segment = this.openSegment[queue] as number
     this.appendAt[queue] = (this.appendAt[queue] as number) + units
@@ -190,7 +194,7 @@ export class Arena {
     if (queue > mainQueue) this.pools.count(queue, units, 1)
   }
 
-  /** The index no longer points to this entry. A segment without live entries becomes free. */
+  /** Releases an entry that the index no longer points to. A segment without live entries becomes free. */
   release(unit: number, units: number): void {
     const segment = this.segmentOf(unit)
     const footprint = this.footprint(units)
@@ -201,11 +205,11 @@ export class Arena {
     if (this.live[segment] !== 0) return
     if (this.state[segment] === sealed) this.free(segment)
     else if (this.state[segment] === runStart) this.freeRun(segment)
-    // A bucket that was emptied gives all its room back.
+    // A bucket that was emptied gives back all its space.
     else if (queue > mainQueue && this.state[segment] === open) this.seal(queue)
   }
 
-  /** `by`: the entry's units, negative when it is no longer unflushed. */
+  /** `by` is the entry's size in units, negated when the entry stops being unflushed. */
   countUnflushed(unit: number, by: number): void {
     const segment = this.segmentOf(unit)
     const footprint = by < 0 ? -this.footprint(-by) : this.footprint(by)
@@ -213,7 +217,7 @@ export class Arena {
     this.unflushedUnits += footprint
   }
 
-  /** Opens the lowest free segment for this queue. Returns the segment that was sealed for it, or -1. */
+  /** Opens the lowest free segment for this queue. Returns the segment that this sealed, or -1. */
   openNext(queue: Queue): number {
     const full = this.openSegment[queue] as number
     this.seal(queue)
@@ -229,14 +233,16 @@ export class Arena {
     return full
   }
 
-  /** Opens a sealed segment again, behind its last live entry, for the main queue of its pool. Returns the queue. */
+  /**
+   * Reopens a sealed segment after its last live entry, for the main queue of its pool. Returns that queue.
+   */
   reopen(segment: number): Queue {
     const queue = mainOf(this.queueOfSegment(segment))
     assert(
       this.state[segment] === sealed && (this.openSegment[queue] as number) < 0,
       'only a sealed segment is opened again',
     )
-    // A reader may be copying a dead entry there. The new generation makes it try again.
+    // A reader may be copying a dead entry there. The new generation makes it retry.
     this.newGeneration(segment)
     this.enqueue(segment, queue, 1)
     this.state[segment] = open
@@ -246,10 +252,10 @@ export class Arena {
     return queue
   }
 
-  /** Before anything is written over the segment's old entries. */
+  /** Call this before anything overwrites the segment's old entries. */
   private newGeneration(segment: number): void {
-    // The atomic load keeps the writes that follow behind the new generation. On ARM a plain store may pass
-    // an earlier atomic store, but not an earlier atomic load.
+    // The atomic load orders the following writes after the new generation. On ARM, a plain store may be
+    // reordered before an earlier atomic store, but not before an earlier atomic load.
     const generation = this.tableWord + segment * 2
     Atomics.add(this.words, generation, 1)
     Atomics.load(this.words, generation)
@@ -265,7 +271,7 @@ export class Arena {
     this.queueSegments[queue] = (this.queueSegments[queue] as number) + length
     this.openedAt[segment] = this.openings++
     if (this.trimming[queue] === segment) this.trimming[queue] = -1
-    // At once: a run is never sealed, so it has not been scanned.
+    // Make a scan due immediately. A run is never sealed, so it would otherwise not be scanned.
     this.scanAt[segment] = 0
     this.words[this.tableWord + segment * 2 + 1] = queue
     this.touched = Math.max(this.touched, segment + length)
@@ -316,14 +322,14 @@ export class Arena {
     }
   }
 
-  /** Moves a run to the end of a queue. Its bytes stay. */
+  /** Moves a run to the end of a queue, without moving its bytes. */
   moveRun(first: number, queue: Queue): void {
     this.enqueue(first, queue, this.runSegments[first] as number)
     this.openedAt[first] = this.openings++
     if (this.trimming[queue] === first) this.trimming[queue] = -1
   }
 
-  /** Puts a segment, or a run of `length`, into another queue. Only a run may change its pool. */
+  /** Moves a segment, or a run of `length` segments, to another queue. Only a run may change its pool. */
   private enqueue(first: number, queue: Queue, length: number): void {
     const { queueSegments, pools } = this
     const old = this.queues[first] as Queue
@@ -354,7 +360,10 @@ export class Arena {
     }
   }
 
-  /** Takes a segment out of use, to empty it or to make it part of a run. False if it belongs to a run. */
+  /**
+   * Takes a segment out of use, to empty it or to make it part of a run. Returns false if it already belongs
+   * to a run.
+   */
   reserve(segment: number): boolean {
     const queue = this.queues[segment] as Queue
     if (this.openSegment[queue] === segment) this.seal(queue)
@@ -366,21 +375,21 @@ export class Arena {
     return true
   }
 
-  /** Ends `reserve`: the segment is free, or sealed again if it still has live entries. */
+  /** Undoes `reserve`. The segment becomes free, or sealed again if it still has live entries. */
   unreserve(segment: number): void {
     if (this.state[segment] !== reserved) return
     this.state[segment] = sealed
     if (this.live[segment] === 0) this.free(segment)
   }
 
-  /** First segment of the run that `segment` belongs to, or -1. */
+  /** Returns the first segment of the run that `segment` belongs to, or -1. */
   firstOfRun(segment: number): number {
     let first = segment
     while (this.state[first] === runRest) first--
     return this.state[first] === runStart ? first : -1
   }
 
-  /** Makes a run of reserved neighbours, for one entry. Returns its unit. */
+  /** Turns adjacent reserved segments into a run for one entry. Returns the entry's unit. */
   openRun(first: number, count: number, queue: Queue): number {
     for (let segment = first; segment < first + count; segment++) this.leaveQueue(segment)
     this.startSegment(first, queue, count)
@@ -397,7 +406,7 @@ export class Arena {
     return this.firstUnit(first)
   }
 
-  /** Whether an entry of this size can begin here. Guards `adopt` against garbage. */
+  /** Whether an entry of this size can start here. Guards `adopt` against garbage. */
   canHold(unit: number, bytes: number): boolean {
     const segment = this.segmentOf(unit)
     if (unit < this.arenaUnit || segment >= this.segments) return false
@@ -407,7 +416,7 @@ export class Arena {
     return inSegment === 0 && unit + units <= this.firstUnit(this.segments)
   }
 
-  /** Counts a live entry of adopted memory. `age` orders segments as their openings did. */
+  /** Counts a live entry in adopted memory. `age` restores the order in which the segments were opened. */
   recount(unit: number, units: number, age: number): void {
     const segment = this.segmentOf(unit)
     const count = Math.ceil(units / this.segmentUnits)
@@ -431,7 +440,10 @@ export class Arena {
     this.touched = Math.max(this.touched, segment + count)
   }
 
-  /** The queue that the last life has noted for a segment. Pool 0 takes the segments of a pool that is no longer used. */
+  /**
+   * Returns the queue that the previous incarnation recorded for a segment. Pool 0 takes the segments of a
+   * pool that is no longer in use.
+   */
   private adoptQueue(segment: number): Queue {
     const at = this.tableWord + segment * 2 + 1
     const noted = this.words[at] as number
@@ -439,7 +451,7 @@ export class Arena {
     return this.words[at] as Queue
   }
 
-  /** After the last `recount`: segments without live entries are free. */
+  /** Call this after the last `recount`. It frees the segments without live entries. */
   finishRecount(): void {
     this.freeSegments = 0
     this.freeFrom = 0

@@ -1,9 +1,12 @@
-// Drops expired objects from an object buffer before live ones are evicted: values past their time to live, and tombstones past their
-// grace time. Each full segment is scanned once. It then notes when a sixteenth of it will have expired, or all that ever will: only
-// then is another scan worth its cost.
+// Drops expired objects from an object buffer before any live ones are evicted. These are values past their
+// time to live, and tombstones past their grace period. Each full segment is scanned once. The scan records
+// when a sixteenth of the segment will have expired, or everything in it that ever will, because only then is
+// another scan worth its cost.
 //
-// Expired objects go only when room is needed, because an expired value is told from a missing one for as long as possible.
-// Invariant: unflushed objects stay.
+// Expired objects are dropped only when space is needed, so that an expired value can be distinguished from a
+// missing one for as long as possible.
+//
+// Invariant: unflushed objects are never dropped.
 
 import { assert } from '../../base/assert.js'
 import type { Millis } from '../../base/units.js'
@@ -11,14 +14,14 @@ import { entryState, entryWord } from './layout.js'
 import type { LiveEntries } from './live-entries.js'
 import { firstToExpire } from './segment-choice.js'
 
-/** Segments scanned for one put, at most: 50 microseconds each if much of them has expired. */
+/** The most segments scanned for one put. Each takes 50 microseconds if much of it has expired. */
 const scansMax = 32
-/** When to scan again for an object that has expired but is still unflushed. */
+/** The delay before rescanning for an object that has expired but is still unflushed. */
 const unflushedRetryMs: Millis = 1_000
 
 /**
- * Histogram of the units that will expire, by the time left: four bins for each doubling. `binEnds` has the
- * latest expiry in a bin.
+ * A histogram of the units that will expire, by remaining time, with four bins per doubling. `binEnds` holds
+ * the latest expiry in each bin.
  */
 const binUnits = new Int32Array(128)
 const binEnds = new Float64Array(128)
@@ -30,7 +33,10 @@ function binOf(ms: Millis): number {
   return doublings * 4 + ((rest >>> (doublings - 2)) & 3)
 }
 
-/** Scans a full segment or a run, and notes when to scan it again. `drops`: removes what has expired. */
+/**
+ * Scans a full segment or a run, and records when to scan it again. If `drops` is true, removes the expired
+ * entries.
+ */
 export function scanSegment(entries: LiveEntries, segment: number, drops: boolean): void {
   const { arena, index, words, now } = entries
   const end = arena.endUnit(segment)
@@ -57,7 +63,7 @@ export function scanSegment(entries: LiveEntries, segment: number, drops: boolea
   arena.scanAt[segment] = nextScanAt(arena.segmentUnits >>> 4)
 }
 
-/** When `wanted` units will have expired, or all that ever will. */
+/** Returns when `wanted` units will have expired, or all that ever will. */
 function nextScanAt(wanted: number): Millis {
   let last = Number.POSITIVE_INFINITY
   for (let bin = 0, units = 0; bin < binUnits.length && units < wanted; bin++) {
@@ -69,8 +75,8 @@ function nextScanAt(wanted: number): Millis {
 }
 
 /**
- * Drops expired objects, segment by segment, until `isEnough`: those of one pool, or of all. False: no more have
- * expired, or `scansMax` is reached.
+ * Drops expired objects, segment by segment, until `isEnough` returns true. If `pool` is given, only that
+ * pool is affected. Returns false if nothing more has expired, or `scansMax` was reached.
  */
 export function dropExpired(
   entries: LiveEntries,

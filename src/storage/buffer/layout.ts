@@ -1,14 +1,17 @@
-// The memory layout of an object buffer: one SharedArrayBuffer a node, written by the node's thread, read by every thread.
+// The memory layout of an object buffer: one SharedArrayBuffer per node, written by the node's thread and
+// read by every thread.
 //
 //     header | pools | segment table | index | second index area | segments: entry entry ... | entry ...
-//     pools, a row:               a bucket with a limit of its own, and its use   (pools.ts)
-//     segment table, a segment:   generation, queue                               (arena.ts)
-//     index, a slot:              hash, unit of the entry; and a byte of uses     (object-index.ts, levels.ts)
-//     entry:                      header of 7 words, key, value; padded to 8 bytes
+//     pools, per pool:             a bucket with its own limit, and its usage    (pools.ts)
+//     segment table, per segment:  generation, queue                             (arena.ts)
+//     index, per slot:             hash, unit of the entry, and a use count      (object-index.ts, levels.ts)
+//     entry:                       7-word header, key, value; padded to 8 bytes
 //
-// A `unit` is an offset of 8 bytes from the start of the memory. No entry has unit 0, so 0 marks an empty slot.
-// Invariant: the key and value of an entry never change while its segment keeps its generation.
-// All else that a node knows of its buffer is counted anew when its next life adopts the memory (adopt.ts).
+// A `unit` is an offset from the start of the memory, in multiples of 8 bytes. No entry has unit 0, so 0
+// marks an empty slot. A segment's generation counts how many times it has been reused.
+//
+// Invariant: an entry's key and value never change while its segment keeps its generation. Everything else
+// that a node knows about its buffer is recomputed when its next incarnation adopts the memory (adopt.ts).
 
 import { readFileSync } from 'node:fs'
 import { assert } from '../../base/assert.js'
@@ -22,58 +25,61 @@ import { type Geometry, slotsAt, smallestLevel } from './levels.js'
 const magic = 0x0b7ec7b1 | 0
 const headerBytes = 256
 const KiB = 1024
-/** Only tests use so little. */
+/** Only tests use this little memory. */
 const budgetBytesMin = 64 * KiB
-/** The longest Buffer of Node 20, less 1 MiB. Offsets in units fit 32-bit arithmetic. */
+/** The maximum Buffer length in Node 20, minus 1 MiB. Offsets in units then fit in 32-bit arithmetic. */
 const budgetBytesMax = 4 * KiB * KiB * KiB - KiB * KiB
-/** Smaller memories have fewer pools. */
+/** Buffers smaller than this have fewer pools. */
 const manyPoolsBytesMin = KiB * KiB
 const fewPools = 4
 const segmentBytesMin = 2 * KiB
 const segmentBytesMax = 256 * KiB
-/** With 8 of 10 slots taken, objects of 120 bytes fill all memory. */
+/** With 8 out of 10 slots in use, objects of 120 bytes fill the whole memory. */
 const budgetBytesPerSlot = 112
 /** Hash (4), unit (4), uses (1). */
 const slotBytes = 9
 
-/** The header's words that change. Words 0 to 7 hold the magic number and the geometry. */
+/** The header's mutable words. Words 0 to 7 hold the magic number and the geometry. */
 export const headerWord = {
   /**
-   * Level of the index (levels.ts). Every read loads it and it seldom changes, so it has a cache line apart
-   * from `moveCount`.
+   * The level of the index (levels.ts). Every read loads it and it rarely changes, so it is on a different
+   * cache line from `moveCount`.
    */
   level: 8,
   /**
-   * 1 once a third of the segments has been used. Eviction needs the uses from then on, so readers begin to
-   * count them.
+   * Set to 1 once a third of the segments have been used. Eviction needs use counts from then on, so readers
+   * start to count.
    */
   countsReads: 9,
   /**
-   * A sequence lock: odd while the writer moves slots of the index. A reader that found nothing then searches
-   * again.
+   * A sequence lock, which is odd while the writer moves index slots. A reader that found nothing during that
+   * time searches again.
    */
   moveCount: 16,
   /** 1 while memory holds every object that has a row, except where `lacksLimited` says otherwise. */
   hasAllRows: 17,
-  /** 1 since the first write. Such memory must be adopted before it is written again. */
+  /** Set to 1 by the first write. Such memory must be adopted before it is written again. */
   wasWritten: 18,
-  /** 1 while a deleted object may still have its row. If the node dies now, its next life finds that row. */
+  /**
+   * 1 while a deleted object may still have its row. If the node dies at that point, its next incarnation
+   * finds that row.
+   */
   hasPendingDeletes: 19,
-  /** 1 once every object of the redo log is in memory or has its row. */
+  /** 1 once every object in the redo log is in memory or has its row. */
   isLogRestored: 20,
-  /** 1 while the node has all that it has acknowledged, in memory or in its store. */
+  /** 1 while the node has every write that it has acknowledged, in memory or in its store. */
   isNodeComplete: 21,
   /**
-   * While the index grows: the new level + 1. The area that the index does not use may then hold slots.
-   * Otherwise 0.
+   * The new level + 1 while the index is growing, and otherwise 0. While it is nonzero, the unused index area
+   * may hold slots.
    */
   growing: 22,
-  /** 1 once memory may lack objects that have a row, of buckets with a limit of their own. */
+  /** 1 once objects that have a row may be missing from memory, in buckets with their own limit. */
   lacksLimited: 23,
-  // 24 to 27: the owner, see below
+  // Words 24 to 27 identify the owner (see below).
 } as const
 
-/** First word of the pools, and words of a row (`poolWord` in pools.ts). */
+/** The first word of the pool table, and the number of words per pool (`poolWord` in pools.ts). */
 export const poolsWord = headerBytes / 4
 export const poolRowWords = 24
 
@@ -82,24 +88,28 @@ export const entryHeaderBytes = 28
 export const entryWord = {
   hash: 0,
   /**
-   * Bits 0-3: `entryState`. Bits 4-7: copies of the row's object, less one. Bits 8-31: length of the key. All
-   * in one word, so that one store changes the state.
+   * Bits 0-3 hold the `entryState`. Bits 4-7 hold the n of the row's object, minus one. Bits 8-31 hold the
+   * key length. They share one word, so that a single store changes the state.
    */
   state: 1,
   valueLength: 2,
-  /** Number of the put that wrote the entry, modulo 2^32. */
+  /** The sequence number of the put that wrote the entry, modulo 2^32. */
   sequence: 3,
-  /** Signature of the key's row while the row is older than the entry; (0, 0) if the key has no row. */
+  /**
+   * The signature of the key's row while the row is older than the entry, or (0, 0) if the key has no row.
+   */
   storedHigh: 4,
   storedLow: 5,
-  /** Checksum of key and value (`entrySum`); 0 for large entries. */
+  /** The checksum of the key and value (`entrySum`), or 0 for large entries. */
   sum: 6,
 } as const
 
-/** Longer entries have no sum: the CRC-32 of the object is as fast for them. */
+/** Longer entries have no checksum, because the object's CRC-32 is just as fast for them. */
 const summedWordsMax = 512
 
-/** Checksum over length, key and value. `words` is the object buffer, or a copy of the entry. */
+/**
+ * Computes the checksum over the length, key and value. `words` is the object buffer, or a copy of the entry.
+ */
 export function entrySum(words: Int32Array, from: number, entryBytes: number): number {
   const count = (entryBytes + 3) >>> 2
   return count > summedWordsMax
@@ -107,18 +117,21 @@ export function entrySum(words: Int32Array, from: number, entryBytes: number): n
     : wordSum(words, from + (entryHeaderBytes >>> 2), from + count) ^ entryBytes
 }
 
-/** `flushing` is set beside `unflushed` while the entry's row is being written. */
+/** `flushing` is set in addition to `unflushed` while the entry's row is being written. */
 export const entryState = { flushed: 0, unflushed: 1, volatile: 2, flushing: 4, mask: 0x0f } as const
 export const copiesShift = 4
 export const copiesMask = 0xf0
 export const keyLengthShift = 8
 
-/** An eighth of all memory, so that a large object finds room beside others. */
+/** Objects are limited to an eighth of the memory, so that a large object fits alongside others. */
 export function objectBytesMaxOf(memoryBytes: number): number {
   return Math.floor(memoryBytes / 8)
 }
 
-/** Room for the key and the header of an entry. The object buffer limits an entry as a whole. */
+/**
+ * The space reserved for an entry's key and header, because the object buffer limits the size of the whole
+ * entry.
+ */
 export const mergedMarginBytes = 70_000
 
 function align(value: number, to: number): number {
@@ -128,7 +141,7 @@ function align(value: number, to: number): number {
 function geometry(budgetBytes: number): Geometry {
   let segmentBytes = segmentBytesMax
   while (segmentBytes > segmentBytesMin && segmentBytes * 32 > budgetBytes) segmentBytes /= 2
-  // A search never wraps around: keys whose home is near the end spill into extra slots behind it.
+  // A search never wraps around. Keys whose home slot is near the end spill into extra slots after it.
   const homes = Math.floor(budgetBytes / budgetBytesPerSlot)
   const indexBytes = slotsAt(homes, 0) * slotBytes
   const smallBytes = smallestLevel(homes) === 0 ? 0 : slotsAt(homes, 1) * slotBytes
@@ -153,7 +166,7 @@ function geometry(budgetBytes: number): Geometry {
   }
 }
 
-/** Size of the buffer for this budget. It exceeds the budget only below 64 KiB. */
+/** Returns the size of the buffer for this budget. It exceeds the budget only if that is below 64 KiB. */
 export function objectBufferBytes(budgetBytes: number): number {
   if (!(budgetBytes <= budgetBytesMax)) {
     throw new RingspunError('option-invalid', `a node's memory ends at ${budgetBytesMax} bytes`, {
@@ -164,7 +177,10 @@ export function objectBufferBytes(budgetBytes: number): number {
   return geometry(Math.max(budgetBytesMin, Math.floor(budgetBytes))).totalBytes
 }
 
-/** The memory that the last holder had for this node, if it is of the same size and another process still has it. */
+/**
+ * Returns the previous holder process's buffer for this node, if it has the same size and another process
+ * still maps it.
+ */
 export function takeOverObjectBuffer(budgetBytes: number, node: NodeId): SharedArrayBuffer | undefined {
   return takeOverMemory('object buffer', objectBufferBytes(budgetBytes), (memory) => {
     const isWhole = Atomics.load(new Int32Array(memory, 0, 1), 0) === magic
@@ -172,10 +188,7 @@ export function takeOverObjectBuffer(budgetBytes: number, node: NodeId): SharedA
   })
 }
 
-/**
- * Makes the memory for the objects of one node. Its pages become resident when they are used, the low ones
- * first.
- */
+/** Allocates the memory for one node's objects. Its pages become resident as they are used, lowest first. */
 export function createObjectBuffer(budgetBytes: number): SharedArrayBuffer {
   const totalBytes = objectBufferBytes(budgetBytes)
   const memory = createSharedMemory('object buffer', totalBytes)
@@ -210,17 +223,18 @@ export function geometryOf(memory: SharedArrayBuffer): Geometry {
   }
 }
 
-/** Size of an entry in units. */
+/** Returns the size of an entry in units. */
 export function entryUnits(keyLength: number, valueLength: number): number {
   return (entryHeaderBytes + keyLength + valueLength + 7) >>> 3
 }
 
-// A fast checksum of words in memory: a third of the time of a CRC-32 by tables, which must also be in the processor's first
-// cache. It detects words that changed since it was made. For data on disk or from another thread use `crc32`.
+// A fast checksum over words in memory. It takes a third of the time of a table-driven CRC-32, whose tables
+// must also be in the CPU's L1 cache. It detects words that have changed since it was computed. Use `crc32`
+// for data on disk or from another thread.
 //
-// Each word is mixed in by invertible steps (xor, rotation, odd factor), so a change within one word always changes the sum,
-// and other changes do with a probability of 1 - 2^-32. There are four lanes, because each step waits for the previous one in
-// its lane.
+// Each word is mixed in with invertible steps (xor, rotation, odd factor), so a change within one word always
+// changes the sum, and other changes do so with a probability of 1 - 2^-32. There are four lanes, because
+// each step depends on the previous one in its lane.
 
 /** 2^32 / golden ratio, odd. */
 const factor = 0x9e3779b1
@@ -241,18 +255,20 @@ export function wordSum(words: Int32Array, start: number, end: number): number {
   return a ^ ((b << 8) | (b >>> 24)) ^ ((c << 16) | (c >>> 16)) ^ ((d << 24) | (d >>> 8))
 }
 
-// Which life of which node has written an object buffer last. Memory that has outlived its process is taken over only while the store
-// still names the same life. If another process has opened the store since, its rows may be newer than memory.
+// Records which incarnation of which node last wrote to an object buffer. Memory that has outlived its
+// process is adopted only if the store still names the same incarnation. If another process has opened the
+// store since, its rows may be newer than the memory.
 //
-// Invariant: memory names a life only after the store does. A death in between costs the memory, never a write.
+// Invariant: the memory names an incarnation only after the store does. A crash in between loses the memory,
+// but never a write.
 
 const nodeWord = 24
-/** In doubles. */
+/** An index in doubles. */
 const incarnationAt = 13
 const ownerBytes = (incarnationAt + 1) * 8
 
 export interface Owner {
-  /** 0: no node has used this memory. */
+  /** 0 if no node has used this memory. */
   readonly node: NodeId
   readonly incarnation: Incarnation
 }
@@ -269,21 +285,22 @@ export function setOwner(memory: SharedArrayBuffer, { node, incarnation }: Owner
   Atomics.store(new Int32Array(memory, 0, ownerBytes / 4), nodeWord, node)
 }
 
-// Asks Linux to back an object buffer with pages of 2 MiB instead of 4 KiB (madvise). Reads go to random addresses, and each miss of
-// the processor's page table cache (TLB) costs a walk through the page tables. Without koffi, or on other systems, pages stay small.
+// Asks Linux to back an object buffer with 2 MiB huge pages instead of 4 KiB pages (madvise). Reads go to
+// random addresses, and each TLB miss costs a page table walk. Without koffi, or on other systems, the pages
+// stay small.
 
 const pageBytes = 2 * 1024 * 1024
-/** MADV_HUGEPAGE of <sys/mman.h>. */
+/** MADV_HUGEPAGE from <sys/mman.h>. */
 const hugePage = 14
 
 type Advise = (memory: SharedArrayBuffer) => boolean
 
-/** Loaded once a process. */
+/** Loaded once per process. */
 let advise: Advise | undefined
 
-/** True if the kernel accepted the advice. It uses large pages as far as it finds any. */
+/** Returns true if the kernel accepted the advice. It then uses huge pages as far as they are available. */
 export function useLargePages(memory: SharedArrayBuffer): boolean {
-  // Smaller memory may not contain a whole large page.
+  // A smaller buffer may not contain a whole aligned huge page.
   if (memory.byteLength < 2 * pageBytes) return false
   advise ??= load()
   return advise(memory)
@@ -303,7 +320,7 @@ function load(): Advise {
       return system.madvise(from, Number(to - from), hugePage) === 0
     }
   } catch {
-    // Another system, or a sandbox without /sys.
+    // This is not Linux, or is a sandbox without /sys.
     return () => false
   }
 }

@@ -1,30 +1,32 @@
-// Sizes of the index of an object buffer. A small index has its objects close together: fewer cache lines and pages to load. It starts
-// at the highest level and grows to level 0, doubling up to half a million homes; the last step goes to the full size.
+// The sizes (levels) of an object buffer's index. A small index keeps its slots close together, so fewer
+// cache lines and pages are loaded. The index starts at the highest level and grows towards level 0. It
+// doubles up to half a million home slots, and the last step goes to the full size. A `home` is a slot at
+// which a search may start.
 //
-// An index grows into an unused area. There are two areas, and levels alternate between them. The second one holds small levels only,
-// at most an eighth of the full size. A `home` is a slot where a search may begin.
+// An index grows into an unused area. There are two areas, and the levels alternate between them. The second
+// area holds only small levels, at most an eighth of the full size.
 
-/** Homes at which doubling ends. */
+/** The number of home slots at which doubling stops. */
 const smallHomesMax = 1 << 19
 const smallHomesMin = 256
-/** Objects for each home, at most. Beyond that, searches get too long. */
+/** The maximum load factor, in objects per home slot. Beyond it, searches get too long. */
 const fullness = 0.85
-/** The last step multiplies the homes by this, at least. */
+/** The last step multiplies the number of home slots by at least this. */
 const lastStep = 8
 
 export interface Geometry {
-  /** Of the full index. */
+  /** The number of home slots in the full-size index. */
   readonly homes: number
   readonly segments: number
   readonly segmentUnits: number
   readonly segmentUnitsShift: number
-  /** Rows for pools (pools.ts). */
+  /** The capacity of the pool table (pools.ts). */
   readonly pools: number
-  /** First word of the segment table: two words for each segment, generation and queue. */
+  /** The first word of the segment table, which has two words per segment: generation and queue. */
   readonly tableWord: number
-  /** First word of the area for even levels, the full index included. */
+  /** The first word of the area for even levels, which include the full-size index. */
   readonly indexWord: number
-  /** First word of the area for odd levels. */
+  /** The first word of the area for odd levels. */
   readonly smallWord: number
   readonly arenaUnit: number
   readonly totalBytes: number
@@ -35,18 +37,18 @@ export interface IndexShape {
   readonly level: number
   /** homes / 2^32, see `homeOf`. */
   readonly scale: number
-  /** Objects that the index takes before it grows. */
+  /** The number of objects that the index holds before it grows. */
   readonly objectsMax: number
   /**
-   * Homes, and extra slots behind them for keys that spill over. The last slot stays empty: it ends every
-   * search.
+   * The number of home slots, plus the extra slots after them for keys that spill over. The last slot stays
+   * empty, so that every search terminates.
    */
   readonly slots: number
-  /** First word of the slots: hash and unit for each. */
+  /** The first word of the slots. Each slot has a hash and a unit. */
   readonly word: number
   /**
-   * First of the use counts, one byte for each slot. They lie behind the largest level of the area: a reader
-   * that still knows an older level then writes to a use count, and never into a slot.
+   * The offset of the use counts, which have one byte per slot. They lie after the area's largest level, so a
+   * reader that still uses an older level writes to a use count, and never into a slot.
    */
   readonly usesByte: number
 }
@@ -67,7 +69,7 @@ export function smallestLevel(homes: number): number {
   return level
 }
 
-/** Slots that the area of this level needs. */
+/** Returns the number of slots that this level's area needs. */
 export function slotsAt(homes: number, level: number): number {
   return slotsFor(homesAt(homes, level))
 }

@@ -1,8 +1,10 @@
-// The lowest layer of an object buffer (object-buffer.ts), with all that the writer knows of its memory: index, arena, counts, recent
-// evictions. The steps here keep them in agreement when an entry moves, is evicted or removed.
+// The lowest layer of an object buffer (object-buffer.ts). It holds all of the writer's state: the index, the
+// arena, counts and recent evictions. Its methods keep them consistent when an entry is moved, evicted or
+// removed.
 //
-// Invariants: one slot of the index points to each live entry, and its segment counts it once. `hasAllRows` turns false before the
-// first flushed object leaves, so a death at any instruction never leaves it true with an object missing.
+// Invariants: exactly one index slot points to each live entry, and its segment counts it once. `hasAllRows`
+// becomes false before the first flushed object leaves, so a crash at any instruction never leaves it true
+// with an object missing.
 
 import { latin1Slice, viewIn } from '../../base/bytes.js'
 import type { HashList } from '../../base/hash-list.js'
@@ -23,14 +25,16 @@ import { ObjectIndex } from './object-index.js'
 import { Ghosts, Pools } from './pools.js'
 import { Prefetcher } from './prefetch.js'
 
-/** Reads the expiry of an encoded object; and the clock. */
+/** Provides the clock, and reads the expiry time of an encoded object. */
 export interface Lifetimes {
   wall(): Millis
-  /** Infinity: never. A tombstone ends `tombstoneGraceMs` after the deletion. */
+  /**
+   * Returns Infinity if the object never expires. A tombstone expires `tombstoneGraceMs` after the deletion.
+   */
   endOf(bytes: Uint8Array, start: number, end: number, tombstoneGraceMs: Millis): Millis
 }
 
-/** An object in `bytes`, valid until the next put. */
+/** The location of an object in `bytes`, valid until the next put. */
 export interface EntryPlace {
   readonly bytes: Buffer
   hash: number
@@ -39,18 +43,21 @@ export interface EntryPlace {
   end: number
 }
 
-/** `isUnflushed`: the store has no row of it, or an older one. */
+/** `isUnflushed` is true if the object's row is missing or outdated. */
 export type VisitEntry = (entry: EntryPlace, isUnflushed: boolean) => void
 
-/** Hears of each object that is evicted, unless a put replaces it at once. `hasRow`: the store keeps it. */
+/**
+ * Called for each evicted object, unless a put replaces it immediately. `hasRow` is true if it remains in the
+ * store.
+ */
 export type EvictionListener = (entry: EntryPlace, hasRow: boolean) => void
 
 const forEver: Lifetimes = { wall: () => 0, endOf: () => Number.POSITIVE_INFINITY }
 
-/** After this time no older value of the key is on its way, and most replicas have been compared. */
+/** After this long, no older value of the key is still in flight, and most replicas have been compared. */
 const tombstoneGraceMs = limits.travelMsMax
 
-/** Slots of the index that `findKeys` visits at a time. */
+/** The number of index slots that `findKeys` visits at a time. */
 const slotsPerStep = 512
 
 export class LiveEntries {
@@ -60,36 +67,36 @@ export class LiveEntries {
   readonly index: ObjectIndex
   readonly arena: Arena
   readonly pools: Pools
-  /** Of pool 0. */
+  /** The ghost queue of pool 0. */
   private readonly ghosts: Ghosts
   private readonly prefetcher = new Prefetcher(limits.turnMessagesMax)
   readonly lifetimes: Lifetimes
-  /** Wall clock when room was last needed. */
+  /** The wall-clock time at which space was last needed. */
   now: Millis = 0
   objects = 0
   unflushedObjects = 0
-  /** Objects dropped to make room, volatile ones included. */
+  /** The number of objects dropped to make room, including volatile ones. */
   drops = 0
-  /** Dropped objects that have a row, without those of buckets with a limit. */
+  /** The number of dropped objects that have a row, excluding buckets with a limit. */
   rowDrops = 0
-  /** The same, of buckets with a limit. */
+  /** The number of dropped objects that have a row, in buckets with a limit. */
   limitedRowDrops = 0
-  /** Dropped objects that had neither expired nor been deleted. */
+  /** The number of dropped objects that were neither expired nor deleted. */
   evictions = 0
-  /** Hashes of the keys that came since a listing began; undefined without a listing. */
+  /** The hashes of the keys added since a listing started, or undefined if there is no listing. */
   newHashes: number[] | undefined
-  /** Hashes of volatile entries that were evicted although their keys have rows. */
+  /** The hashes of volatile entries that were evicted although their keys have rows. */
   orphanedRows: number[] = []
-  /** Unflushed entries that keep a pool beyond its limit, by key, with their hashes. */
+  /** Maps the keys of unflushed entries that keep a pool over its limit to their hashes. */
   overdue = new Map<Key, number>()
   onEvict: EvictionListener | undefined
-  /** The key that a put makes room for. */
+  /** The key that a put is currently making room for. */
   private replaced: Key | undefined
   private readonly place: EntryPlace
   /** The slots of one step of `findKeys`. */
   private readonly unitsRead = new Int32Array(slotsPerStep)
   private readonly hashesRead = new Int32Array(slotsPerStep)
-  /** Written so that the compiler keeps the loads of `findKeys`. */
+  /** Written only so that the compiler does not remove the loads in `findKeys`. */
   loaded = 0
 
   constructor(memory: SharedArrayBuffer, lifetimes = forEver) {
@@ -105,7 +112,7 @@ export class LiveEntries {
     this.ghosts = new Ghosts(geometry.homes >>> 2)
   }
 
-  /** Loads the slots and entries of these hashes into the processor's caches, all side by side. */
+  /** Prefetches the slots and entries of these hashes into the CPU cache, in parallel. */
   prefetch(hashes: Uint32Array, count: number): void {
     const { words, index, prefetcher } = this
     for (let i = 0; i < count; i++) {
@@ -128,7 +135,7 @@ export class LiveEntries {
     return this.words[unit * 2 + entryWord.valueLength] as number
   }
 
-  /** A view, valid until the next put. */
+  /** Returns a view of the value, valid until the next put. */
   value(unit: number, keyLength: number): Buffer {
     const start = unit * 8 + entryHeaderBytes + keyLength
     return viewIn(this.memory, start, start + this.valueLength(unit))
@@ -142,22 +149,22 @@ export class LiveEntries {
     return (this.words[unit * 2 + entryWord.state] as number) & entryState.mask
   }
 
-  /** One store: a reader or the next life sees the old state or the new one. */
+  /** Uses a single store, so a reader or the next incarnation sees either the old state or the new one. */
   setState(unit: number, state: number): void {
     const at = unit * 2 + entryWord.state
     this.words[at] = ((this.words[at] as number) & ~entryState.mask) | state
   }
 
   /**
-   * Whether a flush may pass over an entry because it was written after put number `since`. Not if it is
-   * volatile by now: only writing the row removes the value that it replaced.
+   * Whether a flush may skip an entry because it was written after put number `since`. An entry that has
+   * become volatile cannot be skipped, because only writing the row removes the value that it replaced.
    */
   canSkipFlush(unit: number, since: number): boolean {
     const sequence = this.words[unit * 2 + entryWord.sequence] as number
     return ((sequence - since) | 0) > 0 && (this.state(unit) & entryState.volatile) === 0
   }
 
-  /** True while memory holds every object that has a row. An eviction ends it. */
+  /** True while memory holds every object that has a row. An eviction makes it false. */
   get hasAllRows(): boolean {
     return this.words[headerWord.hasAllRows] === 1 && this.words[headerWord.lacksLimited] === 0
   }
@@ -173,8 +180,8 @@ export class LiveEntries {
   }
 
   /**
-   * Whether memory holds every object of this pool's buckets that has a row. An eviction ends it: that of a bucket with a
-   * limit for all such buckets, any other for all buckets.
+   * Whether memory holds every object that has a row, in this pool's buckets. An eviction from a bucket with
+   * a limit makes it false for all such buckets. Any other eviction makes it false for all buckets.
    */
   poolHasRows(pool: number): boolean {
     return (
@@ -182,7 +189,7 @@ export class LiveEntries {
     )
   }
 
-  /** Notes that memory has all rows, except some of buckets with a limit. */
+  /** Records that memory has all rows, except for some in buckets with a limit. */
   noteOtherRows(): void {
     this.setFlag(headerWord.lacksLimited, true)
     this.setFlag(headerWord.hasAllRows, true)
@@ -203,7 +210,7 @@ export class LiveEntries {
       Atomics.store(this.words, headerWord.hasPendingDeletes, word)
   }
 
-  /** All of the store's redo log is in memory or in rows. */
+  /** True once everything in the store's redo log is in memory or in rows. */
   get isLogRestored(): boolean {
     return this.words[headerWord.isLogRestored] === 1
   }
@@ -213,8 +220,8 @@ export class LiveEntries {
   }
 
   /**
-   * False while the node may lack something that it has acknowledged. Its next life must then ask the other
-   * replicas.
+   * False while the node may be missing a write that it has acknowledged. Its next incarnation must then
+   * catch up from the other replicas.
    */
   get isNodeComplete(): boolean {
     return this.words[headerWord.isNodeComplete] === 1
@@ -224,7 +231,7 @@ export class LiveEntries {
     Atomics.store(this.words, headerWord.isNodeComplete, value ? 1 : 0)
   }
 
-  /** Removes the entry from index and counts. */
+  /** Removes the entry from the index and the counts. */
   removeSlot(slot: number, unit: number): void {
     const units = this.units(unit)
     const state = this.state(unit)
@@ -237,7 +244,7 @@ export class LiveEntries {
     this.arena.release(unit, units)
   }
 
-  /** Keys in memory that have one of these hashes. */
+  /** Returns the keys in memory that have one of these hashes. */
   keysWithHashes(hashes: Iterable<number>): Key[] {
     const { index } = this
     const found: Key[] = []
@@ -255,7 +262,10 @@ export class LiveEntries {
       if (index.hash(slot) === (hash | 0)) visit(this.placeOf(index.unit(slot)))
   }
 
-  /** Visits all objects in memory, or with `placesMax` some, as `walk` does. `visit` must not put or remove. */
+  /**
+   * Visits all objects in memory, or a limited number of slots at a time, like `walk`. `visit` must not put
+   * or remove.
+   */
   eachEntry(visit: VisitEntry, cursor = 0, placesMax = Number.POSITIVE_INFINITY): number {
     return this.index.walk(cursor, placesMax, (slot, unit) =>
       visit(this.placeOf(unit), this.index.unflushed.has(slot)),
@@ -263,8 +273,8 @@ export class LiveEntries {
   }
 
   /**
-   * Adds the hashes of keys that begin with `prefix`, some slots at a time, with the cursor of `walk`. Without a prefix it reads no
-   * entry.
+   * Collects the hashes of keys that start with `prefix`, a few slots at a time, using the same cursor as
+   * `walk`. Without a prefix, it reads no entries.
    */
   findKeys(cursor: number, prefix: Uint8Array, found: HashList): number {
     const { index, unitsRead: units, hashesRead: hashes, words } = this
@@ -275,7 +285,7 @@ export class LiveEntries {
       for (let i = 0; i < count; i++) found.hashes[found.count++] = hashes[i] as number
       return next
     }
-    // The processor loads the entries side by side, because no load depends on another.
+    // The CPU loads the entries in parallel, because no load depends on another.
     const last = (entryHeaderBytes + prefix.length - 1) >>> 2
     let loaded = 0
     for (let i = 0; i < count; i++) {
@@ -292,12 +302,15 @@ export class LiveEntries {
     const { length } = prefix
     if (this.keyLength(unit) < length) return false
     const start = unit * 8 + entryHeaderBytes
-    // Backwards: most keys of a bucket begin alike.
+    // Compare backwards, because most keys in a bucket start alike.
     for (let at = length - 1; at >= 0; at--) if (this.bytes[start + at] !== prefix[at]) return false
     return true
   }
 
-  /** When the object expires. Hints never do: they hold what their owner lacks. */
+  /**
+   * Returns when the object expires. Hints never expire, because they hold writes that their owner is
+   * missing.
+   */
   endOf(unit: number, graceMs = tombstoneGraceMs): Millis {
     const key = unit * 8 + entryHeaderBytes
     const start = key + this.keyLength(unit)
@@ -306,8 +319,8 @@ export class LiveEntries {
   }
 
   /**
-   * Whether an entry that is not unflushed can go without loss. While `hasAllRows` is true, flushed entries
-   * stay to keep it so.
+   * Whether an entry that is not unflushed can be dropped without loss. While `hasAllRows` is true, flushed
+   * entries are kept so that it stays true.
    */
   isExpired(unit: number): boolean {
     const isFlushed = this.state(unit) === entryState.flushed
@@ -315,7 +328,10 @@ export class LiveEntries {
     return !isNeeded && this.endOf(unit) <= this.now
   }
 
-  /** Makes room for a new entry of this key. An old one that goes is replaced, so `onEvict` does not hear of it. */
+  /**
+   * Makes room for a new entry with this key. If the key's old entry is evicted in the process, it counts as
+   * replaced, and `onEvict` is not called for it.
+   */
   replace<R>(key: Key, makeRoom: () => R): R {
     this.replaced = key
     const made = makeRoom()
@@ -323,7 +339,7 @@ export class LiveEntries {
     return made
   }
 
-  /** Drops a flushed or volatile entry. `isLive`: it has neither expired nor been deleted. */
+  /** Drops a flushed or volatile entry. `isLive` is true if it is neither expired nor deleted. */
   evict(slot: number, unit: number, isLive = this.endOf(unit, Number.NEGATIVE_INFINITY) > this.now): void {
     const { words } = this
     const at = unit * 2
@@ -346,14 +362,14 @@ export class LiveEntries {
       this.evictions++
       if (poolOf(queue) > 0) this.pools.countEviction(poolOf(queue))
     }
-    // An expired object that was in use is soon loaded anew. As a ghost it goes straight to the main queue
-    // then.
+    // An expired object that was in use will soon be loaded again. As a ghost, it then goes straight to the
+    // main queue.
     if (isLive ? isSmall(queue) : this.index.uses(slot) > 0)
       this.ghostsOf(poolOf(queue)).add(this.index.hash(slot))
     this.removeSlot(slot, unit)
   }
 
-  /** The same object each time. */
+  /** Reuses the same result object on every call. */
   private placeOf(unit: number): EntryPlace {
     const { place } = this
     place.hash = (this.words[unit * 2 + entryWord.hash] as number) >>> 0
@@ -382,7 +398,7 @@ export class LiveEntries {
     return pool === 0 ? this.ghosts : this.pools.ghostsOf(pool)
   }
 
-  /** True when a key of this pool with this hash was evicted recently. */
+  /** True if a key in this pool with this hash was evicted recently. */
   wasEvicted(hash: number, pool: number): boolean {
     return this.ghostsOf(pool).has(hash)
   }

@@ -1,16 +1,19 @@
-// A node's objects in shared memory: cache of its store, and home of objects that are not yet flushed to rows (Dynamo, section 5).
-// The node's thread writes; every thread reads (reader.ts); the node's next life adopts the memory (adopt.ts).
+// A node's objects in shared memory. The buffer caches the store, and holds the objects that are not yet
+// flushed to rows (Dynamo, section 5). The node's thread writes to it, every thread reads it (reader.ts), and
+// the node's next incarnation adopts it (adopt.ts).
 //
-//     put:     1. write the entry behind the last one of an open segment, where no slot of the index points (arena.ts)
-//              2. one atomic store points the slot of the key to it (object-index.ts). The put has happened.
-//     evict:   1. note that memory lacks a row, if the entry has one   2. remove the slot
-//     no room: copy the live entries of a segment into another, evict the rest (reclaim.ts, segment-choice.ts, expiry.ts)
+//     put:     1. append the entry to an open segment, where no index slot points (arena.ts)
+//              2. point the key's slot to it with one atomic store (object-index.ts); this commits the put
+//     evict:   1. record that memory is missing a row, if the entry has one   2. remove the slot
+//     no room: copy a segment's live entries to another one, and evict the rest
+//              (reclaim.ts, segment-choice.ts, expiry.ts)
 //
-// So the thread may die at any instruction: an entry without a slot does not exist, and an overwritten entry stays whole until a
-// later put needs its segment. Invariant: an unflushed entry is never evicted.
+// The thread may therefore die at any instruction: an entry without a slot does not exist, and an overwritten
+// entry stays intact until a later put needs its segment. Invariant: an unflushed entry is never evicted.
 //
-// The class is built in three layers: live-entries.ts keeps index, arena and counts in agreement; unflushed-entries.ts hands entries to
-// the journal for their rows; this file puts, gets and adopts. Other folders use what takes a key or a hash, not slots and units.
+// The class has three layers. live-entries.ts keeps the index, arena and counts consistent.
+// unflushed-entries.ts hands entries to the journal, which writes their rows. This file implements put, get
+// and adopt. Code in other folders uses the methods that take a key or a hash, not slots and units.
 
 import { assert } from '../../base/assert.js'
 import { latin1Write, setBytes } from '../../base/bytes.js'
@@ -35,60 +38,65 @@ import { limitPools, settlePools, trim } from './trim.js'
 import { UnflushedEntries, writeStaleRow } from './unflushed-entries.js'
 
 /**
- * `flushed`: its row is equal. `unflushed`: it needs a row before it may be evicted. `volatile`: it never
- * gets one.
+ * A `flushed` object equals its row. An `unflushed` object needs a row before it may be evicted. A `volatile`
+ * object never gets one.
  */
 export type ObjectState = 'flushed' | 'unflushed' | 'volatile'
 
 const noRow: Stored = { high: 0, low: 0, copies: 1 }
 
-/** Shorter keys are written faster by a loop than by a native call. */
+/** For keys shorter than this, a loop is faster than a native call. */
 const shortKey = 12
 
 /** Where an entry is to be written. */
 interface Room {
-  /** Of the index: that of the key, or `~slot` of an empty one. */
+  /** The key's index slot, or `~slot` of an empty one. */
   readonly slot: number
-  /** Of the arena: the first, and how many. */
+  /** The entry's first unit in the arena, and its size in units. */
   readonly unit: number
   readonly units: number
-  /** Undefined: a large entry, in a run of segments. */
+  /** Undefined for a large entry, which has a run of segments. */
   readonly queue: Queue | undefined
 }
 
 export class ObjectBuffer extends UnflushedEntries {
-  /** Limits of single buckets. */
+  /** The memory limits of individual buckets. */
   readonly limits = new BucketLimits(this)
-  /** Number of the last put, modulo 2^32. */
+  /** The sequence number of the last put, modulo 2^32. */
   puts = 0
   private readonly found: Located = { bytes: new Uint8Array(0), start: 0, end: 0 }
   private canWrite: boolean
 
   /**
-   * Fresh memory is writable at once. Memory that was written before is readable at once, and writable after
-   * `adopt`.
+   * Fresh memory is writable immediately. Memory that was written before is readable immediately, and
+   * writable after `adopt`.
    */
   constructor(memory: SharedArrayBuffer, lifetimes?: Lifetimes) {
     super(memory, lifetimes)
     this.canWrite = this.words[headerWord.wasWritten] === 0
   }
 
-  /** Of live objects, with the headers of their entries. */
+  /** The size of the live objects, including their entry headers. */
   get liveBytes(): number {
     return this.arena.liveUnits * 8
   }
 
-  /** Of unflushed objects, with the headers of their entries. Objects whose rows are being written count. */
+  /**
+   * The size of the unflushed objects, including their entry headers. Objects whose rows are being written
+   * are included.
+   */
   get unflushedBytes(): number {
     return this.arena.unflushedUnits * 8
   }
 
-  /** Room for entries. A client's object may take an eighth of it, and a merge of siblings a quarter. */
+  /**
+   * The total space for entries. A client's object may take an eighth of it, and merged siblings a quarter.
+   */
   get capacityBytes(): number {
     return this.arena.segments * this.arena.segmentUnits * 8
   }
 
-  /** Room in segments that hold no live entry. */
+  /** The space in segments that hold no live entry. */
   get freeBytes(): number {
     const { arena } = this
     return arena.freeSegments * arena.segmentUnits * 8
@@ -98,12 +106,12 @@ export class ObjectBuffer extends UnflushedEntries {
     return objectBytesMaxOf(this.capacityBytes)
   }
 
-  /** See `poolHasRows`, for the bucket of this key. */
+  /** `poolHasRows` for this key's bucket. */
   hasRowsOf(key: Key): boolean {
     return this.poolHasRows(this.poolFor(key))
   }
 
-  /** A view of the value, valid until the next put. Counts as a use. */
+  /** Returns a view of the value, valid until the next put. Counts as a use. */
   get(key: Key, hash: number): Uint8Array | undefined {
     return this.peek(key, hash, true)
   }
@@ -121,7 +129,10 @@ export class ObjectBuffer extends UnflushedEntries {
     return true
   }
 
-  /** Like `get`. Walks over many objects do not count as uses, so they keep nothing from eviction. */
+  /**
+   * Like `get`, but by default does not count as a use, so that walks over many objects do not protect them
+   * from eviction.
+   */
   peek(key: Key, hash: number, isUse = false): Uint8Array | undefined {
     const { found } = this
     return this.locate(key, hash, found, isUse) ? found.bytes.subarray(found.start, found.end) : undefined
@@ -132,10 +143,12 @@ export class ObjectBuffer extends UnflushedEntries {
   }
 
   /**
-   * Stores a value. An unflushed object stays unflushed, whatever `state` says. `stored` is the signature of
-   * the key's row, if that row is equal to the current entry or will be once it is flushed; otherwise the
-   * current entry knows the row better. False: too much is unflushed, or the object is larger than a quarter
-   * of the capacity. Then this key is as before, but others may have been evicted.
+   * Stores a value. An unflushed object stays unflushed, regardless of `state`. `stored` is the signature of
+   * the key's row. It is used if that row equals the current entry, or will once it is flushed. Otherwise,
+   * the signature recorded in the current entry takes precedence.
+   *
+   * Returns false if too much is unflushed, or if the object is larger than a quarter of the capacity. This
+   * key is then unchanged, but others may have been evicted.
    */
   put(key: Key, hash: number, value: Uint8Array, state: ObjectState, stored: Stored = noRow): boolean {
     const { index, arena } = this
@@ -161,7 +174,7 @@ export class ObjectBuffer extends UnflushedEntries {
     )
   }
 
-  /** The key's slot, or `~slot` of an empty one. The index grows first if it is too full. */
+  /** Returns the key's slot, or `~slot` of an empty one. Grows the index first if it is too full. */
   private findSlot(key: Key, hash: number): number {
     const { index, objects } = this
     let slot = index.find(key, hash)
@@ -175,7 +188,7 @@ export class ObjectBuffer extends UnflushedEntries {
     return pool * 2 + (this.wasEvicted(hash, pool) ? mainQueue : smallQueue)
   }
 
-  /** For entries that fit into one segment. */
+  /** Makes room for an entry that fits in one segment. */
   private makeRoomFor(slot: number, units: number, queue: Queue): boolean {
     this.markWritten()
     return (slot >= 0 || makeSlot(this)) && makeRoom(this, units, queue)
@@ -204,7 +217,7 @@ export class ObjectBuffer extends UnflushedEntries {
     return this.writeEntry(room, key, hash, own, state, row)
   }
 
-  /** The unit of a run for a large entry; 0 if there is no room. */
+  /** Returns the unit of a new run for a large entry, or 0 if there is no room. */
   private makeRunFor(key: Key, hash: number, units: number): number {
     const pool = this.poolFor(key)
     if (pool > 0) trim(this, pool, this.arena.footprint(units))
@@ -257,7 +270,7 @@ export class ObjectBuffer extends UnflushedEntries {
     return true
   }
 
-  /** Evicts other entries of the pool that the entry at `unit` was written to. */
+  /** Evicts other entries to keep the pool of the entry at `unit` within its limit. */
   private keepLimit(unit: number): void {
     const pool = poolOf(this.arena.queueOf(unit))
     if (pool > 0) trim(this, pool, 0, unit)
@@ -271,7 +284,7 @@ export class ObjectBuffer extends UnflushedEntries {
     setBytes(bytes, value, start + length)
   }
 
-  /** Counts the new entry as unflushed, and no longer the old one. */
+  /** Counts the new entry as unflushed, in place of the old one. */
   private countUnflushed(unit: number, units: number, old: number, oldState: number): void {
     this.arena.countUnflushed(unit, units)
     if ((oldState & entryState.unflushed) === 0) this.unflushedObjects++
@@ -284,14 +297,16 @@ export class ObjectBuffer extends UnflushedEntries {
     if (slot >= 0) this.removeSlot(slot, this.index.unit(slot))
   }
 
-  /** Hashes of keys whose volatile object was evicted while they had a row, since the last call. */
+  /**
+   * Returns the hashes of keys whose volatile object was evicted while they had a row, since the last call.
+   */
   takeOrphanedRows(): readonly number[] {
     const { orphanedRows } = this
     if (orphanedRows.length > 0) this.orphanedRows = []
     return orphanedRows
   }
 
-  /** The hash of each new key goes into `hashes`. */
+  /** From now on, appends the hash of each new key to `hashes`. */
   noteNewHashes(hashes: number[]): void {
     this.newHashes = hashes
   }
@@ -300,7 +315,10 @@ export class ObjectBuffer extends UnflushedEntries {
     this.newHashes = undefined
   }
 
-  /** Takes over the memory of a life that may have died at any instruction. Call it before anything else. */
+  /**
+   * Takes over the memory of an incarnation that may have died at any instruction. Call it before anything
+   * else.
+   */
   adopt(isWhole: IsWhole): Adoption {
     assert(this.objects === 0, 'memory is adopted before it is used')
     const { sequence, ...adoption } = adoptMemory(this, isWhole)
@@ -314,14 +332,16 @@ export class ObjectBuffer extends UnflushedEntries {
     dropFlushed(this)
   }
 
-  /** Where `walk` goes on when it leaves out the next `places` slots; 0 at the end. */
+  /**
+   * Returns the cursor at which `walk` continues after skipping the given number of slots, or 0 at the end.
+   */
   skip(cursor: number, places: number): number {
     return this.index.skip(cursor, places)
   }
 
   /**
-   * Visits objects, `placesMax` slots at a time: begin with cursor 0, go on with the cursor that is returned
-   * until that is 0. An object that stays throughout is visited at least once.
+   * Visits objects, a limited number of slots at a time. Start with cursor 0, and continue with the returned
+   * cursor until it is 0. An object that exists throughout is visited at least once.
    */
   walk(
     cursor: number,
@@ -335,7 +355,8 @@ export class ObjectBuffer extends UnflushedEntries {
   }
 }
 
-// The limits of single buckets in an object buffer, as its node sets and asks them. Each such bucket has a pool (pools.ts).
+// The node's interface to the memory limits of individual buckets in an object buffer. Each such bucket has a
+// pool (pools.ts).
 
 export class BucketLimits {
   private readonly entries: LiveEntries
@@ -344,14 +365,17 @@ export class BucketLimits {
     this.entries = entries
   }
 
-  /** Gives these buckets limits of their own, in bytes, and all others none. Call `settle` then until it returns 0. */
+  /**
+   * Sets the limits of these buckets, in bytes, and removes all other limits. Afterwards, call `settle` until
+   * it returns 0.
+   */
   set(limits: readonly (readonly [bucket: string, bytes: number])[]): void {
     limitPools(this.entries, limits)
   }
 
   /**
-   * Evicts what exceeds the limits, and puts entries where their bucket has its room, `placesMax` slots at a time:
-   * begin with cursor 0, go on with the cursor that is returned until that is 0.
+   * Moves entries to their bucket's pool and evicts whatever exceeds the limits, a limited number of slots at
+   * a time. Start with cursor 0, and continue with the returned cursor until it is 0.
    */
   settle(cursor: number, placesMax: number): number {
     const { entries } = this
@@ -360,8 +384,8 @@ export class BucketLimits {
   }
 
   /**
-   * Unflushed objects that must get their rows, so that their buckets can keep to their limits, by key, with their
-   * hashes. Those since the last call.
+   * Returns the keys and hashes of the unflushed objects that need their rows before their buckets can meet
+   * their limits. Only those found since the last call are returned.
    */
   takeOverdue(): ReadonlyMap<Key, number> {
     const { entries } = this
@@ -374,7 +398,7 @@ export class BucketLimits {
     return this.entries.poolFor(key) > 0
   }
 
-  /** Whether the limit of the key's bucket has room for another value. */
+  /** Whether another value fits within the limit of the key's bucket. */
   hasRoomFor(key: Key, valueLength: number): boolean {
     const { entries } = this
     const { arena, pools } = entries
@@ -382,12 +406,12 @@ export class BucketLimits {
     return pool === 0 || !pools.isOver(pool, arena.footprint(entryUnits(key.length, valueLength)))
   }
 
-  /** Dropped objects that have a row, of buckets with a limit. */
+  /** The number of dropped objects that have a row, in buckets with a limit. */
   get rowDrops(): number {
     return this.entries.limitedRowDrops
   }
 
-  /** Memory holds every object that has a row, except some of buckets with a limit. */
+  /** Records that memory holds every object that has a row, except for some in buckets with a limit. */
   noteOtherRows(): void {
     this.entries.noteOtherRows()
   }

@@ -1,29 +1,32 @@
-// Memory for entries that a reader copies from another thread's object buffer. A copy keeps the entry's words as they are, so that the
-// same entry of another replica is compared word by word, without a call or an allocation.
-// Small copies share slabs, like the small buffers of Node: a value that the application keeps holds a slab of 16 KiB. Smaller
-// slabs cost time: allocating one takes 5 microseconds, whatever its size.
+// Memory for the entries that a reader copies from another thread's object buffer. A copy preserves the
+// entry's words exactly, so that another replica's entry can be compared word by word, without a call or an
+// allocation.
+//
+// Small copies share slabs, like Node's small buffers, so a value that the application retains keeps a 16 KiB
+// slab alive. Smaller slabs would cost time, because allocating one takes 5 microseconds regardless of its
+// size.
 
 import { viewIn } from '../../base/bytes.js'
 import { entrySum, entryWord } from './layout.js'
 
 const slabBytes = 16 * 1024
-/** Larger entries have memory of their own. */
+/** Larger entries get their own allocation. */
 const sharedBytesMax = 2 * 1024
-/** Each entry has spare bytes behind it, so that `aligned` can move its value to a multiple of this. */
+/** Each entry is followed by spare bytes, so that `aligned` can move its value to a multiple of this. */
 const alignment = 8
 
 const { copyWithin } = Uint8Array.prototype
 
 export class ObjectCopy {
-  /** Memory of the last copy, as bytes, words and DataView. */
+  /** The memory of the last copy, as bytes, words and a DataView. */
   bytes = Buffer.allocUnsafeSlow(slabBytes)
   words = new Int32Array(this.bytes.buffer)
   private memory = this.bytes.buffer
   data = new DataView(this.memory)
-  /** Offset and length of the entry in `bytes`. */
+  /** The offset and length of the entry in `bytes`. */
   start = 0
   length = 0
-  /** Offsets of the value in `bytes`. */
+  /** The offsets of the value in `bytes`. */
   valueStart = 0
   valueEnd = 0
   private slab = this.bytes
@@ -34,8 +37,8 @@ export class ObjectCopy {
   private readonly bind: (memory: ArrayBufferLike) => void
 
   /**
-   * `bind` receives each slab. Several values share it, so it must not be transferred to another thread with
-   * one of them.
+   * `bind` is called with each new slab. Several values share a slab, so it must not be transferred to
+   * another thread along with one of them.
    */
   constructor(bind: (memory: ArrayBufferLike) => void = () => {}) {
     this.bind = bind
@@ -53,7 +56,8 @@ export class ObjectCopy {
       this.start = 0
       return
     }
-    // Reads the length and not the constant: a slab that was transferred after all has no bytes left.
+    // Check the actual length rather than the constant, because a slab that was transferred anyway has no
+    // bytes left.
     if (this.used + length + alignment > this.slabWords.length * 4) {
       this.slab = Buffer.allocUnsafeSlow(slabBytes)
       this.slabMemory = this.slab.buffer
@@ -63,7 +67,7 @@ export class ObjectCopy {
       this.used = 0
     }
     this.start = this.used
-    // The usual case. Four writes cost more than this comparison.
+    // This is the common case, and the comparison is cheaper than four writes.
     if (this.bytes === this.slab) return
     this.bytes = this.slab
     this.words = this.slabWords
@@ -71,13 +75,14 @@ export class ObjectCopy {
     this.data = this.slabData
   }
 
-  /** Keeps the copy: the next one goes behind it. */
+  /** Retains the copy, so that the next one is placed after it. */
   keep(): void {
     if (this.bytes === this.slab) this.used = this.start + this.length
   }
 
   /**
-   * Whether the entry has the checksum that its node wrote. Always false for a large entry, which has none.
+   * Whether the entry matches the checksum that its node wrote. Always false for a large entry, which has no
+   * checksum.
    */
   get isWhole(): boolean {
     const { words, start, valueEnd } = this
@@ -96,8 +101,8 @@ export class ObjectCopy {
     return viewIn(this.memory, start, end)
   }
   /**
-   * Like `view`, but the result begins at a multiple of eight, for typed arrays of any element size. May move
-   * the bytes over those that follow them in the entry.
+   * Like `view`, but the result starts at a multiple of eight, which suits typed arrays of any element size.
+   * It may move the bytes, overwriting those that follow them in the entry.
    */
   aligned(start: number, end: number): Buffer {
     const shift = -start & (alignment - 1)

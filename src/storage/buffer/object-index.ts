@@ -1,12 +1,13 @@
-// The index of an object buffer: a hash table in shared memory with linear probing. A slot holds a hash and the unit of an entry;
-// unit 0 marks an empty slot. An entry is alive exactly while a slot points to it.
+// The index of an object buffer: a hash table in shared memory with linear probing. A slot holds a hash and
+// the unit of an entry, and unit 0 marks an empty slot. An entry is live exactly while a slot points to it.
 //
-// Invariant, at every instant: no slot between the home of a key and its slot is empty. So readers, and the next life after a death,
-// always find the key. Three rules keep it:
-//     - One atomic store of the unit fills a slot, points it to another entry, or empties it.
-//     - A removal moves the following slots back instead of leaving a tombstone (Knuth, TAOCP 6.4, algorithm R). It copies a slot
-//       before it overwrites the old one. `moveCount` is odd meanwhile.
-//     - A growing index is built in an unused area. One atomic store of its level puts it in place of the old one (levels.ts).
+// Invariant, at every instant: no slot between a key's home slot and its actual slot is empty. Readers, and
+// the next incarnation after a crash, therefore always find the key. Three rules maintain this:
+// - A single atomic store of the unit fills a slot, points it to another entry, or empties it.
+// - A removal shifts the following slots back instead of leaving a tombstone (Knuth, TAOCP 6.4, algorithm R).
+//   It copies a slot before overwriting the old one, and `moveCount` is odd in the meantime.
+// - A larger index is built in an unused area, and replaces the old one with a single atomic store of its
+//   level (levels.ts).
 
 import { assert } from '../../base/assert.js'
 import { latin1Slice } from '../../base/bytes.js'
@@ -15,18 +16,21 @@ import { entryHeaderBytes, entryWord, headerWord, keyLengthShift } from './layou
 import { type Geometry, type IndexShape, shapeOf } from './levels.js'
 import { UnflushedSlots } from './unflushed-slots.js'
 
-/** From this length on a comparison of strings is faster than a loop over bytes. */
+/** From this length on, a string comparison is faster than a loop over bytes. */
 const longKey = 96
 /** S3-FIFO counts uses in two bits. */
 const usesMax = 3
-/** A cursor of `walk` is level * 2^32 + slots visited. */
+/** A `walk` cursor is level * 2^32 + the number of slots visited. */
 const cursorsPerLevel = 2 ** 32
-/** Hash, unit, and a byte of uses. */
+/** The words per slot: a hash, a unit, and one byte for the use count. */
 const wordsPerPlace = 2.25
-/** Of a page of 4 KiB. */
+/** The words in a 4 KiB page. */
 const pageWords = 1024
 
-/** Whether the entry at `unit` has this key. Safe on garbage: it reads nothing outside the memory. */
+/**
+ * Whether the entry at `unit` has this key. It is safe on garbage, because it reads nothing outside the
+ * memory.
+ */
 export function hasKey(words: Int32Array, bytes: Buffer, unit: number, key: string): boolean {
   const { length } = key
   if ((words[unit * 2 + entryWord.state] as number) >>> keyLengthShift !== length) return false
@@ -39,8 +43,8 @@ export function hasKey(words: Int32Array, bytes: Buffer, unit: number, key: stri
 }
 
 /**
- * Home of a hash: the slot where its search begins. `scale` is homes / 2^32. The hash is mixed first, because
- * its high bits name the partition, and a node holds only some partitions.
+ * Returns a hash's home, the slot at which its search starts. `scale` is homes / 2^32. The hash is mixed
+ * first, because its high bits determine the partition, and a node holds only some partitions.
  */
 export function homeOf(hash: number, scale: number): number {
   return ((Math.imul(hash, 0x9e3779b1) >>> 0) * scale) | 0
@@ -51,9 +55,9 @@ export class ObjectIndex {
   private readonly bytes: Buffer
   private readonly geometry: Geometry
   private shape: IndexShape
-  /** Where the index goes when it grows; undefined at its largest size. */
+  /** The shape that the index takes when it next grows, or undefined at its largest size. */
   private next: IndexShape | undefined
-  /** Words of `next` whose pages are resident. */
+  /** The number of words of `next` whose pages are resident. */
   private ready = 0
   unflushed: UnflushedSlots
   slotsRead = 0
@@ -88,7 +92,7 @@ export class ObjectIndex {
     return homeOf(hash, this.shape.scale)
   }
 
-  /** Word of a hash's home in the memory. */
+  /** Returns the word offset of a hash's home slot. */
   homeWord(hash: number): number {
     return this.shape.word + this.home(hash) * 2
   }
@@ -101,7 +105,7 @@ export class ObjectIndex {
     return this.words[this.shape.word + slot * 2] as number
   }
 
-  /** Slot of a key, or `~slot` of the empty one that ended the search. */
+  /** Returns a key's slot, or `~slot` of the empty slot that ended the search. */
   find(key: Key, hash: number): number {
     const words = this.words
     const wanted = hash | 0
@@ -113,7 +117,7 @@ export class ObjectIndex {
     }
   }
 
-  /** Slot that points to exactly this entry, or -1 if the entry is dead. */
+  /** Returns the slot that points to exactly this entry, or -1 if the entry is dead. */
   findUnit(hash: number, unit: number): number {
     const words = this.words
     let slot = homeOf(hash, this.shape.scale)
@@ -124,14 +128,14 @@ export class ObjectIndex {
     }
   }
 
-  /** The last slot stays empty: it ends every search. */
+  /** The last slot must stay empty, so that every search terminates. */
   canFill(slot: number): boolean {
     return slot < this.slots - 1
   }
 
   /**
-   * Call it before a new key takes the empty `slot`. True: the index has grown, and every key has another
-   * slot.
+   * Call this before a new key takes the empty `slot`. Returns true if the index has grown, in which case
+   * every key has a new slot.
    */
   growFor(slot: number, objects: number): boolean {
     const { next } = this
@@ -140,7 +144,7 @@ export class ObjectIndex {
       this.grow(next)
       return true
     }
-    // The kernel clears a page at its first use. Touching the next area a little with each new key avoids one
+    // The kernel zeroes a page on first use. Touching a little of the next area with each new key avoids one
     // long pause.
     const half = this.objectsMax >>> 1
     const due = next.slots * wordsPerPlace * ((objects - half) / half)
@@ -154,7 +158,7 @@ export class ObjectIndex {
    */
   private grow(to: IndexShape): void {
     const { words, bytes, shape: from } = this
-    // On every processor, the load keeps the writes that follow behind this store.
+    // On every CPU, the load orders the following writes after this store.
     Atomics.store(words, headerWord.growing, to.level + 1)
     Atomics.load(words, headerWord.growing)
     const unflushed = new UnflushedSlots(words, to.word, to.slots)
@@ -171,7 +175,7 @@ export class ObjectIndex {
       bytes[to.usesByte + place] = this.uses(slot)
       unflushed.copyFrom(this.unflushed, slot, place)
     }
-    // A reader that finds nothing from here on searches again.
+    // From here on, a reader that finds nothing searches again.
     Atomics.store(words, headerWord.moveCount, (words[headerWord.moveCount] as number) | 1)
     Atomics.store(words, headerWord.level, to.level)
     this.endMoves()
@@ -186,8 +190,8 @@ export class ObjectIndex {
   }
 
   /**
-   * For adoption: clears the area that the index does not use, in case the last life died while the index
-   * grew.
+   * Clears the unused index area during adoption, in case the previous incarnation died while the index was
+   * growing.
    */
   clearUnusedArea(): void {
     const { words, geometry, shape } = this
@@ -199,7 +203,9 @@ export class ObjectIndex {
     Atomics.store(words, headerWord.growing, 0)
   }
 
-  /** Fills an empty slot. The hash goes first, so that a reader that sees the unit sees the hash. */
+  /**
+   * Fills an empty slot. The hash is written first, so that a reader that sees the unit also sees the hash.
+   */
   fill(slot: number, hash: number, unit: number): void {
     const at = this.shape.word + slot * 2
     this.words[at] = hash
@@ -207,7 +213,7 @@ export class ObjectIndex {
     Atomics.store(this.words, at + 1, unit)
   }
 
-  /** Points a slot to another entry of its key. */
+  /** Points a slot to another entry with the same key. */
   setUnit(slot: number, unit: number): void {
     Atomics.store(this.words, this.shape.word + slot * 2 + 1, unit)
   }
@@ -242,8 +248,8 @@ export class ObjectIndex {
   }
 
   /**
-   * Reads the full slots among the next `slots.length`, as `walk` would visit them: their units and hashes. Returns the cursor of `walk`,
-   * and notes the number in `slotsRead`.
+   * Reads the units and hashes of the occupied slots among the next `units.length`, in the order of `walk`.
+   * Returns the `walk` cursor, and stores the number of slots read in `slotsRead`.
    */
   readSlots(cursor: number, units: Int32Array, hashes: Int32Array): number {
     const { words } = this
@@ -261,19 +267,25 @@ export class ObjectIndex {
     return this.cursorAt(end)
   }
 
-  /** The slot above the next one of a walk: downwards, because a removal moves slots only down. */
+  /**
+   * Returns the slot just above the next one that a walk visits. Walks go downwards, because a removal only
+   * moves slots down.
+   */
   private slotAt(cursor: number): number {
     const begun = this.level * cursorsPerLevel
-    // After the index has grown, the walk starts again.
+    // If the index has grown, the walk restarts.
     return this.slots - (cursor > begun && cursor < begun + cursorsPerLevel ? cursor - begun : 0)
   }
 
-  /** The cursor whose `slotAt` this is; 0 at the end of a walk. */
+  /** The inverse of `slotAt`. Returns 0 at the end of a walk. */
   private cursorAt(slot: number): number {
     return slot === 0 ? 0 : this.level * cursorsPerLevel + this.slots - slot
   }
 
-  /** Visits full slots, `placesMax` slots at a time. Returns the cursor to go on with, or 0 at the end. */
+  /**
+   * Visits the occupied slots, a limited number of slots at a time. Returns the cursor to continue with, or 0
+   * at the end.
+   */
   walk(cursor: number, placesMax: number, visit: (slot: number, unit: number) => void): number {
     let slot = this.slotAt(cursor)
     for (const end = Math.max(0, slot - placesMax); slot > end; ) {
@@ -283,7 +295,7 @@ export class ObjectIndex {
     return this.cursorAt(slot)
   }
 
-  /** The cursor of `walk` behind the next `places` slots, or 0 at the end. */
+  /** Returns the `walk` cursor after skipping the given number of slots, or 0 at the end. */
   skip(cursor: number, places: number): number {
     return this.cursorAt(Math.max(0, this.slotAt(cursor) - places))
   }

@@ -1,8 +1,10 @@
-// The pools of an object buffer. A bucket with a memory limit of its own has a pool: its entries lie in segments apart from all others
-// (arena.ts), and only they are evicted when the bucket exceeds its limit (trim.ts). Pool 0 has the entries of all other buckets.
+// The pools of an object buffer. A bucket with its own memory limit has a pool. Its entries are in separate
+// segments (arena.ts), and only they are evicted when the bucket exceeds its limit (trim.ts). Pool 0 holds
+// the entries of all other buckets.
 //
-// Each pool but 0 has a row in shared memory: name of the bucket, limit and use. The node writes it, every thread reads it, and the
-// node's next life takes it over. Invariant: a row with a name has its limit.
+// Every pool except 0 has a record in shared memory with the bucket's name, limit and usage. The node writes
+// it, every thread reads it, and the node's next incarnation inherits it. Invariant: a record that has a name
+// also has its limit.
 
 import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
@@ -10,37 +12,40 @@ import type { Key } from '../../base/units.js'
 import { geometryOf, poolRowWords, poolsWord } from './layout.js'
 import type { Geometry } from './levels.js'
 
-/** Words of a row. */
+/** The words of a pool's record. */
 const poolWord = { nameLength: 0, limitUnits: 1, liveUnits: 2, objects: 3, evictions: 4, name: 5 } as const
 
 /**
- * An entry counts as so many units at least: the index has a place for each 132 bytes of memory, and a pool must not take more places
- * than its share.
+ * The minimum number of units charged per entry. The index has room for one object per 132 bytes of memory,
+ * and a pool must not use more than its share of the index.
  */
 const entryUnitsMin = 16.5
-/** Bytes of a pool for each of its ghosts. */
+/** A pool has one ghost for each this many bytes of its limit. */
 const bytesPerGhost = 448
 
-/** What a bucket with a limit uses of one node's memory. */
+/** How much of one node's memory a bucket with a limit uses. */
 export interface PoolUse {
   readonly objects: number
-  /** Of keys, values and headers. */
+  /** The size of the keys, values and headers. */
   readonly bytes: number
-  /** Objects that were evicted although they had neither expired nor been deleted. */
+  /** The number of objects that were evicted although they were neither expired nor deleted. */
   readonly evictions: number
 }
 
 export class Pools {
-  /** Pools in use, without pool 0. */
+  /** The number of pools in use, excluding pool 0. */
   size = 0
   private readonly words: Int32Array
   private readonly bytes: Buffer
   private readonly rows: number
   private readonly byName = new Map<string, number>()
-  /** Live units of each queue: small and main queue of pool 0, of pool 1, and so on. Not counted for pool 0. */
+  /**
+   * The live units in each queue: the small and main queues of pool 0, then those of pool 1, and so on. Pool
+   * 0's are not counted.
+   */
   private readonly queueUnits: Int32Array
   private readonly ghosts: (Ghosts | undefined)[] = []
-  /** The bucket's part of the last key that `of` was asked for. */
+  /** The bucket prefix of the last key passed to `of`. */
   private lastPrefix = '\0'
   private lastPool = 0
 
@@ -56,7 +61,10 @@ export class Pools {
     this.size = this.byName.size
   }
 
-  /** Pool of a key's bucket. A hint belongs to no bucket: it must stay until its owner has it. */
+  /**
+   * Returns the pool of a key's bucket. A hint belongs to no bucket, because it must stay until its owner has
+   * it.
+   */
   of(key: Key): number {
     if (key.startsWith(this.lastPrefix)) return this.lastPool
     const prefix = key.slice(0, key.indexOf('\0') + 1)
@@ -75,7 +83,7 @@ export class Pools {
     return this.byName.get(name) ?? 0
   }
 
-  /** Gives a bucket a pool, or its pool another limit. False: there are too many. */
+  /** Creates a bucket's pool, or changes its limit. Returns false if there are too many pools. */
   limit(name: string, limitBytes: number): boolean {
     const { words, bytes } = this
     let pool = this.named(name)
@@ -94,7 +102,7 @@ export class Pools {
     return true
   }
 
-  /** The bucket has no limit any more. Its segments must then go to pool 0 (`Arena.dissolve`). */
+  /** Removes a bucket's limit. Its segments must go to pool 0 (`Arena.dissolve`). */
   remove(name: string): void {
     const pool = this.named(name)
     Atomics.store(this.words, rowOf(pool) + poolWord.nameLength, 0)
@@ -109,14 +117,14 @@ export class Pools {
     this.lastPool = 0
   }
 
-  /** True for pool 0, and for a pool that a bucket has. */
+  /** True for pool 0, and for a pool that belongs to a bucket. */
   isUsed(pool: number): boolean {
     return pool === 0 || (pool <= this.rows && this.words[rowOf(pool)] !== 0)
   }
 
   // -- counts -------------------------------------------------------------------------------------------
 
-  /** Before the entries of adopted memory are counted. */
+  /** Call this before counting the entries of adopted memory. */
   clearAllCounts(): void {
     for (let pool = 1; pool <= this.rows; pool++) this.clearCounts(pool)
   }
@@ -129,7 +137,7 @@ export class Pools {
     this.ghosts[pool] = undefined
   }
 
-  /** Counts live units and entries of a queue. Not for pool 0. */
+  /** Adds to a queue's counts of live units and entries. Not used for pool 0. */
   count(queue: number, units: number, entries: number): void {
     const { words, queueUnits } = this
     const row = rowOf(queue >>> 1)
@@ -147,7 +155,7 @@ export class Pools {
     return this.words[rowOf(pool) + poolWord.limitUnits] as number
   }
 
-  /** Live units of a queue. Not for pool 0. */
+  /** Returns a queue's live units. Not used for pool 0. */
   unitsOf(queue: number): number {
     return this.queueUnits[queue] as number
   }
@@ -158,17 +166,17 @@ export class Pools {
     return Math.max(units, (this.words[row + poolWord.objects] as number) * entryUnitsMin)
   }
 
-  /** Units beyond the limit, or less than 0. */
+  /** Returns how many units the pool is over its limit, which is negative if it is under. */
   excess(pool: number): number {
     return this.charge(pool) - this.limitUnits(pool)
   }
 
-  /** Whether the pool would have more than its limit with `wanted` more units. */
+  /** Whether `wanted` more units would put the pool over its limit. */
   isOver(pool: number, wanted: number): boolean {
     return this.charge(pool) + wanted > this.limitUnits(pool)
   }
 
-  /** From a third of its limit on, a pool needs to know which entries are used. */
+  /** Once a pool reaches a third of its limit, it needs use counts. */
   needsUses(pool: number): boolean {
     return this.charge(pool) * 3 > this.limitUnits(pool)
   }
@@ -192,7 +200,10 @@ function nameAt(words: Int32Array, bytes: Buffer, row: number): string {
   return latin1Slice(bytes, start, start + Atomics.load(words, row + poolWord.nameLength))
 }
 
-/** Whether the bucket of a prefix has a limit, read by any thread. True when the prefix names no bucket. */
+/**
+ * Whether a prefix's bucket has a limit. Any thread may call this. Returns true if the prefix names no
+ * bucket.
+ */
 export function mayBeLimited(words: Int32Array, bytes: Buffer, pools: number, prefix: string): boolean {
   const name = bucketOf(prefix as Key)
   if (name === '') return true
@@ -203,7 +214,10 @@ export function mayBeLimited(words: Int32Array, bytes: Buffer, pools: number, pr
   return false
 }
 
-/** What a bucket uses of a node's memory, read by any thread. Undefined: it has no limit there. */
+/**
+ * Returns a bucket's usage of a node's memory, or undefined if it has no limit there. Any thread may call
+ * this.
+ */
 export function poolUse(memory: SharedArrayBuffer, bucket: string): PoolUse | undefined {
   const words = new Int32Array(memory, 0, memory.byteLength >>> 2)
   const bytes = Buffer.from(memory, 0, memory.byteLength)
@@ -219,8 +233,9 @@ export function poolUse(memory: SharedArrayBuffer, bucket: string): PoolUse | un
   return undefined
 }
 
-// S3-FIFO's ghost queue: hashes of keys that were evicted lately. A key that comes back goes straight to the main queue. It is a hash
-// table that forgets by collision, in the writer's own memory: a new life starts with an empty one.
+// S3-FIFO's ghost queue, which holds the hashes of recently evicted keys. A key that returns goes straight to
+// the main queue. It is a hash table in which collisions overwrite older hashes. It lives in the writer's
+// private memory, so a new incarnation starts with an empty one.
 
 const sizeMin = 256
 const sizeMax = 1 << 18

@@ -1,16 +1,20 @@
-// Loads entries of object buffers into the processor's caches, many at a time, before any of them is read ("group prefetching": Chen,
-// Ailamaki, Gibbons, Mowry, ICDE 2004). A processor overlaps ten loads and more if none depends on another and few instructions lie
-// between them. So each step is done for all objects before the next: slot of the index, entry, further lines of the entry.
+// Prefetches object buffer entries into the CPU cache, many at a time, before any of them is read ("group
+// prefetching": Chen, Ailamaki, Gibbons, Mowry, ICDE 2004). A CPU overlaps ten or more loads if they are
+// independent and few instructions lie between them. Each step is therefore done for all objects before the
+// next: the index slot, the entry, and the entry's further cache lines.
 //
 // Invariant: nothing is written, and no result depends on the words that are read, which may be garbage.
 
 import { entryHeaderBytes, entryWord, keyLengthShift } from './layout.js'
 
-/** Words of a cache line. */
+/** The words in a cache line. */
 const lineWords = 16
-/** Word of the last load. Entries of up to 180 bytes are loaded whole, wherever in a line they begin. */
+/**
+ * The offset of the last word loaded. Entries of up to 180 bytes are loaded whole, wherever in a cache line
+ * they start.
+ */
 const lastWord = 44
-/** Slots searched for a hash: two lines at most. */
+/** The most slots searched for a hash, which span at most two cache lines. */
 const placesMax = 8
 
 export class Prefetcher {
@@ -18,7 +22,7 @@ export class Prefetcher {
   private readonly hashes: Int32Array
   private readonly words: Int32Array
   private count = 0
-  /** Written so that the compiler keeps the loads. */
+  /** Written only so that the compiler does not remove the loads. */
   loaded = 0
 
   constructor(most: number) {
@@ -26,7 +30,7 @@ export class Prefetcher {
     this.words = new Int32Array(most)
   }
 
-  /** `word`: the home of the hash in `memory`. */
+  /** `word` is the offset of the hash's home slot in `memory`. */
   add(memory: Int32Array, hash: number, word: number): void {
     const at = this.count
     if (at === this.words.length) return
@@ -36,7 +40,7 @@ export class Prefetcher {
     this.count = at + 1
   }
 
-  /** Loads all that was added, and forgets it. */
+  /** Prefetches everything that was added, and resets the list. */
   load(): void {
     const { memories, words, hashes, count } = this
     let loaded = 0

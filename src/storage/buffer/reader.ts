@@ -1,16 +1,20 @@
-// Reads objects from another thread's object buffer without a message. The writer does not wait for readers, so a reader proves
-// afterwards that its copy is whole. Otherwise it tries again, or leaves the read to the node.
+// Reads objects from another thread's object buffer without a message. The writer never waits for readers, so
+// a reader validates its copy afterwards. If validation fails, it retries or leaves the read to the node.
 //
-//     1. search the index for the key's entry                         plain loads, may see garbage
-//     2. load the generation of the entry's segment                   atomic
-//     3. check that the slot still points to the entry                atomic: the entry belongs to this generation or a later one
-//     4. compare the key, copy the entry                              plain loads, may see garbage
-//     5. fence, load the generation again: unchanged, so the copy is whole, since a segment is overwritten under a new generation only
+//     1. search the index for the key's entry            plain loads, may see garbage
+//     2. load the generation of the entry's segment      atomic
+//     3. check that the slot still points to the entry   atomic: the entry is of this generation or later
+//     4. compare the key, copy the entry                 plain loads, may see garbage
+//     5. fence, and load the generation again            if it is unchanged, the copy is intact
 //
-// `absent`: the search found nothing, `moveCount` was even and did not change, and memory has all rows of the bucket. `undefined`
-// proves nothing.
-// The fence is an atomic store to a word of the reader's own. On ARM a plain load may complete after a later atomic load. But no
-// load completes after a later atomic store, and no atomic load before an earlier one.
+// Step 5 works because a segment is only ever overwritten under a new generation.
+//
+// `absent` means that the search found nothing, `moveCount` was even and did not change, and memory has all
+// of the bucket's rows. `undefined` proves nothing.
+//
+// The fence is an atomic store to a word that is private to the reader. On ARM, a plain load may complete
+// after a later atomic load. But no load completes after a later atomic store, and no atomic load completes
+// before an earlier one.
 
 import { createSharedMemory, loadWord, ordersLoads } from '../../base/system/shared-memory.js'
 import type { KeyWords } from '../../core/ring/hash.js'
@@ -21,21 +25,21 @@ import { homeOf } from './object-index.js'
 import { mayBeLimited } from './pools.js'
 import type { Prefetcher } from './prefetch.js'
 
-/** After so many tries the node must answer. */
+/** After this many attempts, the read is left to the node. */
 const triesMax = 8
 const usesMax = 3
-/** Result of `find`: search again. */
+/** Returned by `find` if the search must be repeated. */
 const tryAgain = -2
-/** Words of a cache line. */
+/** The words in a cache line. */
 const lineWords = 16
-/** From here on a native call copies and compares faster than a loop. */
+/** From this many words on, a native call copies and compares faster than a loop. */
 const manyWords = 128
-/** The generation is checked once more before room is made for a larger value: its length may be garbage. */
+/** For a larger value, the generation is rechecked before allocating, because the length may be garbage. */
 const smallValue = 16 * 1024
 
-/** Result of a try that must be repeated. */
+/** The result of an attempt that must be repeated. */
 const again = Symbol('again')
-/** The node has no such object, neither in memory nor in its store. */
+/** The node has no such object, either in memory or in its store. */
 export const absent = Symbol('absent')
 
 /** The entry was copied. */
@@ -43,14 +47,17 @@ export const copied = Symbol('copied')
 
 export type ReadResult = typeof copied | typeof absent | undefined
 
-/** Words that tell where an entry lies that was copied (`ObjectReader.isCurrent`). The first are those that each look needs. */
+/**
+ * The words that record the location of a copied entry (`ObjectReader.isCurrent`). Those that every check
+ * needs come first.
+ */
 export const placeWord = {
-  /** Of the index: it points to the entry. */
+  /** The offset of the index word that points to the entry. */
   slot: 0,
   unit: 1,
   generationAt: 2,
   generation: 3,
-  /** Whose memory it is (runtime/shared/shared-reads.ts). */
+  /** The node whose memory it is (runtime/shared/shared-reads.ts). */
   node: 4,
   uses: 5,
 } as const
@@ -61,19 +68,19 @@ export class ObjectReader {
   private readonly words: Int32Array
   private readonly bytes: Buffer
   private readonly geometry: Geometry
-  /** Position and size of the index when this reader last looked. */
+  /** The position and size of the index when this reader last checked. */
   private shape: IndexShape
   /** Results of `find`. */
   private unit = 0
   private generationWord = 0
   private generation = 0
   private same = false
-  /** Of the last copy. */
+  /** The slot of the last entry copied. */
   private slot = 0
-  /** Written so that the compiler keeps the early loads. */
+  /** Written only so that the compiler does not remove the prefetching loads. */
   touched = 0
   private reads = 0
-  /** Only this thread uses it, see `fence`. */
+  /** A word that only this thread uses. See `fence`. */
   private readonly own = new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
 
   constructor(memory: SharedArrayBuffer) {
@@ -95,7 +102,7 @@ export class ObjectReader {
   }
 
   /**
-   * Starts to load the lines of an entry side by side. The fences still order all that is read of it later.
+   * Starts loading an entry's cache lines in parallel. The fences still order all later reads of the entry.
    */
   private preloadEntry(unit: number): void {
     const { words } = this
@@ -105,7 +112,9 @@ export class ObjectReader {
       (words[at] as number) + (words[at + lineWords] as number) + (words[at + 2 * lineWords] as number)
   }
 
-  /** Copies the current entry of a key. Undefined: cannot be told from here. */
+  /**
+   * Copies a key's current entry. Returns undefined if the result cannot be determined from shared memory.
+   */
   copyInto(sought: KeyWords, copy: ObjectCopy): ReadResult {
     for (let tries = 0; tries < triesMax; tries++) {
       const result = this.tryCopy(sought, copy)
@@ -114,7 +123,7 @@ export class ObjectReader {
     return undefined
   }
 
-  /** Notes where the entry of the last copy lies, at `at` of `places`. */
+  /** Records the location of the last entry copied, at index `at` of `places`. */
   notePlace(places: Int32Array, at: number): void {
     const { shape, slot } = this
     places[at + placeWord.slot] = shape.word + slot * 2 + 1
@@ -125,9 +134,10 @@ export class ObjectReader {
   }
 
   /**
-   * Whether the entry that was copied from this place is still the current one of its key. Within a generation each unit is written once,
-   * and a slot points to an entry only while that is the current one. The slot goes first: with the generation unchanged after it, the slot
-   * pointed to this entry, and not to a later one at the same unit.
+   * Whether the entry that was copied from this location is still its key's current entry. Within a
+   * generation, each unit is written once, and a slot points to an entry only while that entry is current.
+   * The slot is checked first. If the generation is unchanged afterwards, the slot pointed to this entry and
+   * not to a later one at the same unit.
    */
   isCurrent(places: Int32Array, at: number): boolean {
     return this.isInSlot(places, at) && this.isSameGeneration(places, at)
@@ -142,12 +152,18 @@ export class ObjectReader {
     return generation === places[at + placeWord.generation]
   }
 
-  /** Counts a use of the entry at this place, as a read does. Otherwise the entry that is used most would be the first to be evicted. */
+  /**
+   * Counts a use of the entry at this location, as a read does. Otherwise, the most used entry would be the
+   * first to be evicted.
+   */
   countUse(places: Int32Array, at: number): void {
     this.countUseAt(places[at + placeWord.uses] as number)
   }
 
-  /** Whether the current value equals the copy. Undefined: cannot be told from here. */
+  /**
+   * Whether the current value equals the copy. Returns undefined if that cannot be determined from shared
+   * memory.
+   */
   matches(sought: KeyWords, copy: ObjectCopy): boolean | undefined {
     for (let tries = 0; tries < triesMax; tries++) {
       const result = this.tryMatch(sought, copy)
@@ -156,7 +172,9 @@ export class ObjectReader {
     return undefined
   }
 
-  /** Whether the node has no such object. Undefined: cannot be told from here. */
+  /**
+   * Whether the node has no such object. Returns undefined if that cannot be determined from shared memory.
+   */
   isAbsent(sought: KeyWords): boolean | undefined {
     for (let tries = 0; tries < triesMax; tries++) {
       const slot = this.find(sought)
@@ -166,7 +184,7 @@ export class ObjectReader {
     return undefined
   }
 
-  /** Loads before it complete before loads after it. */
+  /** Ensures that earlier loads complete before later ones. */
   private fence(): void {
     if (!ordersLoads) Atomics.store(this.own, 0, 0)
   }
@@ -217,8 +235,8 @@ export class ObjectReader {
   }
 
   /**
-   * Whether the entry has this key. Safe on garbage: outside the memory, words are undefined and equal
-   * nothing.
+   * Whether the entry has this key. It is safe on garbage, because words outside the memory are undefined and
+   * match nothing.
    */
   private hasKey({ words: wanted, length }: KeyWords, unit: number): boolean {
     const { words } = this
@@ -234,7 +252,9 @@ export class ObjectReader {
     )
   }
 
-  /** Compares lengths, key and value. The entry may be garbage; the generation tells later. */
+  /**
+   * Compares the lengths, key and value. The entry may be garbage, which the later generation check detects.
+   */
   private isSameEntry(unit: number, copy: ObjectCopy): boolean {
     const { words, bytes } = this
     const from = unit * 2
@@ -261,22 +281,22 @@ export class ObjectReader {
   }
 
   /**
-   * Slot of a key, -1 or `tryAgain`. Sets `unit`, `generationWord` and `generation`; with `copy`, which is of
-   * this key, also `same`.
+   * Returns a key's slot, -1 or `tryAgain`. Sets `unit`, `generationWord` and `generation`. If given a `copy`
+   * of this key's entry, it also sets `same`.
    */
   private find(sought: KeyWords, copy?: ObjectCopy): number {
     const { words, geometry } = this
-    // An entry found by the old index was current when this read began, which is enough.
+    // An entry found through the old index was current when this read started, which is sufficient.
     if (words[headerWord.level] !== this.shape.level) this.shape = this.locate()
     const { shape } = this
     const wanted = sought.hash | 0
     let slot = homeOf(sought.hash, shape.scale)
     for (let at = shape.word + slot * 2; slot < shape.slots; at += 2, slot++) {
-      // May be garbage: step 3 checks it, or `proveAbsent` searches again.
+      // This may be garbage. Step 3 checks it, or `proveAbsent` searches again.
       const unit = words[at + 1] as number
       if (unit === 0) break
       if (words[at] !== wanted) continue
-      // An entry that is copied has several lines: load them all at once.
+      // An entry that will be copied spans several cache lines, so load them all at once.
       if (copy === undefined) this.preloadEntry(unit)
       const generationWord =
         geometry.tableWord + ((unit - geometry.arenaUnit) >> geometry.segmentUnitsShift) * 2
@@ -285,7 +305,7 @@ export class ObjectReader {
       if (Atomics.load(words, at + 1) !== unit) return tryAgain
       const same = copy !== undefined && this.isSameEntry(unit, copy)
       if (!same && !this.hasKey(sought, unit)) {
-        // A collision of hashes, unless the entry was overwritten during the comparison.
+        // This is a hash collision, unless the entry was overwritten during the comparison.
         this.fence()
         if (Atomics.load(words, generationWord) !== generation) return tryAgain
         continue
@@ -299,14 +319,15 @@ export class ObjectReader {
     return -1
   }
 
-  /** Searches once more while no slot moves. */
+  /** Searches again, and verifies that no slot moved in the meantime. */
   private proveAbsent(sought: KeyWords): Exclude<ReadResult, typeof copied> | typeof again {
     const { words } = this
     const moves = Atomics.load(words, headerWord.moveCount)
     if ((moves & 1) !== 0 || this.find(sought) !== -1) return again
     this.fence()
     if (Atomics.load(words, headerWord.moveCount) !== moves) return again
-    // The writer changes these flags before the first object leaves memory. It clears `hasAllRows` before a limit ends.
+    // The writer changes these flags before the first object leaves memory. It clears `hasAllRows` before it
+    // removes a limit.
     if (Atomics.load(words, headerWord.lacksLimited) === 1) {
       if (mayBeLimited(words, this.bytes, this.geometry.pools, sought.head)) return undefined
     }
@@ -314,8 +335,8 @@ export class ObjectReader {
   }
 
   /**
-   * Counts one read in four: an object that matters soon has the most uses, and the count is one more load
-   * from memory.
+   * Counts only one read in four. An important object soon reaches the maximum count anyway, and counting
+   * costs another memory load.
    */
   private countRead(at: number): void {
     if ((++this.reads & 3) === 0) this.countUseAt(at)
@@ -324,7 +345,7 @@ export class ObjectReader {
   private countUseAt(at: number): void {
     if (this.words[headerWord.countsReads] === 0) return
     const uses = this.bytes[at] as number
-    // The slot may hold another key by now. Then that gets the use, which harms nothing.
+    // The slot may hold another key by now. That key then gets the use, which is harmless.
     if (uses < usesMax) this.bytes[at] = uses + 1
   }
 }

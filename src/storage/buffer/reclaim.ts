@@ -1,13 +1,19 @@
-// Makes room in an object buffer when one free segment is left, in this order:
-//     1. Empty the segment with the fewest live units into another one, if at most 3/4 are live. Nothing is lost.
-//     2. Drop objects that have expired (expiry.ts).
-//     3. Evict by S3-FIFO (Yang et al., SOSP 2023). New entries are in a small queue of segments. Those that were used again there move
-//        to the main queue; the others are dropped, and go straight to the main queue if they come back soon. An entry of the main
-//        queue that was used since its last pass is appended again, with one use less. So a scan leaves the main queue alone.
+// Makes room in an object buffer when only one free segment is left. It tries these steps in order:
 //
-// Pool 0 pays for the room that others need, because each other pool (pools.ts) has its own room up to its limit.
+//     1. Compact the segment with the fewest live units, if at most 3/4 of it is live. Nothing is lost.
+//     2. Drop expired objects (expiry.ts).
+//     3. Evict with S3-FIFO (Yang et al., SOSP 2023).
 //
-// Invariants: unflushed entries always survive. Each emptied segment yields at least an eighth of itself, so a put's work is bounded.
+// In S3-FIFO, new entries go to a small queue of segments. Those that are used again there move to the main
+// queue. The others are dropped, and go straight to the main queue if they return soon. An entry in the main
+// queue that was used since its last pass is appended again, with its use count decremented. A scan therefore
+// does not disturb the main queue.
+//
+// Pool 0 gives up the space that other pools need, because each of them (pools.ts) is entitled to space up to
+// its limit.
+//
+// Invariants: unflushed entries always survive. Each emptied segment yields at least an eighth of its size,
+// so the work per put is bounded.
 
 import { assert } from '../../base/assert.js'
 import { isSmall, mainOf, poolOf, type Queue } from './arena.js'
@@ -26,18 +32,19 @@ import {
 } from './segment-choice.js'
 
 /**
- * Segments emptied without loss for one put. Entries too large to be packed together gain nothing by more.
+ * The most segments compacted for one put. More would not help entries that are too large to be packed
+ * together.
  */
 const losslessTriesMax = 8
-/** Segments reclaimed for one put before used entries are evicted like others. */
+/** After this many segments have been reclaimed for one put, used entries are evicted like any others. */
 const sparingTriesMax = 16
-/** Segments reclaimed for one put before it is refused. */
+/** After this many segments have been reclaimed for one put, the put is refused. */
 const triesMax = 64
 
 /** Which entries survive when a segment is emptied, besides unflushed ones. */
 type Survivors = 'all' | 'used' | 'none'
 
-/** Makes room in the open segment of this queue. False: too much is unflushed. */
+/** Makes room in this queue's open segment. Returns false if too much is unflushed. */
 export function makeRoom(entries: LiveEntries, units: number, queue: Queue): boolean {
   const { arena } = entries
   entries.now = entries.lifetimes.wall()
@@ -52,13 +59,13 @@ export function makeRoom(entries: LiveEntries, units: number, queue: Queue): boo
   return arena.hasRoom(units, queue)
 }
 
-/** Opens the next segment of this queue, and scans the full one while it is in the processor's caches. */
+/** Opens this queue's next segment, and scans the full one while it is still in the CPU cache. */
 function openNext(entries: LiveEntries, queue: Queue): void {
   const full = entries.arena.openNext(queue)
   if (full >= 0) scanSegment(entries, full, false)
 }
 
-/** Makes room in the index for one more key. False: too much is unflushed. */
+/** Makes room in the index for one more key. Returns false if too much is unflushed. */
 export function makeSlot(entries: LiveEntries): boolean {
   const hasPlace = () => entries.objects < entries.index.objectsMax
   if (hasPlace()) return true
@@ -70,7 +77,7 @@ export function makeSlot(entries: LiveEntries): boolean {
   return hasPlace()
 }
 
-/** Makes a run for one large entry of this queue. Returns its unit, or 0 if too much is unflushed. */
+/** Allocates a run for one large entry in this queue. Returns its unit, or 0 if too much is unflushed. */
 export function makeRun(entries: LiveEntries, units: number, queue: Queue): number {
   const { arena } = entries
   const count = Math.ceil(units / arena.segmentUnits)
@@ -93,7 +100,9 @@ export function makeRun(entries: LiveEntries, units: number, queue: Queue): numb
   return arena.openRun(first, count, queue)
 }
 
-/** Empties the segments that are reserved for a run of this pool. What other pools have there survives. */
+/**
+ * Empties the segments that are reserved for a run in this pool. The entries of other limited pools survive.
+ */
 function emptyReserved(entries: LiveEntries, first: number, count: number, pool: number): boolean {
   const { arena } = entries
   for (let segment = first; segment < first + count; segment++) {
@@ -128,8 +137,8 @@ function ensureFree(entries: LiveEntries, wanted: number): boolean {
 }
 
 /**
- * For adoption: a writer that died while it emptied a segment may leave none free. Then the segment that it
- * copied to has room for the remaining entries, behind those that it had copied.
+ * Restores a free segment during adoption. A writer that died while emptying a segment may have left none.
+ * The segment that it was copying to then has room for the remaining entries, after those already copied.
  */
 export function regainFreeSegment(entries: LiveEntries): void {
   const { arena } = entries
@@ -179,12 +188,17 @@ function evictRun(entries: LiveEntries, first: number): void {
   entries.evict(entries.index.findUnit(entries.words[unit * 2 + entryWord.hash] as number, unit), unit)
 }
 
-/** Whether an entry was used since its last pass, or twice since it was new. */
+/**
+ * Whether an entry was used since its last pass through the main queue, or twice while in the small queue.
+ */
 export function wasUsed(entries: LiveEntries, slot: number, unit: number): boolean {
   return entries.index.uses(slot) > (isSmall(entries.arena.queueOf(unit)) ? 1 : 0)
 }
 
-/** A used entry of `queue` moves to the end of the main queue. It must be used again to survive once more. */
+/**
+ * Updates the use count of an entry that moves from `queue` to the end of the main queue. It must be used
+ * again to survive further passes.
+ */
 export function noteSurvival(entries: LiveEntries, slot: number, queue: Queue): void {
   entries.index.setUses(slot, isSmall(queue) ? 0 : entries.index.uses(slot) - 1)
 }

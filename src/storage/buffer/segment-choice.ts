@@ -1,7 +1,8 @@
-// Chooses the segments that reclaim.ts empties: the one with the least live data if nothing may be lost, the oldest of a queue for an
-// eviction, neighbours for a large entry. Scans a few numbers for each segment: a microsecond for a thousand segments.
+// Chooses the segments that reclaim.ts empties: the one with the least live data for compaction, the oldest
+// in a queue for eviction, and adjacent ones for a large entry. Each choice scans a few numbers per segment,
+// which takes a microsecond per thousand segments.
 //
-// Nothing is changed here. Reserved segments are never chosen, open ones only for a run.
+// Nothing here modifies the arena. Reserved segments are never chosen, and open ones only for a run.
 
 import {
   type Arena,
@@ -17,16 +18,20 @@ import {
 import type { Pools } from './pools.js'
 
 /**
- * Used memory for each live byte, before segments are emptied although there is memory that was never used.
- * At 2, random overwrites leave a fifth of the chosen segment alive, which must be copied; at 3, a fifteenth.
+ * The ratio of used memory to live data at which segments are compacted, even though untouched memory
+ * remains. At 2, random overwrites leave a fifth of the chosen segment live, which must be copied. At 3, they
+ * leave a fifteenth.
  */
 const usedPerLive = 3
-/** Segments that a pool may have beyond its limit: two are open, and two are being emptied. */
+/** The segments that a pool may have beyond its limit: two that are open, and two that are being emptied. */
 const spareSegments = 4
-/** To take room from another pool costs so much more than from pool 0. */
+/** Taking space from another pool costs this many times as much as taking it from pool 0. */
 const otherPoolCost = 8
 
-/** Whether to empty a segment rather than use new memory: two thirds of the used memory are dead. */
+/**
+ * Whether to compact a segment rather than touch new memory, which is the case once two thirds of the used
+ * memory is dead.
+ */
 export function shouldCompact(arena: Arena): boolean {
   const { touched, state } = arena
   if (touched < 8 || touched === arena.segments) return false
@@ -37,7 +42,7 @@ export function shouldCompact(arena: Arena): boolean {
   return arena.liveUnits * usedPerLive < touched * arena.segmentUnits
 }
 
-/** The sealed segment with the fewest live units, if those are at most `unitsMax`; otherwise -1. */
+/** Returns the sealed segment with the fewest live units, or -1 if that is more than `unitsMax`. */
 export function leastLive(arena: Arena, unitsMax: number): number {
   const { touched, state, live } = arena
   let best = -1
@@ -51,8 +56,8 @@ export function leastLive(arena: Arena, unitsMax: number): number {
 }
 
 /**
- * The pool that must give room: one that has much more than its limit, because overwritten entries take room
- * until their segments are emptied; otherwise pool 0.
+ * Returns the pool that must give up space. That is pool 0, unless another pool is far over its limit, which
+ * can happen because overwritten entries occupy space until their segments are emptied.
  */
 export function poolToEvict(arena: Arena, pools: Pools): number {
   if (pools.size === 0) return 0
@@ -64,9 +69,10 @@ export function poolToEvict(arena: Arena, pools: Pools): number {
 }
 
 /**
- * The segment or run to evict from: the oldest of the pool's small queue while that has more than a tenth of
- * the pool's segments, otherwise the oldest of its main queue. When it has nothing to give, pool 0 must, and then
- * the largest pool. Segments that are mostly unflushed come last. -1 if even the best one would yield less than an eighth.
+ * Returns the segment or run to evict from. That is the oldest in the pool's small queue while that queue has
+ * more than a tenth of the pool's segments, and otherwise the oldest in its main queue. If the pool has no
+ * candidate, pool 0 is tried, and then the largest pool. Segments that are mostly unflushed come last.
+ * Returns -1 if even the best one would yield less than an eighth of its size.
  */
 export function nextToEvict(arena: Arena, pool: number): number {
   let best = oldestOfPool(arena, pool)
@@ -99,7 +105,7 @@ function largestPool(arena: Arena): number {
   return best
 }
 
-/** Pool 0 has the segments that the others leave. */
+/** Returns the number of segments available to a pool. Pool 0 gets those that the others do not use. */
 function segmentsFor(arena: Arena, pool: number): number {
   if (pool > 0) return arena.segmentsOfPool(pool)
   let segments = arena.segments
@@ -123,7 +129,10 @@ function oldestIn(arena: Arena, queue: Queue, unflushedMax: number): number {
   return best
 }
 
-/** The full segment that is due for a scan first, or -1. Of one pool, if `pool` is given. */
+/**
+ * Returns the full segment that is due for a scan first, or -1. If `pool` is given, only that pool is
+ * considered.
+ */
 export function firstToExpire(arena: Arena, pool?: number): number {
   const { touched, scanAt } = arena
   let best = -1
@@ -151,7 +160,7 @@ export function leastUnflushed(arena: Arena): number {
   return best
 }
 
-/** The sealed segment with the most room behind its last entry, or -1. */
+/** The sealed segment with the most room after its last entry, or -1. */
 export function mostRoom(arena: Arena): number {
   let best = -1
   for (let segment = 0; segment < arena.touched; segment++) {
@@ -166,7 +175,10 @@ export function mostRoom(arena: Arena): number {
   return best
 }
 
-/** First of `count` free neighbours, if one more segment is free; otherwise -1. */
+/**
+ * Returns the first of `count` adjacent free segments, provided that one more segment is free. Otherwise,
+ * returns -1.
+ */
 export function freeNeighbours(arena: Arena, count: number): number {
   const { segments, state } = arena
   if (arena.freeSegments <= count) return -1
@@ -178,7 +190,7 @@ export function freeNeighbours(arena: Arena, count: number): number {
   return -1
 }
 
-/** First of the `count` neighbours that lose the least when they are emptied for this pool, or -1. */
+/** Returns the first of the `count` adjacent segments that are cheapest to empty for this pool, or -1. */
 export function cheapestNeighbours(arena: Arena, count: number, pool: number): number {
   let best = -1
   let least = Number.POSITIVE_INFINITY
@@ -197,7 +209,10 @@ export function cheapestNeighbours(arena: Arena, count: number, pool: number): n
   return best
 }
 
-/** Live units, unflushed ones counted four times because they must be copied. -1: cannot be emptied now. */
+/**
+ * The cost of emptying a segment: its live units, with unflushed ones counted four times because they must be
+ * copied. Returns -1 if it cannot be emptied now.
+ */
 function costOf(arena: Arena, segment: number, pool: number): number {
   const state = arena.state[segment]
   if (state === free) return 0

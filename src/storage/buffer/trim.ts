@@ -1,11 +1,12 @@
-// Keeps the pools of an object buffer to their limits (pools.ts). A put that takes its pool beyond the limit evicts the oldest entries
-// of that pool by S3-FIFO, as many as it needs: `Arena.trimmed` says how far a segment is emptied. So a limit holds to the entry,
-// although segments are large.
+// Enforces the limits of an object buffer's pools (pools.ts). A put that takes its pool over the limit evicts
+// as many of the pool's oldest entries as necessary, using S3-FIFO. `Arena.trimmed` records how far a segment
+// has been emptied, so a limit is accurate to one entry even though segments are large.
 //
-// An unflushed entry stops that: it is overdue, and the journal writes its row with the next batch. Until then the pool exceeds its
-// limit by what was written meanwhile.
+// An unflushed entry blocks trimming. It is marked overdue, and the journal writes its row in the next batch.
+// Until then, the pool exceeds its limit by whatever is written in the meantime.
 //
-// Invariants: only entries of the pool go, never an unflushed one nor the one that was just written.
+// Invariant: only the pool's own entries are evicted, and never an unflushed entry or the one that was just
+// written.
 
 import {
   isSmall,
@@ -23,14 +24,16 @@ import { entryState, entryWord, headerWord } from './layout.js'
 import type { LiveEntries } from './live-entries.js'
 import { makeRoom, noteSurvival, wasUsed } from './reclaim.js'
 
-/** Entries looked at for one put. */
+/** The most entries examined for one put. */
 const stepsMax = 256
-/** Then used entries are evicted like others. */
+/** After this many steps, used entries are evicted like any others. */
 const sparingStepsMax = 64
-/** Entries that are overdue at the same time. */
+/** The most entries that are overdue at the same time. */
 const overdueMax = 1024
 
-/** Evicts entries of a pool until `wanted` more units are within its limit. The entry at `newest` stays. */
+/**
+ * Evicts entries from a pool until `wanted` more units fit within its limit. The entry at `newest` is kept.
+ */
 export function trim(entries: LiveEntries, pool: number, wanted = 0, newest = 0): void {
   const { pools, words } = entries
   if (pools.needsUses(pool)) words[headerWord.countsReads] = 1
@@ -63,13 +66,16 @@ class Trimming {
       const segment = this.nextSegment()
       if (segment < 0) return
       if ((arena.trimmed[segment] as number) === 0 && this.dropExpired() === 'done') return
-      // The segment may have gone with its expired entries.
+      // Dropping its expired entries may have freed the segment.
       if (isTrimmed(entries, segment)) continue
       if (this.step(segment) === 'stuck') return
     }
   }
 
-  /** The oldest segment of the small queue while that has more than a tenth of the limit, otherwise of the main queue. */
+  /**
+   * Returns the oldest segment of the small queue while that queue holds more than a tenth of the limit, and
+   * otherwise the oldest of the main queue.
+   */
   private nextSegment(): number {
     const { entries, pool, exhausted } = this
     const { pools } = entries
@@ -81,7 +87,7 @@ class Trimming {
     return segment >= 0 || second === exhausted ? segment : oldestOf(entries, second)
   }
 
-  /** Once in a trimming: expired entries go before any live one. */
+  /** Drops expired entries before any live one is evicted. This runs once per trim. */
   private dropExpired(): 'done' | 'go-on' {
     if (this.hasDroppedExpired) return 'go-on'
     this.hasDroppedExpired = true
@@ -89,7 +95,10 @@ class Trimming {
     return dropExpired(entries, () => !entries.pools.isOver(pool, wanted), pool) ? 'done' : 'go-on'
   }
 
-  /** Evicts the next entry of a segment, or moves it to the end of the main queue. 'stuck': the pool cannot be trimmed further now. */
+  /**
+   * Evicts a segment's next entry, or moves it to the end of the main queue. Returns 'stuck' if the pool
+   * cannot be trimmed further now.
+   */
   private step(segment: number): 'stuck' | 'go-on' {
     const { entries } = this
     const { arena, index, words } = entries
@@ -118,7 +127,7 @@ class Trimming {
     if (isUsed) noteSurvival(entries, slot, queue)
     if (isRun && isUsed) arena.moveRun(segment, mainOf(queue))
     else {
-      // First: the segment may be free afterwards.
+      // Update this first, because the segment may be free afterwards.
       arena.trimmed[segment] = (arena.trimmed[segment] as number) + units
       if (isUsed) entries.move(slot, unit, units, mainOf(queue))
       else if (slot >= 0) entries.evict(slot, unit)
@@ -126,7 +135,7 @@ class Trimming {
     return 'go-on'
   }
 
-  /** Notes the unflushed entries of a segment from `first` on, as many as are to be evicted next. */
+  /** Marks as overdue the segment's unflushed entries, from `first` on, that are due to be evicted next. */
   private noteOverdue(segment: number, first: number): void {
     const { entries, pool, wanted } = this
     const { arena, index, overdue, pools, words } = entries
@@ -145,7 +154,7 @@ class Trimming {
     }
   }
 
-  /** Answers whether the queue has room now. Any entry may have moved then, the newest too. */
+  /** Returns whether the queue now has room. Any entry may have moved, including the newest. */
   private makeRoom(units: number, queue: Queue): boolean {
     const { entries, newest } = this
     const { index, words } = entries
@@ -171,7 +180,7 @@ function isTrimmed({ arena }: LiveEntries, segment: number): boolean {
   return !isInUse || arena.firstUnit(segment) + (arena.trimmed[segment] as number) >= arena.endUnit(segment)
 }
 
-/** The oldest segment of a queue that has entries left to look at, or -1. */
+/** Returns the oldest segment in a queue that has entries left to examine, or -1. */
 function oldestOf(entries: LiveEntries, queue: Queue): number {
   const { arena } = entries
   const last = arena.trimming[queue] as number
@@ -188,7 +197,7 @@ function oldestOf(entries: LiveEntries, queue: Queue): number {
   return best
 }
 
-/** Gives these buckets pools with limits in bytes. Pool 0 takes over the pools of all other buckets. */
+/** Gives these buckets pools with limits in bytes. Pool 0 absorbs the pools of all other buckets. */
 export function limitPools(
   entries: LiveEntries,
   limits: readonly (readonly [bucket: string, bytes: number])[],
@@ -198,7 +207,8 @@ export function limitPools(
   for (const name of pools.names()) {
     if (wanted.has(name)) continue
     arena.dissolve(pools.named(name))
-    // What memory lacks of this bucket counts like that of other buckets now. First, for readers that still know the name.
+    // This bucket's missing rows now count like those of any other bucket. Clear the flag before removing the
+    // pool, for the sake of readers that still know its name.
     if (!entries.hasAllRows) entries.hasAllRows = false
     entries.rowDrops++
     pools.remove(name)
@@ -206,7 +216,7 @@ export function limitPools(
   for (const [name, bytes] of wanted) pools.limit(name, bytes)
 }
 
-/** Moves the entry of a slot to the pool of its bucket, if it lies in another one, and keeps that pool to its limit. */
+/** Moves a slot's entry to its bucket's pool if it is in another one, and enforces that pool's limit. */
 export function settlePools(entries: LiveEntries, slot: number): void {
   const { arena, index, pools } = entries
   const unit = index.unit(slot)

@@ -1,12 +1,14 @@
-// Unflushed entries of an object buffer on their way to their rows: the journal takes them in rounds, writes their rows and marks them
-// flushed. unflushed-slots.ts knows which they are and orders a round.
+// Moves an object buffer's unflushed entries to their rows. The journal takes them in rounds, writes their
+// rows, and marks them flushed. unflushed-slots.ts tracks which entries are unflushed, and orders each round.
 //
 //     put --> unflushed --handOut--> unflushed + flushing --markFlushed--> flushed
 //                 ^-------- another put before the row is written ------'
 //
-// An unflushed entry carries the signature of its key's older row, for the hash trees (runtime/commit/trees.ts). An overwrite takes it
-// over, until one entry gets its row.
-// Invariant: of a key, one row at most is being written at a time.
+// An unflushed entry carries the signature of its key's older row, for the hash trees
+// (runtime/commit/trees.ts). An overwrite inherits that signature until one of the key's entries gets its
+// row.
+//
+// Invariant: at most one row per key is being written at a time.
 
 import type { HashList } from '../../base/hash-list.js'
 import type { Key } from '../../base/units.js'
@@ -15,8 +17,8 @@ import { copiesMask, copiesShift, entryState, entryWord } from './layout.js'
 import { LiveEntries } from './live-entries.js'
 
 /**
- * `stored`: signature of the row that this one replaces. `value` and `stored` are valid until the callback
- * returns.
+ * `stored` is the signature of the row that this one replaces. `value` and `stored` are valid until the
+ * callback returns.
  */
 export type HandOut = (key: Key, hash: number, value: Uint8Array, token: number, stored: Stored) => void
 
@@ -27,7 +29,8 @@ export interface HandedOut {
 }
 
 /**
- * Entries loaded into the processor's caches together: few enough to be there still when they are handed out.
+ * The number of entries prefetched together. It is small enough that they are still in the CPU cache when
+ * they are handed out.
  */
 const prefetchedAtOnce = 32
 
@@ -37,8 +40,8 @@ function hasStaleRow(state: number): boolean {
 }
 
 /**
- * Writes the signature of the key's row into a new entry: taken over from the old entry if its row is older
- * than that, otherwise `stored`. Returns the row's copies as bits of the state word.
+ * Writes the signature of the key's row into a new entry. It is inherited from the old entry if that entry's
+ * row is stale, and is otherwise `stored`. Returns the row's n, as bits for the state word.
  */
 export function writeStaleRow(
   words: Int32Array,
@@ -61,12 +64,12 @@ export function writeStaleRow(
 export class UnflushedEntries extends LiveEntries {
   private readonly instead: Stored = { high: 0, low: 0, copies: 1 }
   private readonly nextHashes = new Uint32Array(prefetchedAtOnce)
-  /** Slots of the entries to be handed out next. */
+  /** The slots of the entries to be handed out next. */
   private readonly due: number[] = []
 
   /**
-   * Signature of the key's row, if the row is older than the object. Undefined: they are equal, or the row is
-   * being written.
+   * Returns the signature of the key's row if the row is older than the object. Returns undefined if they are
+   * equal, or if the row is being written.
    */
   staleRow(key: Key, hash: number): Stored | undefined {
     const slot = this.index.find(key, hash)
@@ -84,7 +87,7 @@ export class UnflushedEntries extends LiveEntries {
     return instead
   }
 
-  /** Replaces the signature of the key's row by one that was read from the store. */
+  /** Replaces the recorded signature of the key's row with one that was read from the store. */
   correctStaleRow(key: Key, hash: number, stored: Stored): void {
     const { index, words } = this
     const slot = index.find(key, hash)
@@ -95,20 +98,20 @@ export class UnflushedEntries extends LiveEntries {
   }
 
   /**
-   * Starts a round: `handOutNext` gives out all that is unflushed now before anything newer. Returns the
-   * number of entries.
+   * Starts a round, in which `handOutNext` hands out everything that is unflushed now before anything newer.
+   * Returns the number of entries.
    */
   beginFlush(): number {
     return this.index.unflushed.beginRound()
   }
 
-  /** Entries that `handOutNext` has still to look at in this round. */
+  /** The number of entries that `handOutNext` has yet to examine in this round. */
   get flushLeft(): number {
     return this.index.unflushed.left
   }
 
   /**
-   * Gives out an unflushed object, so that the journal writes its row. The value is valid until the next put.
+   * Hands out an unflushed object, for the journal to write its row. The value is valid until the next put.
    */
   handOut(key: Key, hash: number): HandedOut | undefined {
     const slot = this.findUnflushed(key, hash)
@@ -119,10 +122,10 @@ export class UnflushedEntries extends LiveEntries {
   }
 
   /**
-   * Hands out unflushed entries in the order of the round, until it has looked at `countMax` or they have
-   * `bytesMax` bytes of keys and values; but one at least. Passes over entries that were put after `since`, a
-   * value of `puts`. `take` must not put or remove. Returns how many it has looked at, including entries of
-   * the round that were flushed or removed meanwhile.
+   * Hands out unflushed entries in the round's order, until it has examined `countMax` or their keys and
+   * values reach `bytesMax` bytes, but always at least one. Skips entries that were put after `since`, which
+   * is a value of `puts`. `take` must not put or remove. Returns the number of entries examined, including
+   * those in the round that were flushed or removed in the meantime.
    */
   handOutNext(countMax: number, bytesMax: number, take: HandOut, since?: number): number {
     const { index, due } = this
@@ -144,7 +147,10 @@ export class UnflushedEntries extends LiveEntries {
     }
   }
 
-  /** Collects the entries with this hash in `due`, mostly one. Returns their bytes of keys and values. */
+  /**
+   * Collects the entries with this hash, usually just one, in `due`. Returns the size of their keys and
+   * values.
+   */
   private collectDue(hash: number, since: number | undefined): number {
     const { index, due } = this
     let bytes = 0
@@ -168,19 +174,19 @@ export class UnflushedEntries extends LiveEntries {
     return (this.words[unit * 2 + entryWord.sequence] as number) >>> 0
   }
 
-  /** Slot of an unflushed object, or -1. */
+  /** Returns the slot of an unflushed object, or -1. */
   private findUnflushed(key: Key, hash: number): number {
     const slot = this.index.find(key, hash)
     return slot < 0 || (this.state(this.index.unit(slot)) & entryState.unflushed) === 0 ? -1 : slot
   }
 
-  /** Visits the unflushed objects that are not given out. `visit` must not put or remove. */
+  /** Visits the unflushed objects that have not been handed out. `visit` must not put or remove. */
   eachUnflushed(visit: (key: Key, hash: number, value: Uint8Array) => void): void {
     const { index } = this
     index.unflushed.each((slot) => this.visit(index.unit(slot), visit))
   }
 
-  /** Adds the hashes of the unflushed objects that are not given out. */
+  /** Adds the hashes of the unflushed objects that have not been handed out to `found`. */
   unflushedHashes(found: HashList): void {
     const { index } = this
     index.unflushed.each((slot) => found.add(index.hash(slot)))
@@ -192,7 +198,10 @@ export class UnflushedEntries extends LiveEntries {
     visit(key, hash, this.value(unit, key.length), this.token(unit), this.rowOf(unit))
   }
 
-  /** The row that was given out with this token is written. No effect if the object was overwritten since. */
+  /**
+   * Records that the row handed out with this token has been written. Does nothing if the object was
+   * overwritten since.
+   */
   markFlushed(key: Key, hash: number, token: number): void {
     const slot = this.findUnflushed(key, hash)
     if (slot < 0) return
@@ -200,7 +209,7 @@ export class UnflushedEntries extends LiveEntries {
     if (this.token(unit) === token) this.endUnflushed(slot, unit, entryState.flushed)
   }
 
-  /** The key will have no row: its object stays in memory alone. */
+  /** Records that the key will have no row, so its object exists only in memory. */
   markVolatile(key: Key, hash: number): void {
     const { words, index } = this
     const slot = index.find(key, hash)
@@ -211,7 +220,7 @@ export class UnflushedEntries extends LiveEntries {
     if ((this.state(unit) & entryState.unflushed) !== 0) this.endUnflushed(slot, unit, entryState.volatile)
   }
 
-  /** The entry needs no row any more. */
+  /** Records that the entry no longer needs a row. */
   private endUnflushed(slot: number, unit: number, state: number): void {
     this.index.unflushed.remove(slot)
     this.setState(unit, state)

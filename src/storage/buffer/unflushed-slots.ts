@@ -1,34 +1,34 @@
-// The slots of an index whose entries are unflushed and not handed out: one bit each, in the writer's own memory. The next life sets
-// the bits again from the entries. An overwrite of an unflushed object changes no bit.
+// A bitmap of the index slots whose entries are unflushed and not handed out, in the writer's private memory.
+// The next incarnation rebuilds it from the entries. Overwriting an unflushed object changes no bit.
 //
-// A round visits the slots from the last to the first. It gathers many at a time and sorts them by the first byte of their hash, then
-// by their position in memory. So the rows of a flush come partition by partition, and roughly in the order of their puts. A new key then
-// takes a tenth less processor time than in a random order.
+// A round visits the slots from last to first. It gathers many at a time, and sorts them by the first byte of
+// their hash and then by their position in memory. A flush therefore writes rows partition by partition, and
+// roughly in the order of their puts. A new key then takes a tenth less CPU time than with a random order.
 //
-// Invariant: a round hands out all that was unflushed when it began, unless that is flushed or removed meanwhile, and nothing newer.
-// Removals move slots only down, so none escapes the round.
+// Invariant: a round hands out everything that was unflushed when it started, unless it is flushed or removed
+// in the meantime, and nothing newer. Removals only move slots down, so none escapes the round.
 
 /** log2 of the bits in a word. */
 const wordShift = 5
 const hashRanges = 256
-/** Ranges of the memory that the order tells apart. */
+/** The number of memory ranges that the sort distinguishes. */
 const memoryRanges = 32 * 1024
-/** Objects sorted together: one or two milliseconds, mostly loads. */
+/** The number of objects sorted together, which takes one or two milliseconds, mostly for memory loads. */
 const gatheredMaxDefault = 64 * 1024
 
 export class UnflushedSlots {
   private readonly bits: Int32Array
-  /** Slots that the current round passes over, because they became unflushed after it began. */
+  /** The slots that the current round skips, because they became unflushed after it started. */
   private readonly excluded: Int32Array
-  /** The memory of the index: hash and unit for each slot. */
+  /** The memory of the index, with a hash and a unit per slot. */
   private readonly words: Int32Array
   private readonly firstWord: number
   private readonly gatheredMax: number
   private size = 0
-  /** The current round has yet to visit the slots below this, and hands out `awaited` of them. */
+  /** The current round has yet to visit the slots below this one, and will hand out `awaited` of them. */
   private unvisitedBelow = 0
   private awaited = 0
-  /** Hashes of the gathered objects, in order; those from `next` to `end` are still to be handed out. */
+  /** The sorted hashes of the gathered objects. Those from `next` to `end` have yet to be handed out. */
   private hashes = new Int32Array(0)
   private found = new Int32Array(0)
   private units = new Int32Array(0)
@@ -72,15 +72,15 @@ export class UnflushedSlots {
     return slot < this.unvisitedBelow && ((this.excluded[slot >>> wordShift] as number) & (1 << slot)) === 0
   }
 
-  /** The index moves a slot to an empty one. */
+  /** Called when the index moves a slot to an empty one. */
   move(from: number, to: number): void {
     this.remove(to)
     this.copyFrom(this, from, to)
   }
 
   /**
-   * The index has grown: takes over the round of its smaller predecessor and what that has gathered.
-   * `copyFrom` adds the slots.
+   * Called when the index has grown. Takes over the smaller predecessor's round and the hashes that it
+   * gathered. `copyFrom` then adds the slots.
    */
   continueRoundOf(other: UnflushedSlots): void {
     this.unvisitedBelow = other.unvisitedBelow === 0 ? 0 : this.bits.length << wordShift
@@ -89,7 +89,7 @@ export class UnflushedSlots {
     this.end = other.end
   }
 
-  /** Slot `from` of `other` is slot `to` here. */
+  /** Copies the state of slot `from` in `other` to slot `to` here. */
   copyFrom(other: UnflushedSlots, from: number, to: number): void {
     if (!other.has(from)) return
     this.add(to)
@@ -107,7 +107,7 @@ export class UnflushedSlots {
     }
   }
 
-  /** Returns the number of objects to look at. */
+  /** Starts a round, and returns the number of objects to examine. */
   beginRound(): number {
     this.excluded.fill(0)
     this.unvisitedBelow = this.bits.length << wordShift
@@ -117,12 +117,12 @@ export class UnflushedSlots {
     return this.size
   }
 
-  /** Objects that this round has still to look at. */
+  /** The number of objects that this round has yet to examine. */
   get left(): number {
     return this.awaited + this.end - this.next
   }
 
-  /** Hash of the next object. Only while `left` > 0. */
+  /** The hash of the next object. Valid only while `left` > 0. */
   get firstHash(): number {
     if (this.next === this.end) this.gatherNext()
     return this.hashes[this.next] as number
@@ -136,7 +136,7 @@ export class UnflushedSlots {
     return count
   }
 
-  /** The object of `firstHash` is done. */
+  /** Moves past the object of `firstHash`. */
   advance(): void {
     this.next++
   }
@@ -168,7 +168,7 @@ export class UnflushedSlots {
     this.sortGathered(count)
   }
 
-  /** By position in memory, then by the first byte of the hash. */
+  /** Runs two stable sorts: by position in memory, and then by the first byte of the hash. */
   private sortGathered(count: number): void {
     const { found, units, hashes } = this
     let last = 1
@@ -182,7 +182,10 @@ export class UnflushedSlots {
   }
 }
 
-/** Stable counting sort: writes `values` to `into` by their `ranks`, each below `ranksMax`. */
+/**
+ * A stable counting sort. Writes `values` to `into`, ordered by their `ranks`, each of which is below
+ * `ranksMax`.
+ */
 function countingSort(
   values: Int32Array,
   ranks: Int32Array,
