@@ -1,7 +1,7 @@
-// The pending requests of a vnode, by number. answers.ts says what an answer to each of them does.
+// A vnode's table of pending requests, keyed by request ID. answers.ts dispatches the responses to them.
 //
-// Requests of which one at most can be open have no entry: their number is in the state of the sync, the
-// transfer or the role that waits for the answer.
+// Requests of which at most one can be pending have no entry. Their ID is kept in the state of the sync,
+// transfer or role that awaits the response.
 
 import type { NumberMap } from '../../base/number-map.js'
 import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'

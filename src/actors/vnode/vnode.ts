@@ -1,6 +1,6 @@
-// The vnode: the actor that holds one partition on one node. This file has its first state and one switch
-// over all messages. Each handler has the name of its message; answers.ts takes the answers to this vnode's
-// requests.
+// The vnode actor, which holds one partition on one node. This file creates its initial state and dispatches
+// its messages. Each handler is named after its message, and answers.ts handles the responses to the vnode's
+// own requests.
 
 import { unreachable } from '../../base/assert.js'
 import { NumberMap } from '../../base/number-map.js'

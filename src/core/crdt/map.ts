@@ -1,5 +1,6 @@
-// A map: each field is a value of which the last write stays, a number, or a set. An operation replaces the items of a field that it
-// has seen, so a field that is deleted leaves nothing, and one that is written at the same time elsewhere stays.
+// The map CRDT. Each field is a last-write-wins value, a counter or a set. An operation replaces only those
+// items of a field that it has seen. A deleted field therefore leaves nothing behind, and a concurrent write
+// to it on another node survives.
 
 import { add, latestValue, numberIn } from './counter.js'
 import { type Change, counted, type Draft, memberItem, textOfPart, valueItem } from './draft.js'
@@ -38,7 +39,7 @@ function putFields(draft: Draft, parts: readonly Uint8Array[], event: Seen): Cha
   return { count: BigInt(added) }
 }
 
-/** True for a field that is a set. Of a set and a value that were written at the same time, the later one counts. */
+/** Whether the field is a set. If a set and a value were written concurrently, the later one wins. */
 export function isSetField(items: readonly Item[]): boolean {
   let latest: Item | undefined
   for (const item of items) if (latest === undefined || item.stamp > latest.stamp) latest = item
@@ -54,7 +55,10 @@ function addToField(draft: Draft, name: string, operation: Operation, event: See
   return { count: added.number }
 }
 
-/** The result is a value, of which the last write stays: decimal fractions have no sum that is the same in any order. */
+/**
+ * Adds a decimal to a field. The result is a last-write-wins value rather than a counter, because
+ * floating-point sums depend on the order of the additions.
+ */
 function addDecimal(draft: Draft, name: string, amount: string, event: Seen): Change {
   const items = draft.get(name) ?? []
   if (isSetField(items)) return { refused: 'wrong-type', count: 0n }
@@ -90,7 +94,7 @@ function changeMembers(
   return counted(changed.length)
 }
 
-/** The value of a field: a number, its codec and bytes, or the members of a set. */
+/** The value of a field: a number, an encoded value with its codec, or the members of a set. */
 export type Field =
   | { readonly type: 'number'; readonly number: bigint }
   | { readonly type: 'value'; readonly codec: number; readonly bytes: Uint8Array }

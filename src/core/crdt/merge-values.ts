@@ -1,8 +1,9 @@
-// Merges two copies of a value of a data type that have the same origin.
+// Merges two copies of a CRDT value that have the same origin.
 //
-// One copy has mostly seen all events of the other, and stays as it is. Otherwise an item stays if both copies have it, or if the
-// other copy has not seen its event. An item that the other copy has seen and does not have was removed or replaced there. So
-// additions win over removals that have not seen them. Commutative, associative and idempotent.
+// Usually one copy has seen all events of the other, and is the result. Otherwise an item survives if both
+// copies have it, or if the other copy has not seen its event. An item that the other copy has seen but does
+// not have was removed or replaced there. Additions therefore win over removals that have not seen them. The
+// merge is commutative, associative and idempotent.
 
 import { Reader } from '../../base/bytes.js'
 import {
@@ -16,7 +17,7 @@ import {
   type TypedValue,
 } from './typed-value.js'
 
-/** Returns `a` or `b` itself when that is the result. */
+/** Merges two encoded values. If the result equals `a` or `b`, that same array is returned. */
 export function mergeValues(a: Uint8Array, b: Uint8Array): Uint8Array {
   const ofA = readHead(new Reader(a)).seen
   const ofB = readHead(new Reader(b)).seen
@@ -29,7 +30,7 @@ export function mergeValues(a: Uint8Array, b: Uint8Array): Uint8Array {
   return Buffer.compare(merged, b) === 0 ? b : merged
 }
 
-/** Positive: `a` is the later origin. */
+/** Returns a positive number if `a` is the later origin. */
 export function compareOrigins(a: Origin, b: Origin): number {
   return a.stamp - b.stamp || a.actor - b.actor || a.counter - b.counter
 }

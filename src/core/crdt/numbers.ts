@@ -1,4 +1,5 @@
-// Numbers in stored bytes: decimal text as Redis writes it, or the MessagePack of a number. Whole numbers have 64 bits.
+// Parses numbers in stored bytes, which are either decimal strings as Redis writes them or MessagePack
+// numbers. Integers have 64 bits.
 
 import { textOf } from '../../base/bytes.js'
 
@@ -11,7 +12,9 @@ export const integerMax = 2n ** 63n - 1n
 const integerForm = /^(?:0|-?[1-9][0-9]{0,18})$/
 const digitsMax = 20
 
-/** Undefined for bytes that are no number, and for a number that does not fit 64 bits. */
+/**
+ * Parses a stored integer. Returns undefined if the bytes are not an integer or it does not fit in 64 bits.
+ */
 export function integerOf(codec: number, bytes: Uint8Array): bigint | undefined {
   if (codec === codecs.messagePack) return packedInteger(bytes)
   if (bytes.length === 0 || bytes.length > digitsMax) return undefined
@@ -25,7 +28,7 @@ export function fits(value: bigint): boolean {
   return value >= integerMin && value <= integerMax
 }
 
-/** MessagePack has the highest byte first. */
+/** Parses a MessagePack number, which is big-endian, as an integer. */
 function packedInteger(bytes: Uint8Array): bigint | undefined {
   const { length } = bytes
   const type = bytes[0]
@@ -42,7 +45,7 @@ function packedInteger(bytes: Uint8Array): bigint | undefined {
   return fits(signed) ? signed : undefined
 }
 
-/** Bits behind the type byte of a number. */
+/** The width in bits of a MessagePack number, by its type byte. */
 const widths: Readonly<Record<number, number>> = {
   202: 32,
   203: 64,
@@ -60,10 +63,11 @@ function ofFloat(value: number): bigint | undefined {
   return Number.isSafeInteger(value) ? BigInt(value) : undefined
 }
 
-// Sums of decimal fractions as Redis computes them for INCRBYFLOAT: in binary numbers of 64 significant bits, written with at most
-// 17 decimals. JavaScript's numbers have 53 bits, and would give other digits.
+// Decimal addition as Redis computes it for INCRBYFLOAT: in binary floating point with a 64-bit significand,
+// formatted with at most 17 decimal places. JavaScript numbers have only 53 bits and would produce different
+// digits.
 
-/** mantissa * 2^exponent, with |mantissa| < 2^64. */
+/** The number `mantissa * 2^exponent`, where |mantissa| < 2^64. */
 interface Binary {
   readonly mantissa: bigint
   readonly exponent: number
@@ -71,12 +75,12 @@ interface Binary {
 
 const bitsMax = 64
 const decimals = 17
-/** Longer texts and greater exponents are refused: Redis has no room for them either. */
+/** Longer strings and larger exponents are refused, as they also exceed what Redis can hold. */
 const textMax = 256
 const exponentMax = 4932
 const form = /^([+-]?)([0-9]*)(?:\.([0-9]*))?(?:[eE]([+-]?[0-9]{1,5}))?$/
 
-/** Undefined for text that is no decimal fraction. */
+/** Returns undefined if the string is not a decimal number. */
 function parse(text: string): Binary | undefined {
   const found = text.length > textMax ? null : form.exec(text)
   if (found === null) return undefined
@@ -90,7 +94,7 @@ function parse(text: string): Binary | undefined {
 }
 
 function quotient(value: bigint, divisor: bigint): Binary {
-  // Two more bits than are kept, and one that says whether anything is left.
+  // Compute two guard bits, plus a sticky bit that records whether there is a remainder.
   const shift = Math.max(0, bitsOf(divisor) - bitsOf(value) + bitsMax + 2)
   const scaled = value << BigInt(shift)
   const whole = scaled / divisor
@@ -103,14 +107,14 @@ function bitsOf(value: bigint): number {
   return (value < 0n ? -value : value).toString(2).length
 }
 
-/** To the nearest number of 64 bits; of two that are as near, to the even one. */
+/** Rounds to a 64-bit mantissa, with ties to even. */
 function rounded(value: bigint, exponent: number): Binary {
   const excess = bitsOf(value) - bitsMax
   if (excess <= 0) return { mantissa: value, exponent }
   return { mantissa: shiftedRight(value, excess), exponent: exponent + excess }
 }
 
-/** value / 2^bits, rounded to the nearest, or to the even one of two. */
+/** Returns `value / 2^bits`, rounded to the nearest integer with ties to even. */
 function shiftedRight(value: bigint, bits: number): bigint {
   const size = value < 0n ? -value : value
   const unit = 1n << BigInt(bits)
@@ -127,7 +131,7 @@ function sum(a: Binary, b: Binary): Binary {
   return rounded((left as bigint) + (right as bigint), exponent)
 }
 
-/** With at most 17 decimals, and no zeros behind the last. */
+/** Formats a number with at most 17 decimal places and no trailing zeros. */
 function format({ mantissa, exponent }: Binary): string {
   const scaled = mantissa * 10n ** BigInt(decimals)
   const units = exponent >= 0 ? scaled << BigInt(exponent) : shiftedRight(scaled, -exponent)
@@ -138,12 +142,12 @@ function format({ mantissa, exponent }: Binary): string {
   return units < 0n ? `-${text}` : text
 }
 
-/** True for text that Redis takes as a decimal fraction. */
+/** Whether Redis would accept the string as a decimal number. */
 export function isDecimal(text: string): boolean {
   return parse(text) !== undefined
 }
 
-/** The sum of two texts; undefined when one of them is no decimal fraction. */
+/** Adds two decimal strings. Returns undefined if either is not a decimal number. */
 export function addDecimals(a: string, b: string): string | undefined {
   const [left, right] = [parse(a), parse(b)]
   return left && right && format(sum(left, right))

@@ -1,38 +1,43 @@
-// An operation on a key, as a client sends it to the node that decides: what to change, not the new value. So the client reads
-// nothing, and operations of many clients add up. The node answers with a result, or refuses the operation.
+// The encoding of operations. A client sends the decider an operation, which describes a change to a key
+// rather than its new value. The client thus needs no read, and the operations of many clients accumulate.
+// The decider responds with a result or refuses the operation.
 //
-//   u8 action, u8 flags, by flags: i64 amount, i64 min, i64 max, varint length, id; varint longest value;
-//   varint parts { varint length, bytes }
+//     u8 action, u8 flags, depending on flags: i64 amount, i64 min, i64 max, varint length, id;
+//     varint valueBytesMax; varint parts { varint length, bytes }
 
 import { Malformed, Reader, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import { integerMax, integerMin } from './numbers.js'
 import { readInteger, writeInteger } from './typed-value.js'
 
-/** Stored nowhere: both ends are of one build. */
+/**
+ * The action codes are the indexes in this list. They are never stored, and sender and receiver always run
+ * the same build.
+ */
 const actions = [
-  // A counter: adds `amount`.
+  // Counter: adds `amount`.
   'add',
-  // A map. parts: name, codec and value, and so on; or names.
+  // Map. The parts are pairs of a name and an encoded value with its codec, or just names for a delete.
   'put-fields',
   'put-new-field',
   'delete-fields',
-  // parts: the name. The second: and the decimal fraction to add.
+  // The first part is the field's name. For a decimal, the second part is the number to add.
   'add-to-field',
   'add-decimal-to-field',
-  // parts: the name, and members.
+  // The parts are the field's name, followed by members.
   'add-members-to-field',
   'delete-members-of-field',
-  // A set. parts: members.
+  // Set. The parts are members.
   'add-members',
   'delete-members',
-  // Removes `amount` members that chance chooses.
+  // Removes `amount` random members.
   'take-members',
-  // Text or bytes. parts: what comes behind the value; a decimal fraction; bytes that replace those from `amount` on.
+  // String or bytes. The single part is, respectively, the suffix to append, the decimal to add, or the bytes
+  // to write at offset `amount`.
   'append',
   'add-decimal',
   'replace-range',
-  // Replaces whatever the key holds. parts: the items of the new value (replacement.ts).
+  // Replaces whatever the key holds. The single part contains the items of the new value (replacement.ts).
   'replace-with-counter',
   'replace-with-map',
   'replace-with-set',
@@ -42,18 +47,23 @@ const actions = [
 
 export type Action = (typeof actions)[number]
 
-/** What these make is a plain value. All others make a counter, a map or a set. */
+/** The actions that produce a plain value. All others produce a counter, a map or a set. */
 export const textActions: readonly Action[] = ['append', 'add-decimal', 'replace-range']
 
 export interface Operation {
   readonly action: Action
   readonly amount: bigint
-  /** The number must stay within these. */
+  /** The bounds within which the resulting number must stay. */
   readonly min: bigint
   readonly max: bigint
-  /** Names an addition, one character a byte: a second one with the same name is not counted. '' for none. */
+  /**
+   * The idempotency ID of an addition, with one character per byte, or '' for none. A second addition with
+   * the same ID is not counted.
+   */
   readonly id: string
-  /** The operation must not make a value longer than this. One that is longer already may stay so. */
+  /**
+   * The operation must not grow a value beyond this size. A value that is already larger may stay that large.
+   */
   readonly valueBytesMax: number
   readonly parts: readonly Uint8Array[]
 }
@@ -92,7 +102,7 @@ export function encodeOperation(operation: Operation): Uint8Array {
   return written(parts)
 }
 
-/** The bytes in `scratch`, with these parts behind them. */
+/** Appends the parts to `scratch`, and returns a copy of its contents. */
 function written(parts: readonly Uint8Array[]): Uint8Array {
   scratch.varint(parts.length)
   for (const part of parts) {
@@ -104,7 +114,7 @@ function written(parts: readonly Uint8Array[]): Uint8Array {
   return bytes
 }
 
-/** Parts are views of `bytes`. */
+/** Decodes an operation. Its parts are views of `bytes`. */
 export function decodeOperation(bytes: Uint8Array): Operation {
   const reader = new Reader(bytes)
   const action = actions[reader.u8()]
@@ -125,7 +135,10 @@ function partsOf(reader: Reader): Uint8Array[] {
   return Array.from({ length: count }, () => reader.raw(reader.varint()))
 }
 
-/** A number of things that have changed, or the new number or length; and what was taken, or the new text. */
+/**
+ * The result of an operation. `count` is the number of elements changed, or the new number or length. `parts`
+ * holds the removed members or the new string.
+ */
 export interface Result {
   readonly count: bigint
   readonly parts: readonly Uint8Array[]
@@ -137,19 +150,19 @@ export function encodeResult({ count, parts }: Result): Uint8Array {
   return written(parts)
 }
 
-/** Parts are views of `bytes`. */
+/** Decodes a result. Its parts are views of `bytes`. */
 export function decodeResult(bytes: Uint8Array): Result {
   const reader = new Reader(bytes)
   return { count: readInteger(reader), parts: partsOf(reader) }
 }
 
-/** Why an operation was refused. None of them had an effect. */
+/** Why an operation was refused. A refused operation has no effect. */
 export type Refusal =
-  /** The key or the field holds another type. */
+  /** The key or field holds a different type. */
   | 'wrong-type'
   | 'not-a-number'
   | 'not-a-decimal'
-  /** The number would not fit 64 bits. */
+  /** The number would not fit in 64 bits. */
   | 'overflow'
   /** The value would grow beyond `valueBytesMax`. */
   | 'too-long'

@@ -1,4 +1,5 @@
-// Reads parts of a value of a data type: its number, a field, its names. A field is found without decoding the others.
+// Reads parts of a CRDT value: a counter's number, a single field, or all names. A field is found without
+// decoding the others.
 
 import { Reader } from '../../base/bytes.js'
 import { numberIn } from './counter.js'
@@ -9,7 +10,7 @@ export function numberOfCounter(bytes: Uint8Array): bigint {
   return numberIn(decodeTyped(bytes).items) ?? 0n
 }
 
-/** Undefined for a field that the map does not have. `name`: one character a byte. */
+/** Returns a field, or undefined if the map does not have it. `name` has one character per byte. */
 export function fieldOf(bytes: Uint8Array, name: string): Field | undefined {
   const items = itemsNamed(bytes, name)
   return items.length === 0 ? undefined : fieldIn(items)
@@ -34,7 +35,7 @@ function itemsNamed(bytes: Uint8Array, name: string): Item[] {
   return items
 }
 
-/** Reads a name. True when it is this one. */
+/** Consumes the next item's name, and returns whether it equals `name`. */
 function isNext(reader: Reader, name: string): boolean {
   const length = reader.varint()
   const { at, bytes } = reader
@@ -44,7 +45,7 @@ function isNext(reader: Reader, name: string): boolean {
   return true
 }
 
-/** All fields of a map, by name, in the order of their bytes. */
+/** Returns all fields of a map, sorted bytewise by name. */
 export function fieldsOf(bytes: Uint8Array): [name: string, field: Field][] {
   const fields: [string, Field][] = []
   const { items } = decodeTyped(bytes)
@@ -58,7 +59,7 @@ export function fieldsOf(bytes: Uint8Array): [name: string, field: Field][] {
   return fields
 }
 
-/** The names of all fields, or all members of a set, in the order of their bytes. */
+/** Returns the field names of a map or the members of a set, sorted bytewise. */
 export function namesOf(bytes: Uint8Array): string[] {
   const reader = new Reader(bytes)
   readHead(reader)

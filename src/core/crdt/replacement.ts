@@ -33,7 +33,7 @@ export function replacementType(action: Action): DataType | undefined {
 /** The placeholder event for the items of a replacement. */
 export const noEvent: Seen = { node: 0, stamp: 0 }
 
-/** `items` may be in any order, but must be distinct. */
+/** Builds a replacement operation. `items` may be in any order, but must be distinct. */
 export function replacement(type: DataType, items: readonly Item[]): Operation {
   const head = { origin: noOrigin, isExact: false, expires: 0, expirySet: 0, seen: [] }
   return operation(actions[type], [encodeTyped({ ...head, items: items.toSorted(compareItems) })])

@@ -1,5 +1,5 @@
-// Several operations on one key in a single request. The decider applies them in order and stores one version.
-// Each operation succeeds or is refused on its own.
+// Several operations on one key in a single request. The decider applies them in order and stores one
+// version. Each operation succeeds or is refused on its own.
 //
 //   parts of the operation: for each step, f64 expiry of a key that it creates | encoded operation
 //   parts of the result:    for each step, name of the refusal (empty if there is none) | encoded result
@@ -27,12 +27,15 @@ export interface Step {
 
 export type StepOutcome = { readonly result: Uint8Array } | Refused
 
-/** An operation that replaces the whole key also replaces siblings, which a sequence would be refused for. */
+/**
+ * Whether the operation may be part of a sequence. A replacement may not: it must work on a key with
+ * siblings, for which a sequence is refused.
+ */
 export function mayBeStep(encoded: Uint8Array): boolean {
   return !decodeOperation(encoded).action.startsWith('replace-with-')
 }
 
-/** `value` is an encoded operation. */
+/** Encodes a sequence. Each step's `value` is an encoded operation. */
 export function encodeSequence(
   steps: readonly { readonly value: Uint8Array; readonly expires: Millis }[],
 ): Uint8Array {

@@ -1,10 +1,11 @@
-// A set: each member is the name of an item. Additions win over removals that have not seen them.
+// The add-wins set CRDT. Each member is the name of an item, and additions win over removals that have not
+// seen them.
 
 import { type Change, counted, type Draft, memberItem, textOfPart } from './draft.js'
 import type { Operation } from './operation.js'
 import type { Seen } from './typed-value.js'
 
-/** `random` gives numbers in [0, 1). */
+/** Applies a set operation to the draft. `random` returns numbers in [0, 1). */
 export function changeSet(
   draft: Draft,
   { action, amount, parts }: Operation,
@@ -31,7 +32,7 @@ function takeMembers(draft: Draft, count: number, random: () => number): Change 
   return { ...counted(taken.length), parts: taken.map((member) => Buffer.from(member, 'latin1')) }
 }
 
-/** Different members, `count` at most, each with the same chance. */
+/** Samples up to `count` distinct members uniformly at random. */
 export function membersByChance(members: readonly string[], count: number, random: () => number): string[] {
   const left = [...members]
   const chosen: string[] = []

@@ -1,29 +1,37 @@
-// A value of a data type: a counter, a map or a set. It is a set of items, each with the event that wrote it, and the latest event
-// of each node that the value has seen. Two copies merge by events, so replicas converge whatever the order and number of merges
+// The representation and encoding of a CRDT value: a counter, a map or a set. A value consists of items, each
+// tagged with the event that wrote it, and a version vector with the latest event seen from each node. Copies
+// are merged by comparing events, so replicas converge regardless of the order and number of merges
 // (merge-values.ts).
 //
-//   u8 flags, [f64 stamp, f64 actor, varint counter of the origin], [f64 expires, f64 stamp of that], varint nodes { u8, f64 stamp },
-//   varint items { varint length, name, u8 kind, u8 node, f64 stamp, and by kind
-//       member: varint length, member; value: varint length, codec and bytes; sum: i64, f64 base; once: varint length, id, i64, f64 base }
+//     u8 flags
+//     [origin: f64 timestamp, f64 actor, varint counter]
+//     [f64 expires, f64 timestamp of the event that set it]
+//     varint nodes { u8 node, f64 timestamp }
+//     varint items { varint length, name, u8 kind, u8 node, f64 timestamp, then depending on the kind:
+//         member: varint length, member
+//         value:  varint length, codec and bytes
+//         sum:    i64, f64 base
+//         once:   varint length, id, i64, f64 base }
 //
-// Invariants: an event is (node, stamp). A node issues its stamps in ascending order, and each event of a node sees its earlier ones.
-// Nodes are sorted, items too (`compareItems`), so equal values have equal bytes. A value has at most one entry for each node of the
-// cluster, however many lives and clients have written to it.
+// Invariants: an event is a pair (node, timestamp). A node issues its timestamps in ascending order, and each
+// of its events has seen its earlier ones. Nodes and items are sorted (`compareItems`), so equal values have
+// equal bytes. The version vector has at most one entry per node of the cluster, however many incarnations
+// and clients have written to the value.
 
 import { Malformed, Reader, Writer } from '../../base/bytes.js'
 import type { Incarnation, Millis, NodeId } from '../../base/units.js'
 
-/** Stored numbers of the data types. Never reuse one. */
+/** The stored codes of the data types. Never reuse a code. */
 export const dataTypes = { counter: 1, map: 2, set: 3 } as const
 
 export type DataType = (typeof dataTypes)[keyof typeof dataTypes]
 
-/** As in core/versions/object.ts. */
+/** The same timestamp type as in core/versions/object.ts. */
 export type Timestamp = number
 
 /**
- * The version that the key had when the value was begun: what a put wrote, or a tombstone. Of two values with different origins the
- * one with the later origin stays, as with last-write-wins.
+ * The version that the key had when the value was created, either a put's value or a tombstone. If two values
+ * have different origins, the one with the later origin wins, as in last-write-wins.
  */
 export interface Origin {
   readonly stamp: Timestamp
@@ -38,29 +46,38 @@ export interface Seen {
   readonly stamp: Timestamp
 }
 
-/** member: a member of a set. value: a field of a map. sum: what one node has added to a number. once: one named addition to it. */
+/**
+ * The kinds of items.
+ * - `member`: a member of a set.
+ * - `value`: a field of a map.
+ * - `sum`: the total that one node has added to a number.
+ * - `once`: a single addition with an idempotency ID.
+ */
 export const kinds = { member: 0, value: 1, sum: 2, once: 3 } as const
 
 export interface Item {
-  /** Of the field or of the member of a set, one character a byte; '' in a counter. */
+  /** The field name or set member, with one character per byte. It is '' in a counter. */
   readonly name: string
   readonly kind: number
-  /** The member of a field that is a set, or the name of an addition; otherwise ''. */
+  /** The member, in a field that is a set, or the ID of an addition. Otherwise ''. */
   readonly part: string
   readonly node: NodeId
   readonly stamp: Timestamp
-  /** A codec byte and the bytes of the field. */
+  /** A codec byte followed by the bytes of the field. */
   readonly value: Uint8Array
   readonly amount: bigint
-  /** The stamp of the value to which the amount is added; 0 for none. */
+  /** The timestamp of the value to which the amount is added, or 0 for none. */
   readonly base: Timestamp
 }
 
 export interface Head {
   readonly origin: Origin
-  /** The value is of a bucket in which one node decides at a time: the latest version stays, and nothing is merged. */
+  /**
+   * Whether the value belongs to an exact bucket. There, only one node decides at a time, so the latest
+   * version wins and nothing is merged.
+   */
   readonly isExact: boolean
-  /** When the value expires, 0 for never, and the stamp of the event that said so. */
+  /** When the value expires (0 for never), and the timestamp of the event that set the expiry. */
   readonly expires: Millis
   readonly expirySet: Timestamp
   readonly seen: readonly Seen[]
@@ -77,7 +94,7 @@ const nothing = new Uint8Array(0)
 const scratchBytes = 4096
 const scratch = new Writer(scratchBytes)
 
-/** Encoded items that stand together. */
+/** A run of adjacent encoded items. */
 export interface Run {
   readonly bytes: Uint8Array
   readonly count: number
@@ -87,7 +104,7 @@ export function encodeTyped(value: TypedValue): Uint8Array {
   return encodeRuns(value, [value.items])
 }
 
-/** `runs`: all items in their order, some of them encoded already. */
+/** Encodes a value. `runs` holds all its items in order, some of them already encoded. */
 export function encodeRuns(
   { origin, isExact, expires, expirySet, seen }: Head,
   runs: readonly (Run | readonly Item[])[],
@@ -140,7 +157,7 @@ function writeText(text: string): void {
   scratch.latin1(text)
 }
 
-/** 64 bits, two's complement. */
+/** Writes a 64-bit two's complement integer. */
 export function writeInteger(writer: Writer, value: bigint): void {
   const bits = BigInt.asUintN(64, value)
   writer.u32(Number(bits & 0xffff_ffffn))
@@ -152,7 +169,7 @@ export function readInteger(reader: Reader): bigint {
   return (BigInt(reader.u32() | 0) << 32n) | BigInt(low)
 }
 
-/** Leaves the reader at the items. */
+/** Reads the head, and leaves the reader at the items. */
 export function readHead(reader: Reader): Head {
   const flags = reader.u8()
   let origin = noOrigin
@@ -171,7 +188,7 @@ export function readHead(reader: Reader): Head {
   return { origin, isExact: (flags & exactFlag) !== 0, expires, expirySet, seen }
 }
 
-/** Fields and members are views of `bytes`. */
+/** Decodes a value. The items' values are views of `bytes`. */
 export function decodeTyped(bytes: Uint8Array): TypedValue {
   const reader = new Reader(bytes)
   const head = readHead(reader)
@@ -183,7 +200,7 @@ export function decodeTyped(bytes: Uint8Array): TypedValue {
 
 const itemBytesMin = 12
 
-/** The number of items. Leaves the reader at the first. */
+/** Reads the number of items, and leaves the reader at the first one. */
 export function countItems(reader: Reader): number {
   return countOf(reader, itemBytesMin)
 }
@@ -204,7 +221,7 @@ export function readItem(reader: Reader): Item {
   return { name, kind, part, node, stamp, value: nothing, amount: readInteger(reader), base: stampOf(reader) }
 }
 
-/** Skips an item behind its name. */
+/** Skips the rest of an item whose name has been read. */
 export function skipRest(reader: Reader): void {
   const kind = reader.u8()
   reader.skip(9)
@@ -224,7 +241,7 @@ function countOf(reader: Reader, bytesMin: number): number {
   return count
 }
 
-/** The order of items within a value. 0: the same place, of which a value has one item. */
+/** Defines the order of items within a value. No two items of one value compare as equal. */
 export function compareItems(a: Item, b: Item): number {
   return compareTexts(a.name, b.name) || a.kind - b.kind || compareTexts(a.part, b.part) || a.node - b.node
 }
@@ -233,13 +250,13 @@ function compareTexts(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0
 }
 
-/** A value with one more event, which has seen all others. */
+/** Returns the version vector with one more event, which has seen all the others. */
 export function withEvent(seen: readonly Seen[], { node, stamp }: Seen): readonly Seen[] {
   const others = seen.filter((each) => each.node !== node)
   return [...others, { node, stamp }].sort((a, b) => a.node - b.node)
 }
 
-/** True when nothing is left: the key then counts as deleted. A counter has always a number. */
+/** Whether no items are left, in which case the key counts as deleted. A counter is never empty. */
 export function isEmptied(type: DataType, bytes: Uint8Array): boolean {
   if (type === dataTypes.counter) return false
   const reader = new Reader(bytes)

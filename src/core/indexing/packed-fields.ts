@@ -38,7 +38,7 @@ function isText(bytes: Uint8Array, at: number, end: number, text: Uint8Array): b
   return true
 }
 
-/** Returns the length of a string's header, or 0 if the type byte is not that of a string. */
+/** Returns the length of a string's header, or 0 if the type byte does not denote a string. */
 export function textHead(type: number): number {
   if ((type & 0xe0) === 0xa0) return 1
   return type >= 0xd9 && type <= 0xdb ? 1 + (1 << (type - 0xd9)) : 0
@@ -81,7 +81,7 @@ const sizes: readonly (readonly [width: number, more: number])[] = [
     [2, 1],
     [4, 1],
   ] as const),
-  // floats, and integers without and with a sign
+  // floats, unsigned integers and signed integers
   ...([
     [0, 4],
     [0, 8],

@@ -2,7 +2,7 @@
 
 export interface Page {
   readonly entries: string[]
-  /** More entries within the bounds follow the last one. */
+  /** Whether the page was truncated, so that more entries within the bounds follow the last one. */
   readonly isCut: boolean
 }
 
@@ -15,7 +15,10 @@ export interface Bounds {
 /** Greater than every character of an entry. */
 export const end = '\u0100'
 
-/** Merges pages with the same bounds. Nothing is known beyond the first place where one of them is cut. */
+/**
+ * Merges pages with the same bounds. The result ends where the first of them is truncated, because nothing is
+ * known beyond that point.
+ */
 export function unitePages(pages: readonly Page[], countMax: number, isReverse: boolean): Page {
   const isBefore = isReverse ? (a: string, b: string) => a > b : (a: string, b: string) => a < b
   let bound: string | undefined

@@ -1,13 +1,13 @@
 // A sorted list of index entries, of which only a part needs to be in memory. The list is divided into pieces
-// that cover all possible entries. A loaded piece holds every entry within its bounds. An unloaded piece holds
-// only some, and a read that reaches it returns a gap, which the owner fills from the store.
+// that together cover all possible entries. A loaded piece holds every entry within its bounds. An unloaded
+// piece holds only some, and a read that reaches it returns a gap, which the caller fills from the store.
 //
-//     pieces:   [ loaded ][ unloaded: recent changes ][ loaded, empty ][ unloaded, tally known ]
+//     pieces:   [ loaded ][ unloaded: recent changes ][ loaded, empty ][ unloaded, counts known ]
 //
-// A piece that is loaded and empty remembers that nothing is there. So the front of a queue is not searched in
-// the store again and again, where it consists of deletion markers.
+// A loaded, empty piece records that its range has no entries. This avoids repeatedly scanning the store for
+// the front of a queue, which consists of deletion markers there.
 //
-// Invariants: every entry in memory belongs to the list. The tally and `lastEnd` of a piece cover all of its
+// Invariants: every entry in memory belongs to the list. The counts and `lastEnd` of a piece cover all of its
 // entries, whether or not they are in memory.
 
 import type { Millis } from '../../base/units.js'
@@ -44,7 +44,7 @@ export interface Piece {
   isLoaded: boolean
   /** No entry of the piece expires later than this. */
   lastEnd: Millis
-  /** Undefined until a count needs it. */
+  /** The counts of the piece's entries. Undefined until a count needs them. */
   tally: Tally | undefined
   /** The last read that needed the entries of this piece. */
   usedBy: number
@@ -53,7 +53,7 @@ export interface Piece {
 export interface Unloading {
   /** True for an entry that has no row yet, and so must stay in memory. */
   readonly isPinned: (entry: string) => boolean
-  /** Pieces that this read or a later one has used stay loaded. */
+  /** Pieces used by the read with this number, or by a later one, stay loaded. */
   readonly keptFrom: number
   /** Merges unloaded pieces even if later reads then have to load more. */
   readonly isForced: boolean
@@ -62,11 +62,11 @@ export interface Unloading {
 
 export class SortedList {
   readonly pieces: Piece[]
-  /** Entries in memory. */
+  /** The number of entries in memory. */
   count = 0
-  /** Numbers the reads of this list. */
+  /** The sequence number of the latest read of this list. */
   reads = 0
-  /** The slots of the tallies; undefined before the first count. */
+  /** The slots by which entries are counted. Undefined before the first count. */
   slots: Slots | undefined
   private length = 0
 
@@ -79,7 +79,7 @@ export class SortedList {
     return this.length + this.count * entryBytes + this.pieces.length * pieceBytes
   }
 
-  /** The entry must be new to the list, or be in memory. */
+  /** Adds an entry, which must either be new to the list or already be in memory. */
   add(entry: string, ends: Millis): void {
     const at = this.pieceOf(entry)
     const piece = this.pieces[at] as Piece
@@ -97,7 +97,7 @@ export class SortedList {
       this.split(at, entries[place === pieceMax ? place : pieceMax >>> 1] as string)
   }
 
-  /** The entry must belong to the list, but need not be in memory. */
+  /** Removes an entry, which must belong to the list but need not be in memory. */
   remove(entry: string, ends: Millis): void {
     const { pieces } = this
     const at = this.pieceOf(entry)
@@ -152,7 +152,7 @@ export class SortedList {
 
   // -- reads ----------------------------------------------------------------------------------------------
 
-  /** The first entries within the bounds that have not expired, or in reverse the last ones. */
+  /** Returns the first unexpired entries within the bounds, or the last ones if `isReverse` is set. */
   page({ from, to, limit, isReverse }: PageWanted, lengthMax: number, wall: Millis): Page | Gap {
     const found: string[] = []
     const step = isReverse ? -1 : 1
@@ -181,7 +181,10 @@ export class SortedList {
     return { entries: found, isCut: false }
   }
 
-  /** A gap extends past the far bound of the read, so that a bound that moves does not need a load each time. */
+  /**
+   * Returns the gap to load. It extends past the read's far bound, so that a moving bound does not cause a
+   * load each time.
+   */
   private gapIn(at: number, from: string, to: string): Gap {
     const first = (this.pieces[at] as Piece).from
     const last = this.endOf(at)
@@ -189,8 +192,8 @@ export class SortedList {
   }
 
   /**
-   * Counts the entries within the bounds. Returns undefined after computing the tallies of `piecesMax` pieces;
-   * the next call continues from there.
+   * Counts the entries within the bounds. Returns undefined after computing the counts of `piecesMax` pieces,
+   * and the next call continues from there.
    */
   tally({ from, to }: Bounds, slots: Slots, piecesMax: number): Tally | Gap | undefined {
     const { pieces } = this
@@ -218,7 +221,7 @@ export class SortedList {
 
   // -- loading and unloading ------------------------------------------------------------------------------
 
-  /** `stored` is sorted, and holds every entry within the bounds that is not in memory. */
+  /** Loads a gap. `stored` must be sorted, and hold every entry within the bounds that is not in memory. */
   fill({ from, to }: Bounds, stored: readonly Entry[]): void {
     const { pieces } = this
     const first = this.split(this.pieceOf(from), from)

@@ -1,9 +1,9 @@
-// Tallies of index entries: their number, and a hash by which replicas can tell that they counted the same
-// entries.
+// Counts of index entries. Each count comes with a hash, which lets replicas verify that they counted the
+// same entries.
 
 /**
- * Two numbers per slot: the number of entries, and the XOR of their hashes. A last number counts the entries
- * that expire. The owner of a list decides which slot an entry belongs to.
+ * Two numbers per slot: the number of entries, and the XOR of their hashes. A final number counts the entries
+ * that expire. The user of a list decides which slot an entry belongs to.
  */
 export type Tally = Int32Array
 
@@ -19,7 +19,7 @@ export function emptyTally({ slots }: Slots): Tally {
   return new Int32Array(2 * slots + 1)
 }
 
-/** Adds an entry to a tally, or removes it if `by` is -1. */
+/** Adds an entry to the counts, or removes it if `by` is -1. */
 export function countEntry(sum: Tally, { slotOf }: Slots, entry: string, ends: number, by: 1 | -1): void {
   const slot = slotOf(entry)
   if (slot < 0) return

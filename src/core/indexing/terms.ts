@@ -29,10 +29,13 @@ export type Field = readonly Path[]
  * Byte arrays count as strings, as they do in keys.
  */
 const types = { unordered: 0, no: 1, yes: 2, number: 3, date: 4, text: 5 } as const
-/** The least term of a value that can be compared with a bound. */
+/** The smallest term of a value that can be compared with a bound. */
 export const firstOrdered = String.fromCharCode(types.no)
 const doubleBytes = 8
-/** From this magnitude on, doubles skip integers. Such a term ends in the distance from its double. */
+/**
+ * From this magnitude on, doubles skip integers, so the term ends with the integer's distance from its
+ * double.
+ */
 const inexactMin = 2 ** 53
 const distanceBytes = 2
 /** Follows a NUL within a string. Two NULs end a string, so that it sorts before its extensions. */
@@ -40,7 +43,10 @@ const escaped = 0xff
 /** One byte more than a bound may have, so that a truncated string never equals a bound. */
 const textBytesKept = limits.indexedTextBytesMax + 1
 
-/** Entries are built here. A concatenated string would keep its parts, which triples its size in V8. */
+/**
+ * The scratch buffer in which entries are built. A concatenated string would retain its parts, which triples
+ * its size in V8.
+ */
 const room = Buffer.allocUnsafeSlow(
   limits.keyBytesMax + limits.indexFieldsMax * (2 * textBytesKept + 3 + doubleBytes),
 )
@@ -53,7 +59,9 @@ export function fieldOf(name: string): Field {
   return nested.length === 1 ? [nested] : [nested, [Buffer.from(name)]]
 }
 
-/** The entry of a key in key order. It is a flat copy, because a substring would keep the whole string. */
+/**
+ * Returns a key's entry for key order. It is a flat copy, because a substring would retain the whole string.
+ */
 export function keyEntry(key: string, start = 0): string {
   used = 0
   return withKey(key, start)
@@ -68,8 +76,8 @@ function withKey(key: string, start: number): string {
 const place = new ValuePlace()
 
 /**
- * The entry of an encoded object, or undefined if the object is deleted or lacks one of the fields.
- * `keyStart` is the offset of the user's key within `key`.
+ * Returns the entry of an encoded object, or undefined if the object is deleted or is missing one of the
+ * fields. `keyStart` is the offset of the user's key within `key`.
  */
 export function objectEntry(
   bytes: Uint8Array,
@@ -131,7 +139,7 @@ export function valueEntry(
   return withKey(key, keyStart)
 }
 
-/** The terms of bounds. Returns undefined if one of the values cannot be compared. */
+/** Encodes the values of a bound as terms. Returns undefined if one of them cannot be compared. */
 export function termsOf(values: readonly unknown[]): string | undefined {
   used = 0
   for (const value of values) if (!writeGiven(value)) return undefined
@@ -236,7 +244,7 @@ function writeInteger(value: bigint): true {
     roomView.setBigUint64(used, roomView.getBigUint64(used) + (floor > 0 ? -1n : 1n))
     floor = roomView.getFloat64(used)
   }
-  // Stored bigints have 64 bits and a distance below 2,048. Only a bound can be further away.
+  // Stored bigints have 64 bits, so their distance is below 2,048. Only a bound can be farther away.
   const distance = Number.isFinite(floor) ? value - BigInt(floor) : distanceMax
   return writeDouble(types.number, floor, Number(distance < distanceMax ? distance : distanceMax))
 }
@@ -315,7 +323,7 @@ function doubleAt(bytes: Uint8Array, at: number): number {
   return float64At(turned, 0)
 }
 
-/** A timestamp has one of three forms (client/values/pack.ts). */
+/** Writes the term of a MessagePack timestamp, which has one of three forms (client/values/pack.ts). */
 function writeDate(view: DataView): boolean {
   const type = view.getUint8(0)
   if (type === 0xd6 && view.getUint8(1) === timestamp)

@@ -1,6 +1,6 @@
-// Changes of membership, and the entries that record them (Dynamo 4.8.1: "the node that serves the request writes the
-// membership change and its time of issue to persistent store"). This file checks the form of a plan; history.ts checks whether
-// the present members allow it.
+// Membership changes, and the history entries that record them (Dynamo 4.8.1: "the node that serves the
+// request writes the membership change and its time of issue to persistent store"). This file checks that a
+// plan is well formed, and history.ts checks that the current membership allows it.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -19,12 +19,12 @@ export interface Leave {
   readonly node: NodeId
 }
 
-/** `successor`, which is no member yet, takes exactly the place of `node` in the ring. */
+/** `successor`, which is not a member yet, takes exactly the place of `node` in the ring. */
 export interface Replace {
   readonly kind: 'replace'
   readonly node: NodeId
   readonly successor: NodeId
-  /** Of the successor, like host and zone. */
+  /** The successor's weight, host and zone. */
   readonly weight: number
   readonly host: string
   readonly zone: string
@@ -39,24 +39,30 @@ export interface Reweigh {
 
 export type Change = Join | Leave | Replace | Reweigh
 
-/** A plan: changes that are issued together and make one new ring. */
+/** A plan: a set of changes that are issued together and produce one new ring. */
 export interface Entry {
-  /** Time of issue: the issuer's wall clock, but greater than that of every entry it knew. */
+  /**
+   * The time of issue. It is the issuer's wall clock, raised if necessary to exceed the time of every entry
+   * that the issuer knew.
+   */
   readonly at: Millis
   readonly issuer: NodeId
-  /** The issuer's own count, from 1. */
+  /** The issuer's own sequence number, starting at 1. */
   readonly serial: number
-  /** 1 to nodesMax changes that name each node once, so their order has no meaning. */
+  /** Between 1 and `nodesMax` changes. No node is named twice, so their order does not matter. */
   readonly changes: readonly Change[]
 }
 
 export const weightMin = 0.001
 export const weightMax = 1_000
 
-/** Printable ASCII without blanks: the same bytes on every host. */
+/** Printable ASCII without spaces, which has the same bytes on every host. */
 const name = /^[\x21-\x7e]*$/
 
-/** The first thing wrong with a plan, which may be of any type; undefined when it is valid. */
+/**
+ * Describes the first problem with a plan, which may be a value of any type. Returns undefined if the plan is
+ * valid.
+ */
 export function problemIn(changes: unknown): string | undefined {
   if (!Array.isArray(changes) || changes.length < 1 || changes.length > limits.nodesMax) {
     return `a plan has 1 to ${limits.nodesMax} changes`

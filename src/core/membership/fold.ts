@@ -1,9 +1,9 @@
-// Turns a history of membership into a ring: entry by entry, each with a new plan of owners. Nodes with the same history
-// compute the same ring, owner for owner, without talking to each other. An entry that arrives late changes the ring of all
-// nodes alike.
+// Derives the ring from a membership history, by replanning the owners for each entry in turn. Nodes with the
+// same history compute exactly the same ring without communicating. An entry that arrives late changes every
+// node's ring in the same way.
 //
-// The epoch counts the entries. Two nodes that have not heard of each other's changes may have different rings with one epoch;
-// histories with equal digests make equal rings.
+// The epoch counts the entries. Two nodes that have not seen each other's changes may have different rings
+// with the same epoch, but histories with equal digests always produce equal rings.
 
 import type { NodeId } from '../../base/units.js'
 import { placeOwners } from '../ring/placement.js'
@@ -11,24 +11,25 @@ import type { Member } from '../ring/planning/members.js'
 import { type Ring, type RingOptions, ringFromJson } from '../ring/ring.js'
 import { applyPlan, compareEntries, type History, membersOf, type Roster } from './history.js'
 
-/** What does not change with the members, equal on all nodes of a cluster. */
+/** The ring parameters that do not depend on the membership. They are the same on all nodes of a cluster. */
 export type RingBase = Pick<RingOptions, 'partitions' | 'copies' | 'hash' | 'seed'>
 
 /**
- * Plans owners for these members (sorted by number) with few moves. `before` may name nodes that have left, and must not be
- * written to. Same input, same plan on every node.
+ * Assigns owners for these members (sorted by ID) with few moves. `before` may name nodes that have left, and
+ * must not be modified. The same input must produce the same plan on every node.
  */
 export type Rebalance = (before: Uint16Array, members: readonly Member[], copies: number) => Uint16Array
 
-/** A ring, and the history that it was made from. */
+/** A ring, and the history from which it was derived. */
 export interface Folded {
   readonly history: History
   readonly ring: Ring | undefined
 }
 
 /**
- * Undefined without members. With fewer members than `base.copies` the plan is for as many copies as members. When `earlier` is
- * a beginning of the history, only the remaining entries are folded.
+ * Returns the history's ring, or undefined if there are no members. With fewer members than `base.copies`, it
+ * plans for one replica per member. If `earlier` is a prefix of the history, only the remaining entries are
+ * folded.
  */
 export function ringOf(
   history: History,
@@ -65,8 +66,9 @@ export function ringOf(
 }
 
 /**
- * The next owners for a cluster with one claimant, from the ring that it has; undefined when nothing moves. An entry that
- * arrived late, older than some already done, is done last: folding everything again would move more partitions.
+ * Returns the next owners for a cluster with one claimant, starting from its current ring, or undefined if
+ * nothing moves. A late entry that is older than some already applied is applied last, because refolding the
+ * whole history would move more partitions.
  */
 export function nextOwners(
   now: { readonly history: History; readonly ring: Ring },

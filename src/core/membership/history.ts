@@ -1,10 +1,11 @@
-// The history of membership: every change that was ever issued (Dynamo 4.8.1: "the membership changes form a history because
-// nodes can be removed and added back multiple times"). It is a set of entries, merged by union, so nodes that exchange
-// histories converge in any order. The members are the result of all entries, applied in order.
+// The membership history, which holds every change ever issued (Dynamo 4.8.1: "the membership changes form a
+// history because nodes can be removed and added back multiple times"). It is a set of entries merged by
+// union, so nodes converge whatever the order in which they exchange histories. The current members result
+// from applying all entries in order.
 //
-// Invariants: entries are sorted by (at, issuer, serial) and distinct. An issuer that knew an entry gives its own a later
-// place, whatever the clocks say. If an issuer loses its memory and uses a serial twice, the two entries differ in their
-// content, and all nodes order them alike.
+// Invariants: entries are distinct, and sorted by (at, issuer, serial). A new entry sorts after every entry
+// that its issuer knew, regardless of clock skew. If an issuer loses its state and reuses a serial number,
+// the two entries differ in content, and all nodes order them the same way.
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -15,24 +16,24 @@ import type { Millis, NodeId } from '../../base/units.js'
 import type { Member } from '../ring/planning/members.js'
 import { type Change, type Entry, isNode, problemIn } from './change.js'
 
-// Applies one plan to the present members. The node that issues a plan refuses it unless all of it is possible. Nodes that fold
-// a history skip what is not: two plans that were issued at the same time on different nodes can contradict each other, and all
-// nodes skip the same changes.
+// Applying a plan to the current members. The node that issues a plan refuses it unless every change is
+// possible. Nodes that fold a history instead skip the impossible changes, because plans issued concurrently
+// on different nodes can contradict each other. All nodes skip the same changes.
 //
-// Invariant: once there is a member, there is always one.
+// Invariant: once there is a member, there is always at least one.
 
 export type Roster = Map<NodeId, Member>
 
 export interface Outcome {
-  /** By the node that each successor replaces. */
+  /** Maps each replaced node to its successor. */
   readonly successors: ReadonlyMap<NodeId, NodeId>
   /** True when partitions must also move because a node joined, left or changed its weight. */
   readonly isReshaped: boolean
 }
 
 /**
- * Applies every possible change to `roster`, and passes the others to `object`. Nodes leave last: a plan may replace the only
- * member, in whatever order it names the two.
+ * Applies every possible change to `roster`, and passes the others to `reject`. Leaves are applied last, so
+ * that a plan can swap out the only member, whichever order it lists the two nodes in.
  */
 export function applyPlan(
   roster: Roster,
@@ -53,7 +54,7 @@ export function applyPlan(
   return { successors, isReshaped }
 }
 
-/** Why these members do not allow the change; undefined when they do. */
+/** Returns why these members do not allow the change, or undefined if they do. */
 function objection(roster: Roster, change: Change): string | undefined {
   const member = roster.get(change.node)
   switch (change.kind) {
@@ -97,14 +98,14 @@ function enter(roster: Roster, change: Change): void {
   }
 }
 
-/** Immutable. */
+/** An immutable membership history. */
 export interface History {
   readonly entries: readonly Entry[]
 }
 
 export const emptyHistory: History = Object.freeze({ entries: Object.freeze([]) })
 
-/** Negative when `a` comes first; 0 only for equal entries. */
+/** Returns a negative number if `a` comes first, and 0 only for equal entries. */
 export function compareEntries(a: Entry, b: Entry): number {
   if (a === b) return 0
   const order = a.at - b.at || a.issuer - b.issuer || a.serial - b.serial
@@ -113,12 +114,12 @@ export function compareEntries(a: Entry, b: Entry): number {
   return left < right ? -1 : left > right ? 1 : 0
 }
 
-/** A text that no other entry has. */
+/** Returns a string that uniquely identifies the entry. */
 function textOf({ at, issuer, serial, changes }: Entry): string {
   return JSON.stringify([at, issuer, serial, changes.map(fieldsOf)])
 }
 
-/** In a fixed order: the order of an object's own fields may differ. */
+/** Lists the fields in a fixed order, because the order of an object's own properties may vary. */
 function fieldsOf(change: Change): readonly (string | number)[] {
   switch (change.kind) {
     case 'join':
@@ -132,7 +133,10 @@ function fieldsOf(change: Change): readonly (string | number)[] {
   }
 }
 
-/** The union: commutative, associative, idempotent. Returns `a` itself when `b` adds nothing. */
+/**
+ * Returns the union, which is commutative, associative and idempotent. Returns `a` itself if `b` adds
+ * nothing.
+ */
 export function mergeHistories(a: History, b: History): History {
   if (a === b) return a
   const entries: Entry[] = []
@@ -167,7 +171,7 @@ export function digestOf(history: History): string {
   return digest
 }
 
-/** By number. */
+/** Returns the members, sorted by node ID. */
 export function membersOf(history: History): Member[] {
   const members = [...rosterOf(history).values()]
   return members.sort((a, b) => a.node - b.node)
@@ -180,8 +184,8 @@ function rosterOf(history: History): Roster {
 }
 
 /**
- * Adds one plan, issued now by `issuer`. Throws `membership-invalid` when the plan is malformed or the present members do not
- * allow all of it.
+ * Appends a plan issued by `issuer` at the time `wall`. Throws `membership-invalid` if the plan is malformed
+ * or the current members do not allow all of it.
  */
 export function appendChange(
   history: History,
@@ -212,13 +216,13 @@ function refusal(reason: string, details: { readonly node?: NodeId; readonly lim
   return new RingspunError('membership-invalid', reason, details)
 }
 
-// The history of membership as bytes, for messages and for the disk. Decoding returns a history that keeps all invariants of
-// history.ts and change.ts, or throws `Malformed`.
+// The binary encoding of the history, for messages and for the disk. Decoding either returns a history that
+// satisfies all invariants of history.ts and change.ts, or throws `Malformed`.
 //
-//   u8 format, varint entries, then each: varint at, u8 issuer, varint serial, varint changes, then each:
-//     u8 kind, u8 node, and  join: f64 weight, host, zone     leave: nothing
-//                            replace: u8 successor, f64 weight, host, zone     weight: f64 weight
-//   u32 crc32 of all that     (a text: varint length, then its bytes)
+//     u8 format, varint entries, then each: varint at, u8 issuer, varint serial, varint changes, then each:
+//       u8 kind, u8 node, and  join: f64 weight, host, zone     leave: nothing
+//                              replace: u8 successor, f64 weight, host, zone     weight: f64 weight
+//     u32 crc32 of all the above     (a string is a varint length followed by its bytes)
 
 const format = 1
 const joinCode = 0
@@ -247,7 +251,7 @@ export function decodeHistory(bytes: Uint8Array): History {
   if (reader.u8() !== format) throw new Malformed('unknown format of a history')
   const count = reader.varint()
   const entries: Entry[] = []
-  // The array grows as entries are read: a wrong count allocates nothing.
+  // The array grows as entries are read, so a corrupt count cannot cause a large allocation.
   for (let i = 0; i < count; i++) {
     const entry = readEntry(reader)
     const last = entries.at(-1)

@@ -1,19 +1,21 @@
-// Detects nodes that do not answer this thread. Dynamo 4.8.3: failure detection is local and driven by traffic. A node that
-// owes an answer for a while is probed; if it does not answer the probe either, it is suspected, and probed now and then until
-// it answers. No other thread is told and membership does not change: a link may fail in one direction only.
+// The failure detector, which finds nodes that do not respond to this thread. As in Dynamo 4.8.3, detection
+// is local and driven by traffic. A node whose response is overdue is probed. If it ignores the probe too, it
+// is suspected, and is probed periodically until it responds. No other thread is notified and the membership
+// does not change, because a link may fail in one direction only.
 //
-// The host answers probes, not an actor, so a slow disk does not look like silence.
+// Probes are handled by the dispatcher rather than an actor, so a slow disk is not mistaken for an
+// unresponsive node.
 
 import type { Millis, NodeId } from '../../base/units.js'
 
-/** From a request to the probe, and from the probe to suspicion. */
+/** The delay from a request to the probe, and from the probe to suspicion. */
 export const silenceMs: Millis = 250
-/** The first pause between two probes is `silenceMs`; each is twice the last, up to this. */
+/** The maximum interval between probes. The interval starts at `silenceMs` and doubles each time. */
 export const probeMsMax: Millis = 2_000
 
-/** Arrays by node number: `isAwaited` runs for every message. */
+/** The state is kept in arrays indexed by node ID, because `isAwaited` runs for every message. */
 export class Suspicion {
-  /** When the next probe is due, 0 for a node that owes no answer. */
+  /** When the next probe is due, or 0 if no response from the node is outstanding. */
   private readonly due: Millis[] = [0]
   private readonly probes: number[] = [0]
   private readonly suspects = new Set<NodeId>()
@@ -22,17 +24,17 @@ export class Suspicion {
     return this.suspects.has(node)
   }
 
-  /** Of the suspected nodes, as text. */
+  /** The names of the suspected nodes, for log messages. */
   get names(): string {
     return [...this.suspects].map((node) => `node ${node}`).join(' and ')
   }
 
-  /** True while the node owes an answer. */
+  /** Whether a response from the node is outstanding. */
   isAwaited(node: NodeId): boolean {
     return node < this.due.length && this.due[node] !== 0
   }
 
-  /** The node was sent a request that it answers at once. */
+  /** Records that the node was sent a request to which it should respond immediately. */
   noteRequest(node: NodeId, now: Millis): void {
     while (this.due.length <= node) {
       this.due.push(0)
@@ -41,7 +43,7 @@ export class Suspicion {
     if (this.due[node] === 0) this.due[node] = now + silenceMs
   }
 
-  /** The node has answered, or need not any more. Returns true when it was suspected until now. */
+  /** Records that the node has responded or no longer needs to. Returns true if it had been suspected. */
   clear(node: NodeId): boolean {
     if (!this.isAwaited(node)) return false
     this.due[node] = 0
@@ -55,7 +57,7 @@ export class Suspicion {
     return next === 0 ? undefined : next
   }
 
-  /** Probes the nodes that are due. Returns true when one is newly suspected. */
+  /** Probes the nodes that are due. Returns true if any of them has become suspected. */
   probeSilent(now: Millis, probe: (node: NodeId) => void): boolean {
     let isChanged = false
     for (let node = 0; node < this.due.length; node++) {

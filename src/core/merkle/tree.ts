@@ -1,32 +1,39 @@
-// The hash tree of a partition, by which two replicas compare it without listing it (Dynamo 4.7). A leaf covers a range of key
-// hashes. Each node is the exclusive or of the signatures below it, so a write updates one path and reads nothing else.
+// The Merkle tree of a partition, which lets two replicas compare the partition without listing it (Dynamo
+// 4.7). A leaf covers a range of key hashes. Each tree node is the XOR of the signatures below it, so a write
+// updates one path and reads nothing else.
 //
-// Invariants: a node is the exclusive or of its children; the order of writes does not matter; adding a signature twice removes
-// it.
+// Invariants: a tree node is the XOR of its children, the order of writes does not matter, and adding a
+// signature twice removes it.
 
 import { assert } from '../../base/assert.js'
 import type { Millis } from '../../base/units.js'
 
-/** Children of a node. Two levels make 1,024 leaves: 8 KiB a tree, and about one message a level to compare. */
+/**
+ * The number of children per tree node. Two levels give 1,024 leaves, so a tree takes 8 KiB and a comparison
+ * about one message per level.
+ */
 export const fanOut = 32
 const fanOutBits = 5
-/** Fewer on a ring with so many partitions that their trees would fill the memory. */
+/**
+ * The maximum number of leaves per tree. A ring with so many partitions that their trees would fill the
+ * memory uses fewer.
+ */
 const leavesMax = fanOut * fanOut
-/** Leaves of all trees of a node together. */
+/** The maximum total number of leaves in all trees of a cluster node. */
 const leavesOfNodeMax = 1 << 20
 
-/** Leaves of each tree, on a ring with this many partitions: 32 or 1,024. */
+/** Returns the number of leaves per tree for a ring with this many partitions: 32 or 1,024. */
 export function leavesOf(partitions: number): number {
   return partitions * leavesMax <= leavesOfNodeMax ? leavesMax : fanOut
 }
 
-/** Leaves cover equal ranges of their partition, in hash order. */
+/** Returns the leaf of a key. Leaves cover equal ranges of their partition, in hash order. */
 export function leafOf(keyHash: number, partitions: number, leaves: number): number {
   const position = (keyHash * partitions) / 0x1_0000_0000
   return Math.floor((position - Math.floor(position)) * leaves)
 }
 
-/** Levels below the root: 1 with 32 leaves, 2 with 1,024. */
+/** Returns the number of levels below the root: 1 for 32 leaves, and 2 for 1,024. */
 export function depthOf(leaves: number): number {
   return leaves === fanOut ? 1 : 2
 }
@@ -34,11 +41,11 @@ export function depthOf(leaves: number): number {
 export class VersionTree {
   readonly leaves: number
   readonly depth: number
-  /** The root, then level by level; two words a node. */
+  /** The hashes of the root and then of each level, two words per tree node. */
   private readonly words: Uint32Array
   /** Index of the first node of each level. */
   private readonly starts: readonly number[]
-  /** By the caller's clock. */
+  /** When the tree last changed, according to the caller's clock. */
   changedAt: Millis = 0
 
   constructor(leaves: number) {
@@ -50,8 +57,8 @@ export class VersionTree {
   }
 
   /**
-   * Adds a signature, or removes one that is there. (high, low) may also be the exclusive or of two signatures, to replace one
-   * by the other.
+   * Adds a signature, or removes it if it is present. To replace one signature with another, pass their XOR
+   * as (high, low).
    */
   toggle(leaf: number, high: number, low: number): void {
     const { words, starts } = this
@@ -64,12 +71,12 @@ export class VersionTree {
     }
   }
 
-  /** One word of a leaf. */
+  /** Returns one word of a leaf's hash. */
   leafWord(leaf: number): number {
     return this.words[2 * ((this.starts[this.depth] as number) + leaf)] as number
   }
 
-  /** A copy of the hash of a leaf. */
+  /** Returns a copy of a leaf's hash. */
   leaf(leaf: number): Signature {
     const word = 2 * ((this.starts[this.depth] as number) + leaf)
     return { high: this.words[word] as number, low: this.words[word + 1] as number }
@@ -80,7 +87,7 @@ export class VersionTree {
     return this.words[word] === 0 && this.words[word + 1] === 0
   }
 
-  /** The children of `parent`, which is on the level above; two words each. */
+  /** Returns the hashes at `level` of the children of `parent`, two words each. */
   hashes(level: number, parent: number): Uint32Array {
     if (level === 0) return this.words.slice(0, 2)
     const from = (this.starts[level] as number) + parent * fanOut
@@ -91,12 +98,12 @@ export class VersionTree {
     return this.words[0] === 0 && this.words[1] === 0
   }
 
-  /** A copy of the leaves, two words each. All other nodes follow from them. */
+  /** Returns a copy of the leaves, two words each. All other tree nodes can be derived from them. */
   toWords(): Uint32Array {
     return this.words.slice(2 * (this.starts[this.depth] as number))
   }
 
-  /** Merges a tree of the same size with other objects. */
+  /** Merges in the leaves of an equally sized tree that covers different objects. */
   add(leafWords: Uint32Array): void {
     for (let leaf = 0; leaf < this.leaves; leaf++) {
       const high = leafWords[2 * leaf] as number
@@ -106,7 +113,7 @@ export class VersionTree {
   }
 }
 
-/** Indexes of the children that differ between two results of `hashes`. */
+/** Returns the indexes of the children that differ between two results of `hashes`. */
 export function differing(mine: Uint32Array, theirs: Uint32Array, parent: number): number[] {
   const found: number[] = []
   for (let child = 0; 2 * child < mine.length; child++) {
@@ -116,7 +123,8 @@ export function differing(mine: Uint32Array, theirs: Uint32Array, parent: number
   return found
 }
 
-// Trees by slot, created on first use. A slot is row * 2^16 + partition; each row holds the trees of one kind of object.
+// A collection of trees indexed by slot and created on first use. A slot is `group * 2^16 + partition`, where
+// each group holds the trees for one kind of object.
 
 export class Forest {
   private readonly leaves: number
@@ -136,7 +144,7 @@ export class Forest {
     return tree
   }
 
-  /** The trees of a row, by partition. */
+  /** Returns the trees of a group, indexed by partition. */
   row(row: number): readonly (VersionTree | undefined)[] | undefined {
     return this.rows[row]
   }
@@ -150,35 +158,36 @@ export class Forest {
   }
 }
 
-// The signature of a stored object: 64 bits for the tree of its partition. Dynamo 4.7 hashes values; we hash versions, because
-// equal versions are equal objects and a version is a few bytes. The object's checksum covers its clock, dots and value. The
-// signature mixes that checksum, the bytes with the newest stamp or the first actor, the length and the key's hash: a dozen
-// bytes, whatever the size of the value.
+// The signature of a stored object is the 64-bit hash that goes into its partition's tree. Dynamo 4.7 hashes
+// values, but we hash versions, because equal versions imply equal objects and a version is only a few bytes.
+// The signature mixes the object's checksum (which covers its clock, dots and value), the bytes that hold the
+// newest timestamp or the first actor, the length, and the key's hash. That reads a dozen bytes, whatever the
+// size of the value.
 //
-// Invariant: equal bytes under equal keys have equal signatures. Two different objects collide with a probability of about
-// 2^-64, at worst 2^-32; a read still finds such a difference.
+// Invariant: equal bytes under equal keys have equal signatures. Two different objects collide with a
+// probability of about 2^-64, and at worst 2^-32. A read still detects such a difference.
 
-/** (0, 0) means no object. */
+/** An object's signature. (0, 0) means that there is no object. */
 export interface Signature {
   high: number
   low: number
 }
 
-/** With the object's number of copies. */
+/** A signature together with the object's replica count. */
 export interface Stored extends Signature {
   copies: number
 }
 
 const fewestBytes = 16
 
-/** Writes the signature of an encoded object into `into`; (0, 0) for undefined. */
+/** Writes the signature of an encoded object to `into`, or (0, 0) if there is no object. */
 export function sign(encoded: Uint8Array | undefined, keyHash: number, into: Signature): void {
   if (encoded !== undefined) return signAt(encoded, 0, encoded.length, keyHash, into)
   into.high = 0
   into.low = 0
 }
 
-/** The same for an object within a larger array. */
+/** Like `sign`, for an object within a larger array. */
 export function signAt(
   bytes: Uint8Array,
   start: number,
@@ -201,7 +210,7 @@ export function signAt(
   into.low = (low | Number((high | low) === 0)) >>> 0
 }
 
-/** Little-endian. */
+/** Reads a little-endian 32-bit word. */
 function word(bytes: Uint8Array, at: number): number {
   return (
     ((bytes[at] as number) |

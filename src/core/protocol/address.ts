@@ -1,21 +1,22 @@
-// Addresses of actors: a kind, a thread, and for vnodes the partition. Each address is one object for ever, so sending
-// allocates none.
+// Actor addresses. An address consists of a kind, a thread and, for a vnode, a partition. Addresses are
+// interned, so sending a message allocates none.
 
 import { limits } from '../../base/limits.js'
 import type { NodeId, Partition } from '../../base/units.js'
 
 /**
- * - vnode: holds one partition on one node.
- * - gateway: takes requests of clients, on a node or in a client's thread.
- * - hinted-handoff: keeps hints on one node and delivers them.
- * - anti-entropy: has replicas compared, pair after pair.
- * - reaper: forgets tombstones and expired values.
- * - gossip: spreads the history of members.
- * - claimant: moves partitions after a change of members; one in a cluster.
- * - supervisor: decides when a node begins again; one in a cluster.
- * - machine: starts and ends nodes for the supervisor: threads, or nodes of the simulated world.
- * - client: the requester; it gets only answers.
- * - host: runs the actors of a thread (runtime/dispatcher).
+ * The kinds of addresses.
+ * - `vnode` holds one partition on one node.
+ * - `gateway` serves client requests, on a node or in a client thread.
+ * - `hinted-handoff` stores one node's hints and delivers them.
+ * - `anti-entropy` schedules replica comparisons, one pair at a time.
+ * - `reaper` purges tombstones and expired values.
+ * - `gossip` spreads the membership history.
+ * - `claimant` moves partitions after a membership change. A cluster has one.
+ * - `supervisor` decides when to restart a node. A cluster has one.
+ * - `machine` starts and stops threads, or simulated nodes, for the supervisor.
+ * - `client` is the requester, and receives only responses.
+ * - `host` is the dispatcher, which runs a thread's actors (runtime/dispatcher).
  */
 export type Kind =
   | 'vnode'
@@ -32,22 +33,28 @@ export type Kind =
 
 export interface Address<K extends Kind = Kind> {
   readonly kind: K
-  /** Number of the thread: 0 opened the cluster, 1 to `nodesMax` are nodes, greater numbers attached clients. */
+  /**
+   * The thread ID: 0 for the owning thread, 1 to `nodesMax` for nodes, and greater numbers for attached
+   * clients.
+   */
   readonly node: NodeId
-  /** Of a vnode; 0 for every other kind. */
+  /** The vnode's partition, or 0 for any other kind. */
   readonly partition: Partition
 }
 
-/** The thread that opened the cluster: supervisor, claimant and machine are there. */
+/** The owning thread, which opened the cluster and runs the supervisor, the claimant and the machine. */
 export const supervisorThread: NodeId = 0
 
-/** For people. */
+/** Returns a human-readable name for a thread. */
 export function threadName(thread: NodeId): string {
   if (thread === supervisorThread) return 'the opener'
   return thread <= limits.nodesMax ? `node ${thread}` : `client ${thread}`
 }
 
-/** Threads of one cluster at most. Their numbers fit a byte of an envelope (codec.ts) and of the locks of caches (leases.ts). */
+/**
+ * The maximum number of threads in a cluster. A thread ID must fit in one byte of an envelope (codec.ts) and
+ * of a cache lock (leases.ts).
+ */
 export const threadsMax = 1 + limits.nodesMax + limits.clientsMax
 
 const vnodes: Address<'vnode'>[][] = []
@@ -67,7 +74,7 @@ export function vnodeAddress(node: NodeId, partition: Partition): Address<'vnode
 
 const singles = new Map<Kind, Address[]>()
 
-/** The address of the only actor of this kind on that thread. */
+/** Returns the address of the thread's only actor of this kind. */
 export function singleAddress<K extends Exclude<Kind, 'vnode'>>(kind: K, node: NodeId): Address<K> {
   let row = singles.get(kind)
   if (row === undefined) {

@@ -1,7 +1,8 @@
-// The changes of one `changes` message as bytes. For clients that watch events, and for those that watch copies:
+// The encoding of the changes in a `changes` message. The first form is for clients that watch events, and
+// the second for clients that watch copies.
 //
-//   u8 kind and flags, u8 replica, u8 copies, f64 stamp, u32 high, u32 low, varint length, key
-//   u8 flags, f64 stamp, varint length, key
+//     u8 kind and flags, u8 replica, u8 copies, f64 timestamp, u32 high, u32 low, varint length, key
+//     u8 flags, f64 timestamp, varint length, key
 
 import { Malformed, Reader, type Writer } from '../../base/bytes.js'
 import type { Key, NodeId } from '../../base/units.js'
@@ -9,19 +10,21 @@ import type { Timestamp } from '../versions/object.js'
 
 export type ChangeKind = 'put' | 'delete' | 'expire'
 
-/** What one replica tells: it has this version of the key now, or the version has expired there. */
+/**
+ * A change reported by one replica: it has stored this version of the key, or the version has expired there.
+ */
 export interface ToldChange {
   readonly kind: ChangeKind
   readonly key: Key
-  /** The node of the replica. For a hint, its owner. */
+  /** The replica's node or, for a hint, its owner. */
   readonly replica: NodeId
-  /** On how many nodes the object belongs. */
+  /** The object's replica count. */
   readonly copies: number
-  /** A repair or transfer has brought a version that was written long before. */
+  /** Whether a repair or transfer delivered a version that was written long ago. */
   readonly isOld: boolean
-  /** Of the version that was written last. */
+  /** The timestamp of the latest version. */
   readonly stamp: Timestamp
-  /** Signature of the stored object: equal on all replicas that hold the same. */
+  /** The signature of the stored object, which is equal on all replicas that hold the same object. */
   readonly high: number
   readonly low: number
 }
@@ -50,7 +53,7 @@ export function writeCopy(writer: Writer, key: Key, stamp: Timestamp): void {
   writer.latin1(key)
 }
 
-/** Throws `Malformed` for bytes that `writeChange` and `writeCopy` have not made. */
+/** Decodes the changes. Throws `Malformed` for bytes that `writeChange` and `writeCopy` did not produce. */
 export function readChanges(
   bytes: Uint8Array,
   visit: (change: ToldChange) => void,

@@ -1,9 +1,9 @@
-// Envelopes as bytes, for mailboxes between threads. The six messages of the hot path have an encoding of their own; all others
-// are MessagePack behind the same header. Both ends are of one build, yet a damaged message never does more than throw
-// `Malformed`.
+// The binary encoding of envelopes, for the mailboxes between threads. The six hot-path messages have custom
+// encodings, and all others are MessagePack after the same header. Both ends run the same build, but even so
+// a corrupt message can do no more than throw `Malformed`.
 //
-//   u8 message, u8 kinds (to * 16 + from), u16 to.partition, u16 from.partition, u8 to.node, u8 from.node,
-//   u32 request, f64 deadline, then the body
+//     u8 message, u8 kinds (to * 16 + from), u16 to.partition, u16 from.partition, u8 to.node, u8 from.node,
+//     u32 request, f64 deadline, then the body
 
 import { Packr } from 'msgpackr/index-no-eval'
 import { Malformed, Reader, Writer } from '../../base/bytes.js'
@@ -58,9 +58,12 @@ const replicateCode = 3
 const replicatedCode = 4
 const fetchCode = 5
 const fetchedCode = 6
-// 7: packed acknowledgements, below
+// Code 7 is used for packed acknowledgements, below.
 
-/** The decoder accepts them as MessagePack: all that travel, without those that have an encoding of their own. */
+/**
+ * The message types that the decoder accepts as MessagePack: all that cross threads, except those with a
+ * custom encoding.
+ */
 const packedTypes = new Set<unknown>(travellingTypes)
 const hotTypes: readonly MessageType[] = [
   'put',
@@ -77,7 +80,10 @@ const packr = new Packr({ useRecords: false, mapsAsObjects: true, int64AsType: '
 /** False in a thread whose `Uint8Array` is not Node's, as in tests under jsdom. */
 const knowsBuffers = Buffer.alloc(0) instanceof Uint8Array
 
-/** msgpackr recognises bytes by their class. In such a thread only the message's own fields can be bytes. */
+/**
+ * Packs a message. msgpackr recognizes byte arrays by their class, so in a thread with a foreign
+ * `Uint8Array`, Buffers are converted first. That works only for the message's top-level fields.
+ */
 function packMessage(message: object): Buffer {
   if (knowsBuffers) return packr.pack(message)
   const known = (value: unknown) => (Buffer.isBuffer(value) ? new Uint8Array(value) : value)
@@ -87,7 +93,7 @@ function packMessage(message: object): Buffer {
 /** Offset of `to.node` in the bytes of an envelope. */
 export const toNodeAt = 6
 
-/** Appends the envelope. */
+/** Appends the encoded envelope to the writer. */
 export function encodeEnvelope(writer: Writer, envelope: Envelope): void {
   const { message } = envelope
   switch (message.type) {
@@ -117,12 +123,12 @@ export function encodeEnvelope(writer: Writer, envelope: Envelope): void {
       return
     case 'ring-changed':
     case 'persist-ring':
-      // MessagePack knows no array of 16-bit numbers.
+      // MessagePack has no type for arrays of 16-bit numbers.
       writeHeader(writer, packed, envelope)
       return writer.raw(packr.pack({ type: message.type, ring: ringToJson(message.ring) }))
     case 'gossip-history':
     case 'persist-membership':
-      // An encoding of its own, which the decoder validates.
+      // The history has its own encoding, which the decoder validates.
       writeHeader(writer, packed, envelope)
       return writer.raw(packMessage({ ...message, history: encodeHistory(message.history) }))
     default:
@@ -133,9 +139,9 @@ export function encodeEnvelope(writer: Writer, envelope: Envelope): void {
 
 let lastReader = new Reader(Buffer.alloc(0))
 
-/** Values in the envelope are views of `bytes`. */
+/** Decodes an envelope. The values in it are views of `bytes`. */
 export function decodeEnvelope(bytes: Buffer, start: number, end: number): Envelope {
-  // Messages that came together share a reader.
+  // Messages that arrived together share a reader.
   if (lastReader.bytes !== bytes) lastReader = new Reader(bytes)
   const reader = lastReader
   reader.at = start
@@ -221,7 +227,7 @@ function writeKey(writer: Writer, key: Key, hash: number): void {
   writer.latin1(key)
 }
 
-/** Without the hash that `writeKey` writes before it. */
+/** Reads a key. The caller has already read the hash that `writeKey` writes before it. */
 function readKey(reader: Reader): Key {
   return reader.latin1(reader.varint()) as Key
 }
@@ -376,27 +382,29 @@ function readPutAnswered(reader: Reader): PutAnswered {
   }
 }
 
-// Packs the `replicated` answers that one thread has for another at the end of a turn into one message. They are a third of the
-// messages of a put, and a message of its own for each would cost more than its content. Seven bytes an answer:
+// Packed acknowledgements. All `replicated` responses from one thread to another at the end of a turn are
+// combined into one message. They make up a third of a put's messages, and the overhead of a separate message
+// would exceed its content. Each takes seven bytes:
 //
-//   u8 7, u8 to.node, u8 from.node, then for each u16 from.partition, u32 request, u8 level and addressee: the gateway, or the
-//   vnode of the same partition
+//     u8 7, u8 to.node, u8 from.node, then for each: u16 from.partition, u32 request, u8 level and recipient
 //
-// Invariants: the receiving thread sees the same envelopes as without packing, after the other messages of the turn. One
-// message is for one life of its addressee.
+// The recipient is either the gateway or the vnode of the same partition.
+//
+// Invariants: the receiving thread sees the same envelopes as without packing, after the turn's other
+// messages. One packed message is addressed to one incarnation of its recipient.
 
-/** Continues the codes of protocol/codec. */
+/** The next message code after those at the top of this file. */
 const code = 7
-/** A bit beside those of replicated-codec. */
+/** A flag bit that `flagsOfReplicated` does not use. */
 const toGateway = 0x80
 
 export class Acknowledgements {
   private readonly writer = new Writer(1024)
   count = 0
-  /** Of the life that they are for. */
+  /** The start count of the incarnation to which the acknowledgements are addressed. */
   generation = 0
 
-  /** False for an envelope that must travel by itself. */
+  /** Whether the envelope can be packed. Otherwise it must be sent separately. */
   static accepts({ message, to, from, deadline }: Envelope): boolean {
     if (message.type !== 'replicated' || message.before !== undefined || deadline !== 0) return false
     if (from.kind !== 'vnode') return false
@@ -416,14 +424,14 @@ export class Acknowledgements {
     writer.u8(flagsOfReplicated(message as Replicated) | (to.kind === 'gateway' ? toGateway : 0))
   }
 
-  /** The message, and begins the next one. The bytes are valid until the next `add`. */
+  /** Returns the packed message and starts a new one. The bytes are valid until the next `add`. */
   drain(): Uint8Array {
     this.count = 0
     return this.writer.bytes.subarray(0, this.writer.length)
   }
 }
 
-/** Reads one message: an envelope, or packed answers. */
+/** Decodes one message, which is either an envelope or a batch of packed acknowledgements. */
 export function decodeMessage(
   bytes: Buffer,
   start: number,

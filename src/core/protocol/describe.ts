@@ -1,4 +1,4 @@
-// Messages as short text: in the transcripts of the simulated world, and in the explanation of a request.
+// Formats messages as short strings, for the simulator's transcripts and for `explain`.
 
 import type { Address } from './address.js'
 import type { Envelope, Message } from './envelope.js'
@@ -9,7 +9,7 @@ export function describeEnvelope(envelope: Envelope): string {
   return `${nameOf(envelope.from)} -> ${nameOf(envelope.to)}${request} ${describeMessage(envelope.message)}`
 }
 
-/** As in a transcript: `vnode 2/17`. */
+/** Formats an address, for example `vnode 2/17`. */
 export function nameOf(address: Address): string {
   return address.kind === 'vnode'
     ? `vnode ${address.node}/${address.partition}`

@@ -1,5 +1,5 @@
-// Envelopes, and which messages each kind of actor handles. A message to the wrong kind of address does not compile, nor does a
-// switch that misses one.
+// Envelopes, and the messages that each kind of actor handles. Sending a message to the wrong kind of address
+// is a compile error, and so is a switch that omits a message.
 
 import type { Millis, RequestId } from '../../base/units.js'
 import type { Address, Kind } from './address.js'
@@ -119,10 +119,10 @@ import type {
   ReplicateFailed,
 } from './write.js'
 
-/** Every host passes these on to all its actors. */
+/** The messages that every dispatcher broadcasts to all its actors. */
 export type News = NodesChanged | RingChanged
 
-/** What a client asks of a node's host, to hear of changes and messages. */
+/** The requests from a client to a node's dispatcher for watching changes and channel messages. */
 export type WatchMessage =
   | Follow
   | ChangesRefused
@@ -296,16 +296,23 @@ export type Message = Protocol[Kind]
 export interface Envelope<M = Message> {
   readonly to: Address
   readonly from: Address
-  /** Chosen by the requester; the answer carries it back. 0 for a message without an answer. */
+  /**
+   * The request ID, which the requester chooses and the response echoes. It is 0 for a message that has no
+   * response.
+   */
   readonly request: RequestId
-  /** When the requester stops waiting. A host refuses a request that it has not begun by then (roles.ts). 0 for never. */
+  /**
+   * When the requester stops waiting, or 0 for never. A dispatcher refuses a request that it has not started
+   * by then (roles.ts).
+   */
   readonly deadline: Millis
   readonly message: M
 }
 
 /**
- * For envelopes of which thousands are open at once. V8 comes to allocate such an object literal in the old generation, with
- * everything that it refers to; it does not do so for a constructor (docs/internals/hot-path.md).
+ * An envelope class, for paths on which thousands are alive at once. V8 eventually pretenures such object
+ * literals, allocating them and everything they refer to in the old generation. It does not do that for
+ * constructors (docs/internals/hot-path.md).
  */
 export class PlainEnvelope<M = Message> implements Envelope<M> {
   readonly to: Address

@@ -1,26 +1,26 @@
-// One request explained. A client has its own thread and all nodes note the messages for one key, makes the request, and collects what they have
-// noted (client/explain.ts).
+// The messages for explaining a request. A client asks its own thread and all nodes to record the messages
+// for one key, makes the request, and collects the recordings (client/explain.ts).
 //
-//   client --explain--> host of every node --explained--> client       once to begin, and once to end
+//     client --explain--> dispatcher of every node --explained--> client      once to start, once to stop
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 
-/** Client to the host of a node. Answered by `explained`. */
+/** Client to a node's dispatcher. The response is `explained`. */
 export interface Explain {
   readonly type: 'explain'
-  /** Chosen by the client. */
+  /** The ID of the recording, chosen by the client. */
   readonly recording: number
   readonly key: Key
   readonly hash: number
-  /** The node notes nothing any more from then on; 0: it ends the recording now, and tells it. */
+  /** When the node stops recording. With 0, it stops immediately and returns the recording. */
   readonly until: Millis
 }
 
-/** Host to client. */
+/** Dispatcher to client. */
 export interface Explained {
   readonly type: 'explained'
-  /** Empty when the recording begins. */
+  /** Empty in the response that starts the recording. */
   readonly steps: readonly Step[]
 }
 
@@ -32,14 +32,14 @@ export interface ExplainFailed {
 /** A message that a thread has sent or received. */
 export interface Step {
   readonly at: Millis
-  /** The thread that has noted it. */
+  /** The thread that recorded the message. */
   readonly by: NodeId
   readonly from: NodeId
   readonly to: NodeId
-  /** Equal for a message and its answer. */
+  /** A correlation ID, which a message shares with its response. */
   readonly exchange: string
   readonly isAnswer: boolean
-  /** As in a transcript. */
+  /** The message, formatted as in a transcript. */
   readonly text: string
   /** Versions that the message carries. */
   readonly versions: readonly Version[]
