@@ -52,10 +52,10 @@ export function readEntry(bytes: Uint8Array): KeyedObject | undefined {
 
 function decodeEntry(bytes: Uint8Array): KeyedObject {
   const reader = new Reader(bytes)
-  if (reader.u8() !== format) throw new Malformed('unknown format of an entry')
+  if (reader.u8() !== format) throw new Malformed('unknown entry format')
   const name = reader.raw(reader.varint())
   const key = name.toString('latin1')
-  if (key.indexOf('\0') <= 0) throw new Malformed('an entry without a bucket')
+  if (key.indexOf('\0') <= 0) throw new Malformed('the entry has no bucket name')
   const { clock, siblings } = decodeObject(reader.raw(reader.rest), crc32(name))
   // Drop the encoded form, because its checksum uses the home's seed.
   return { key, object: { clock, siblings } }
@@ -74,7 +74,7 @@ function versionOf({ dot, stamp, expires, deleted, value }: Sibling): string {
   return `${dot.actor}.${dot.counter}.${stamp}.${expires}.${deleted ? 'd' : crc32(value)}`
 }
 
-export function leastStamp({ siblings }: StoredObject): Timestamp {
+export function leastTimestamp({ siblings }: StoredObject): Timestamp {
   return siblings.reduce((least, { stamp }) => Math.min(least, stamp), Number.POSITIVE_INFINITY)
 }
 
@@ -87,7 +87,7 @@ export function leastStamp({ siblings }: StoredObject): Timestamp {
 
 const settleMs: Millis = 10_000
 
-interface Told {
+interface Delivery {
   readonly revision: Revision
   isMerged: boolean
 }
@@ -96,7 +96,7 @@ export class Position {
   settled: Revision
   /** All entries up to this revision have been merged. */
   private merged: Revision
-  private readonly told: Told[] = []
+  private readonly deliveries: Delivery[] = []
   /** Samples of `merged` with the time at which they were taken, oldest first. */
   private readonly marks: { readonly revision: Revision; readonly at: Millis }[] = []
 
@@ -107,22 +107,22 @@ export class Position {
 
   /** Records that the watch delivered an entry. Returns a function to call once the entry is merged. */
   begin(revision: Revision): () => void {
-    const told = { revision, isMerged: false }
-    this.told.push(told)
+    const delivery = { revision, isMerged: false }
+    this.deliveries.push(delivery)
     return () => {
-      told.isMerged = true
+      delivery.isMerged = true
       this.advance()
     }
   }
 
   private advance(): void {
     let merged = 0
-    for (const { revision, isMerged } of this.told) {
+    for (const { revision, isMerged } of this.deliveries) {
       if (!isMerged) break
       this.merged = Math.max(this.merged, revision)
       merged++
     }
-    if (merged > 0) this.told.splice(0, merged)
+    if (merged > 0) this.deliveries.splice(0, merged)
   }
 
   /** Advances `settled`. Call this about once a second. */

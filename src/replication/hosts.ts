@@ -10,7 +10,7 @@ import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { HomeKey, Revision } from './home.js'
 
 /** The content of a heartbeat. */
-export interface Beat {
+export interface Heartbeat {
   /** Identifies the data directory, which distinguishes two hosts that have the same name. */
   readonly directory: string
   /** Identifies one run of the replicator. */
@@ -28,9 +28,9 @@ export interface Beat {
   readonly isAfterLoss: boolean
 }
 
-export function parseBeat(text: string): Beat | undefined {
+export function parseHeartbeat(text: string): Heartbeat | undefined {
   try {
-    const found = JSON.parse(text) as Partial<Record<keyof Beat, unknown>>
+    const found = JSON.parse(text) as Partial<Record<keyof Heartbeat, unknown>>
     const { directory, life, sent, isAfterLoss } = found
     if (typeof directory !== 'string' || typeof life !== 'string' || typeof sent !== 'number')
       return undefined
@@ -67,7 +67,7 @@ export class Hosts {
    * Records a heartbeat with the given `revision`. A position beyond that revision predates a rollback of the
    * home, and counts as 0.
    */
-  told(host: string, position: Revision, revision: Revision, at: Millis): void {
+  recordHeartbeat(host: string, position: Revision, revision: Revision, at: Millis): void {
     this.seen.set(host, { host, position: position < revision ? position : 0, at })
   }
 
@@ -80,12 +80,12 @@ export class Hosts {
    * Resets all positions after a rollback: the home may have lost what the hosts had received, and will reuse
    * the revisions.
    */
-  doubt(): void {
+  resetPositions(): void {
     for (const [host, { at }] of this.seen) this.seen.set(host, { host, position: 0, at })
   }
 
   /** Returns the revision up to which every host has received all entries. */
-  heardByAll(at: Millis, hostAwayMs: Millis): Revision {
+  receivedByAll(at: Millis, hostAwayMs: Millis): Revision {
     let least = Number.POSITIVE_INFINITY
     for (const each of this.seen.values())
       if (at - each.at < hostAwayMs) least = Math.min(least, each.position)
@@ -93,7 +93,7 @@ export class Hosts {
   }
 
   /** Whether `host` is responsible for purging the key. True for exactly one of the hosts that are online. */
-  isTaskOf(host: string, key: HomeKey, at: Millis): boolean {
+  isAssignedTo(host: string, key: HomeKey, at: Millis): boolean {
     const present = [...this.seen.values()]
       .filter((each) => at - each.at < presentMs)
       .map((each) => each.host)
@@ -127,7 +127,7 @@ export class Proofs {
   /** The proofs, oldest first. */
   list: readonly Proof[]
   private readonly forgetAfterMs: Millis
-  private toldAt: Millis = 0
+  private reportedAt: Millis = 0
 
   constructor(forgetAfterMs: Millis, list: readonly Proof[]) {
     this.forgetAfterMs = forgetAfterMs
@@ -137,7 +137,7 @@ export class Proofs {
   /** Records that at time `at`, the home has every version with a timestamp before `through`. */
   add(at: Millis, through: Timestamp): void {
     const { forgetAfterMs } = this
-    this.toldAt = at
+    this.reportedAt = at
     // If a clock has moved backwards, proofs that now lie in the future count from the present.
     const list = this.list.map((proof) => ({ at: Math.min(proof.at, at), through: proof.through }))
     const last = list.at(-1)
@@ -149,7 +149,7 @@ export class Proofs {
 
   /** Tombstones with this timestamp or a later one must be kept. */
   get keepFrom(): Timestamp {
-    const stamp = clockTimestamp(Math.max(0, Math.floor(this.toldAt - this.forgetAfterMs)))
+    const stamp = clockTimestamp(Math.max(0, Math.floor(this.reportedAt - this.forgetAfterMs)))
     return Math.min(stamp, ...this.list.map(({ through }) => through))
   }
 }

@@ -26,7 +26,7 @@ export interface KnownEntry {
 export class KnownEntries {
   /** The entries, most recently set last. */
   private readonly entries = new Map<HomedKey, KnownEntry>()
-  private readonly quiet = new Map<HomedKey, Millis>()
+  private readonly postponed = new Map<HomedKey, Millis>()
   /** The highest revision that the home has reported. */
   latest: Revision = 0
 
@@ -57,12 +57,12 @@ export class KnownEntries {
   }
 
   /** Postpones the next upload of a key that was just received or uploaded. */
-  rest(key: HomedKey, until: Millis): void {
-    keep(this.quiet, key, until)
+  postpone(key: HomedKey, until: Millis): void {
+    keep(this.postponed, key, until)
   }
 
-  restsUntil(key: HomedKey): Millis {
-    return this.quiet.get(key) ?? 0
+  postponedUntil(key: HomedKey): Millis {
+    return this.postponed.get(key) ?? 0
   }
 }
 

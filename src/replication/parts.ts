@@ -16,7 +16,7 @@ import type { Dot } from '../core/versions/object.js'
 import type { Home, LocalCopies } from './home.js'
 import type { Hosts } from './hosts.js'
 import type { KnownEntries } from './known-entries.js'
-import type { OwedKeys, Pauses, ReplicatorClock } from './owed-keys.js'
+import type { Pauses, PendingKeys, ReplicatorClock } from './pending-keys.js'
 import type { HostRecord } from './record.js'
 
 export interface ReplicatorOptions {
@@ -56,6 +56,6 @@ export interface ReplicatorParts extends ReplicatorOptions {
   readonly failed: (error: unknown) => void
   readonly pauses: Pauses
   readonly known: KnownEntries
-  readonly owed: OwedKeys
+  readonly pending: PendingKeys
   readonly hosts: Hosts
 }

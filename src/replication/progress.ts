@@ -6,11 +6,11 @@
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { clockTimestamp } from '../core/versions/timestamp.js'
-import type { Exchange } from './exchange.js'
-import type { Hearing } from './hearing.js'
 import type { Revision } from './home.js'
 import { Proofs } from './hosts.js'
+import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
+import type { Receiver } from './receiver.js'
 import type { HostRecord, Identity } from './record.js'
 import type { Walks } from './walks.js'
 
@@ -18,8 +18,8 @@ import type { Walks } from './walks.js'
 const saveEveryMs: Millis = 30_000
 
 interface ProgressParts extends ReplicatorParts {
-  readonly exchange: Exchange
-  readonly hearing: Hearing
+  readonly sync: KeySync
+  readonly receiver: Receiver
   readonly walks: Walks
   readonly walls: WallWindow
 }
@@ -41,7 +41,7 @@ export class Progress {
   /** The checkpoint that is on disk. */
   saved: HostRecord
   /** True if something was written or received since the last checkpoint. */
-  isNews = false
+  isDirty = false
   private savedAt: Millis = Number.NEGATIVE_INFINITY
   private isOver = false
   private readonly parts: ProgressParts
@@ -63,26 +63,26 @@ export class Progress {
    * because it decreases when the clock moves backwards or the home is rolled back.
    */
   get through(): Timestamp {
-    const { walls, owed, walks, hearing } = this.parts
-    const comparing = hearing.comparing?.since ?? Number.POSITIVE_INFINITY
-    return Math.min(walls.least, owed.leastStamp, walks.since, comparing)
+    const { walls, pending, walks, receiver } = this.parts
+    const reconciliation = receiver.reconciliation?.since ?? Number.POSITIVE_INFINITY
+    return Math.min(walls.least, pending.leastTimestamp, walks.since, reconciliation)
   }
 
   private get record(): HostRecord {
-    const { clock, hearing, exchange, hosts, hostAwayMs } = this.parts
+    const { clock, receiver, sync, hosts, hostAwayMs } = this.parts
     const { set, secret } = this.identity
     const { beat, beatAt, comparedAt, directory, proven, proofs } = this
     return {
       set,
       secret,
-      position: hearing.position.settled,
+      position: receiver.position.settled,
       through: Math.min(this.through, proven),
       beat,
       beatAt,
       savedAt: clock.wall(),
       directory,
       comparedAt,
-      ...(exchange.renewSince !== undefined && { renewSince: exchange.renewSince }),
+      ...(sync.renewSince !== undefined && { renewSince: sync.renewSince }),
       hosts: hosts.list(beatAt, hostAwayMs),
       proofs: proofs.list,
     }
@@ -90,7 +90,7 @@ export class Progress {
 
   /** Writes a checkpoint if one is due. Call this at most once a second. */
   async saveIfDue(): Promise<void> {
-    if (this.isNews || this.parts.clock.now() - this.savedAt >= saveEveryMs) await this.save()
+    if (this.isDirty || this.parts.clock.now() - this.savedAt >= saveEveryMs) await this.save()
   }
 
   /** Writes a checkpoint. If the disk fails, the next `saveIfDue` retries a second later. */
@@ -99,7 +99,7 @@ export class Progress {
     try {
       await this.write()
     } catch (error) {
-      this.isNews = true
+      this.isDirty = true
       this.parts.failed(error)
     }
   }
@@ -113,7 +113,7 @@ export class Progress {
 
   async write(): Promise<void> {
     const { record } = this
-    this.isNews = false
+    this.isDirty = false
     this.savedAt = this.parts.clock.now()
     await this.parts.keep(record)
     this.saved = record

@@ -64,14 +64,14 @@ export function homeText({ set, secret }: Identity): string {
 export function parseHomeText(text: string): Identity {
   const found = objectOf(text)
   const { set, secret } = found
-  const made = found['format']
+  const foundFormat = found['format']
   const parts = found['parts']
-  const isLater = isCount(made) && isCount(parts) && (made > format || parts > partsMax)
+  const isLater = isCount(foundFormat) && isCount(parts) && (foundFormat > format || parts > partsMax)
   if (isLater) {
-    const reason = `the home has format ${made} with ${parts} parts, and this version knows format ${format} with ${partsMax}: use a later version of ringspun`
+    const reason = `the home has format ${foundFormat} with ${parts} parts, and this version knows format ${format} with ${partsMax}: use a later version of ringspun`
     throw new RingspunError('home-invalid', reason)
   }
-  if (made === format && parts === 1 && isName(set) && isSecret(secret)) return { set, secret }
+  if (foundFormat === format && parts === 1 && isName(set) && isSecret(secret)) return { set, secret }
   const reason = `the descriptor of the home is corrupt: ${JSON.stringify(text.slice(0, 200))}`
   throw new RingspunError('home-invalid', reason)
 }
@@ -82,12 +82,12 @@ export function hostText(record: HostRecord): string {
 
 /** Parses a host's checkpoint. Throws `data-dir-invalid`. */
 export function parseHostText(text: string): HostRecord {
-  const { format: made, sum, ...record } = objectOf(text)
-  if (isHostRecord(record) && made === format && sum === sumOf(record)) return record
-  const isLater = isCount(made) && made > format
+  const { format: foundFormat, sum, ...record } = objectOf(text)
+  if (isHostRecord(record) && foundFormat === format && sum === sumOf(record)) return record
+  const isLater = isCount(foundFormat) && foundFormat > format
   const reason = isLater
-    ? 'a later version of ringspun has written the record of this host in its home: use that version'
-    : 'the record of this host in its home is corrupt: delete the file, and open the cluster once with `join: true` in the settings of the home'
+    ? 'a later version of ringspun wrote the replication checkpoint of this host: use that version'
+    : 'the replication checkpoint of this host is corrupt: delete the file, and open the cluster once with `join: true` in the home settings'
   throw new RingspunError('data-dir-invalid', reason)
 }
 

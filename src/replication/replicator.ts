@@ -7,22 +7,22 @@
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { ContactParts } from './contact.js'
-import { beatEveryMs, Contact } from './contact.js'
 import { Position } from './entry.js'
-import { Exchange, Sending } from './exchange.js'
-import { Forgetting } from './forgetting.js'
-import { Hearing } from './hearing.js'
+import { joinAtStartup } from './handshake.js'
 import type { Home, HomedKey } from './home.js'
 import { Hosts } from './hosts.js'
+import { KeySync, Uploader } from './key-sync.js'
 import { KnownEntries } from './known-entries.js'
-import { joinFirst } from './meeting.js'
-import { answered, OwedKeys, Pauses } from './owed-keys.js'
 import type { ReplicatorOptions, ReplicatorParts } from './parts.js'
+import { Pauses, PendingKeys, withTimeout } from './pending-keys.js'
 import { Progress, WallWindow } from './progress.js'
+import { Purger } from './purger.js'
+import { Receiver } from './receiver.js'
 import type { HostRecord } from './record.js'
 import { randomName } from './record.js'
-import { Comparing, dotsOf, Pacing, Walks } from './walks.js'
+import type { SessionParts } from './session.js'
+import { heartbeatEveryMs, Session } from './session.js'
+import { dotsOf, Reconciliation, Throttle, Walks } from './walks.js'
 
 export interface ReplicatorStatus {
   readonly connected: boolean
@@ -35,17 +35,17 @@ export interface ReplicatorStatus {
 
 /** How long an error stays visible in the status. */
 const errorMs: Millis = 60_000
-const closingLookMs: Millis = 10
+const closingPollMs: Millis = 10
 /**
  * The nodes report a write a few milliseconds after acknowledging it, and later than that on a busy machine.
  */
-const toldMsMax: Millis = 50
+const reportDelayMsMax: Millis = 50
 
-type AllParts = ContactParts & { readonly walls: WallWindow; readonly contact: Contact }
+type AllParts = SessionParts & { readonly walls: WallWindow; readonly session: Session }
 
 export class Replicator {
   private readonly parts: AllParts
-  private following: { close(): void } | undefined
+  private subscription: { close(): void } | undefined
   private keptFrom = 0
   private lastError: { readonly text: string; readonly at: Millis } | undefined
 
@@ -58,20 +58,23 @@ export class Replicator {
    * `home-invalid` or `unavailable`, and the replicator is then closed.
    */
   async start(): Promise<HostRecord> {
-    const { clock, local, record, owed, known, sending, walks, walls, progress, contact } = this.parts
+    const { clock, local, record, pending, known, uploader, walks, walls, progress, session } = this.parts
     try {
       local.keepFrom(0)
-      const { identity, hasAnswered } = await joinFirst(this.parts, record)
-      if (hasAnswered) contact.phase = 'opening'
-      this.following = local.follow(
+      const { identity, hasResponded } = await joinAtStartup(this.parts, record)
+      if (hasResponded) session.phase = 'opening'
+      this.subscription = local.follow(
         (key, stamp) => {
           const now = clock.now()
-          owed.owe(key, now, { stamp, due: Math.max(sending.nextRound(now), known.restsUntil(key)) })
+          pending.markPending(key, now, {
+            stamp,
+            due: Math.max(uploader.nextRound(now), known.postponedUntil(key)),
+          })
         },
         (until) => {
           // Writes before `walls.least` have already been reported.
-          if (until === undefined) walks.want(walls.least)
-          else void walks.wantAfter(until, walls.least)
+          if (until === undefined) walks.request(walls.least)
+          else void walks.requestAfter(until, walls.least)
         },
       )
       if (identity.set !== record?.set) this.forgetHome()
@@ -82,17 +85,17 @@ export class Replicator {
       await this.close(0)
       throw error
     }
-    void contact.keepUp()
+    void session.run()
     void this.tick()
     return progress.saved
   }
 
   /** Discards all state about the previous home, because the data directory is joining a different one. */
   private forgetHome(): void {
-    const { known, hosts, hearing, progress } = this.parts
+    const { known, hosts, receiver, progress } = this.parts
     known.clear()
     hosts.clear()
-    hearing.position = new Position(0)
+    receiver.position = new Position(0)
     progress.beat = 0
     progress.beatAt = 0
     progress.comparedAt = 0
@@ -100,29 +103,29 @@ export class Replicator {
   }
 
   private resume(record: HostRecord | undefined): void {
-    const { hearing, exchange, walks, clock } = this.parts
+    const { receiver, sync, walks, clock } = this.parts
     // If the clock has moved backwards, timestamps cannot identify the new writes.
     if (record === undefined || record.through === 0 || clock.wall() < record.savedAt) {
-      hearing.comparing = new Comparing(0)
+      receiver.reconciliation = new Reconciliation(0)
       return
     }
-    walks.want(record.through)
+    walks.request(record.through)
     if (record.renewSince === undefined) return
-    exchange.renewSince = record.renewSince
-    hearing.comparing = new Comparing(Number.POSITIVE_INFINITY)
+    sync.renewSince = record.renewSince
+    receiver.reconciliation = new Reconciliation(Number.POSITIVE_INFINITY)
   }
 
   private async tick(): Promise<void> {
-    const { clock, pauses, walls, contact, hearing, progress, forgetting } = this.parts
+    const { clock, pauses, walls, session, receiver, progress, purger } = this.parts
     for (;;) {
-      await pauses.for(beatEveryMs)
+      await pauses.for(heartbeatEveryMs)
       if (pauses.isOver) return
       walls.note(clock.wall())
       // Until the host has caught up, the home may turn out to have lost entries that the host knew of.
-      if (contact.phase === 'caught-up') hearing.position.settle(clock.now())
+      if (session.phase === 'caught-up') receiver.position.settle(clock.now())
       await progress.saveIfDue()
-      const { homeTime } = contact
-      if (homeTime !== undefined) forgetting.look(homeTime)
+      const { homeTime } = session
+      if (homeTime !== undefined) purger.purgeDue(homeTime)
       this.keepTombstones()
     }
   }
@@ -148,12 +151,12 @@ export class Replicator {
    * only if the replicator is closed.
    */
   carried(key: HomedKey): Promise<void> {
-    const { owed, clock, pauses } = this.parts
+    const { pending, clock, pauses } = this.parts
     if (pauses.isOver) return Promise.reject(closedError())
     return new Promise((resolve, reject) => {
       // The nodes report the write's timestamp separately.
       const stamp = Number.POSITIVE_INFINITY
-      owed.owe(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
+      pending.markPending(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
     })
   }
 
@@ -162,8 +165,8 @@ export class Replicator {
    * does not respond.
    */
   async refresh(key: HomedKey): Promise<void> {
-    await this.parts.contact.joined()
-    return this.parts.exchange.refresh(key)
+    await this.parts.session.joined()
+    return this.parts.sync.refresh(key)
   }
 
   /**
@@ -172,57 +175,56 @@ export class Replicator {
    * the bucket's keys.
    */
   bucketJoined(): void {
-    const { hearing, contact, exchange, progress } = this.parts
-    const { comparing } = hearing
+    const { receiver, session, sync, progress } = this.parts
+    const { reconciliation } = receiver
     // The bucket's existing keys were never in the home, so their absence does not mean that another host
     // deleted them.
-    exchange.renewSince = undefined
-    if (comparing === undefined || comparing.stage === 'looking') {
-      hearing.comparing = new Comparing(0)
-      contact.beginAgain()
+    sync.renewSince = undefined
+    if (reconciliation === undefined || reconciliation.stage === 'scanning') {
+      receiver.reconciliation = new Reconciliation(0)
+      session.restart()
     } else {
-      comparing.since = 0
-      comparing.isOutdated = comparing.stage === 'hearing'
+      reconciliation.since = 0
+      reconciliation.isOutdated = reconciliation.stage === 'receiving'
     }
     void progress.save()
   }
 
   status(): ReplicatorStatus {
     const { lastError } = this
-    const { owed, contact, sending, clock } = this.parts
+    const { pending, session, uploader, clock } = this.parts
     const now = clock.now()
-    const behindMs = now - contact.heardUntil
-    const isRecent = lastError !== undefined && (!contact.isOpen || now - lastError.at < errorMs)
-    const [large] = sending.tooLarge
+    const behindMs = now - session.receivedUntil
+    const isRecent = lastError !== undefined && (!session.isOpen || now - lastError.at < errorMs)
+    const [large] = uploader.tooLarge
     return {
-      connected: contact.phase !== 'closed',
-      owedKeys: owed.size,
-      oldestOwedMs: owed.since === undefined ? 0 : now - owed.since,
+      connected: session.phase !== 'closed',
+      owedKeys: pending.size,
+      oldestOwedMs: pending.since === undefined ? 0 : now - pending.since,
       // A heartbeat normally returns within about two seconds.
-      behindMs: behindMs < 3 * beatEveryMs ? 0 : behindMs,
-      clockSkewMs: contact.clockSkewMs,
+      behindMs: behindMs < 3 * heartbeatEveryMs ? 0 : behindMs,
+      clockSkewMs: session.clockSkewMs,
       lastError: isRecent
         ? lastError.text
-        : large &&
-          `the home does not accept objects of this size: ${sending.tooLarge.size} keys, one of them ${shown(large)}`,
+        : large && `${uploader.tooLarge.size} keys are too large for the home, including ${shown(large)}`,
     }
   }
 
   /** Uploads the pending keys for up to `msMax`, as long as the home responds, and then closes the home. */
   async close(msMax: Millis): Promise<void> {
-    const { pauses, owed, sending, contact, progress, clock, home } = this.parts
+    const { pauses, pending, uploader, session, progress, clock, home } = this.parts
     if (pauses.isOver) return
     const until = clock.now() + msMax
-    if (contact.isOpen) await pauses.for(Math.min(msMax, toldMsMax))
-    while (contact.isOpen && owed.size > sending.tooLarge.size && clock.now() < until)
-      await pauses.for(closingLookMs)
-    this.following?.close()
-    if (this.following !== undefined) await progress.end()
+    if (session.isOpen) await pauses.for(Math.min(msMax, reportDelayMsMax))
+    while (session.isOpen && pending.size > uploader.tooLarge.size && clock.now() < until)
+      await pauses.for(closingPollMs)
+    this.subscription?.close()
+    if (this.subscription !== undefined) await progress.end()
     pauses.end()
-    sending.hold()
-    owed.abandon(closedError())
+    uploader.pause()
+    pending.abandon(closedError())
     try {
-      await answered(clock, 'the end', () => home.close())
+      await withTimeout(clock, 'a close request', () => home.close())
     } catch (error) {
       this.failed(error)
     }
@@ -232,9 +234,9 @@ export class Replicator {
 function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed']): AllParts {
   const { clock, local, random, travelMsMax } = options
   const record = options.record ?? emptyRecord(random)
-  const whenOwed = () => {
-    parts.progress.isNews = true
-    parts.sending.wake()
+  const onPending = () => {
+    parts.progress.isDirty = true
+    parts.uploader.wake()
   }
   const shared: ReplicatorParts = {
     ...options,
@@ -244,19 +246,19 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
     failed,
     pauses: new Pauses(clock),
     known: new KnownEntries(),
-    owed: new OwedKeys(whenOwed, (stamp) => parts.walks.want(stamp)),
+    pending: new PendingKeys(onPending, (stamp) => parts.walks.request(stamp)),
     hosts: new Hosts(record.hosts),
   }
   shared.known.latest = Math.max(record.position, record.beat)
-  const exchange = new Exchange(shared)
-  const forgetting = new Forgetting(shared)
+  const sync = new KeySync(shared)
+  const purger = new Purger(shared)
   const walks = new Walks(shared)
-  const walls = new WallWindow(travelMsMax, beatEveryMs, clock.wall())
-  const sending = new Sending({ ...shared, exchange, pacing: new Pacing(() => local.areRequestsLate()) })
-  const hearing = new Hearing({ ...shared, exchange, forgetting }, record.position)
-  const progress = new Progress({ ...shared, exchange, hearing, walks, walls }, record)
-  const parts = { ...shared, exchange, forgetting, walks, walls, sending, hearing, progress }
-  return { ...parts, contact: new Contact(parts) }
+  const walls = new WallWindow(travelMsMax, heartbeatEveryMs, clock.wall())
+  const uploader = new Uploader({ ...shared, sync, throttle: new Throttle(() => local.areRequestsLate()) })
+  const receiver = new Receiver({ ...shared, sync, purger }, record.position)
+  const progress = new Progress({ ...shared, sync, receiver, walks, walls }, record)
+  const parts = { ...shared, sync, purger, walks, walls, uploader, receiver, progress }
+  return { ...parts, session: new Session(parts) }
 }
 
 function emptyRecord(random: () => number): HostRecord {

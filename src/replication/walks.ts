@@ -8,8 +8,8 @@ import { timestampSeconds } from '../core/versions/timestamp.js'
 import { advance } from '../core/versions/vector.js'
 import type { HomedKey, HomeKey, Revision } from './home.js'
 import { NamedKeys } from './known-entries.js'
-import { backOff, owedKeysMax } from './owed-keys.js'
 import type { ReplicatorParts } from './parts.js'
+import { backOff, pendingKeysMax } from './pending-keys.js'
 
 const never: Timestamp = Number.POSITIVE_INFINITY
 const pauseMsMin: Millis = 100
@@ -18,7 +18,7 @@ const roomEveryMs: Millis = 50
 
 export class Walks {
   private readonly parts: ReplicatorParts
-  private wanted = never
+  private requested = never
   private running = never
   /** The starting timestamps of the walks that cannot start yet. */
   private readonly later = new Set<{ readonly since: Timestamp }>()
@@ -32,7 +32,7 @@ export class Walks {
    * Infinity if there are no such keys.
    */
   get since(): Timestamp {
-    let least = Math.min(this.wanted, this.running)
+    let least = Math.min(this.requested, this.running)
     for (const { since } of this.later) least = Math.min(least, since)
     return least
   }
@@ -40,32 +40,36 @@ export class Walks {
   /**
    * Schedules a walk for when `begin` resolves. Until then, keys may become pending without being reported.
    */
-  async wantAfter(begin: Promise<void>, since: Timestamp): Promise<void> {
+  async requestAfter(begin: Promise<void>, since: Timestamp): Promise<void> {
     const walk = { since }
     this.later.add(walk)
     await begin
     this.later.delete(walk)
-    this.want(since)
+    this.request(since)
   }
 
-  want(since: Timestamp): void {
-    this.wanted = Math.min(this.wanted, since)
+  request(since: Timestamp): void {
+    this.requested = Math.min(this.requested, since)
     if (this.running === never) void this.run()
   }
 
   private async run(): Promise<void> {
-    while (this.wanted < never && !this.parts.pauses.isOver) {
-      this.running = this.wanted
-      this.wanted = never
+    while (this.requested < never && !this.parts.pauses.isOver) {
+      this.running = this.requested
+      this.requested = never
       const since = this.running
-      await this.visit(since, (key) => this.owe(key, since))
+      await this.visit(since, (key) => this.markPending(key, since))
       this.running = never
     }
   }
 
-  private owe(key: HomedKey, stamp: Timestamp): void {
-    const { owed, known, clock } = this.parts
-    owed.owe(key, clock.now(), { stamp, due: clock.now(), mustAsk: known.get(key) === undefined })
+  private markPending(key: HomedKey, stamp: Timestamp): void {
+    const { pending, known, clock } = this.parts
+    pending.markPending(key, clock.now(), {
+      stamp,
+      due: clock.now(),
+      mustFetch: known.get(key) === undefined,
+    })
   }
 
   /**
@@ -73,11 +77,11 @@ export class Walks {
    * over after an error.
    */
   async visit(since: Timestamp, each: (key: HomedKey) => void | Promise<void>): Promise<void> {
-    const { local, owed, pauses, random, failed } = this.parts
+    const { local, pending, pauses, random, failed } = this.parts
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
         for await (const key of local.walk(since)) {
-          while (owed.size > owedKeysMax / 2 && !pauses.isOver) await pauses.for(roomEveryMs)
+          while (pending.size > pendingKeysMax / 2 && !pauses.isOver) await pauses.for(roomEveryMs)
           if (pauses.isOver) return
           await each(key)
         }
@@ -96,20 +100,20 @@ export class Walks {
 // A reconciliation runs after the first handshake, when the home was rolled back, when a bucket is given a
 // home, and once a week.
 
-export class Comparing {
+export class Reconciliation {
   readonly named = new NamedKeys()
   /**
    * The home may be missing versions from this timestamp on. Infinity if it is missing only the pending keys.
    */
   since: Timestamp
   /** The revision from which a later watch resumes. */
-  told: Revision = 0
+  position: Revision = 0
   /**
    * - waiting: no watch from the beginning has been opened yet.
-   * - hearing: the home is delivering its entries.
-   * - looking: this host is scanning for keys that the home did not mention.
+   * - receiving: the home is delivering its entries.
+   * - scanning: this host is scanning for keys that the home did not mention.
    */
-  stage: 'waiting' | 'hearing' | 'looking' = 'waiting'
+  stage: 'waiting' | 'receiving' | 'scanning' = 'waiting'
   /**
    * True if a bucket was given a home after the delivery started. Its entries that were already delivered
    * must be delivered again.
@@ -120,10 +124,10 @@ export class Comparing {
     this.since = since
   }
 
-  hear(key: HomeKey, revision: Revision): void {
+  record(key: HomeKey, revision: Revision): void {
     if (this.stage === 'waiting') return
     this.named.add(key)
-    this.told = Math.max(this.told, revision)
+    this.position = Math.max(this.position, revision)
   }
 }
 
@@ -138,21 +142,21 @@ export class Comparing {
  * Returns the object to merge with `held` in order to drop what was deleted elsewhere, or undefined if there
  * is nothing to drop. `remote` is the home's object, and `dot` returns an unused event of this host.
  */
-export function withoutForgotten(
+export function withoutPurged(
   held: StoredObject,
-  came: StoredObject | undefined,
+  remote: StoredObject | undefined,
   since: Timestamp,
   dot: () => Dot,
 ): StoredObject | undefined {
   const isKept = (sibling: Sibling) =>
-    sibling.stamp >= since || came?.siblings.some((each) => byDot(each, sibling) === 0)
+    sibling.stamp >= since || remote?.siblings.some((each) => byDot(each, sibling) === 0)
   const kept = held.siblings.filter(isKept)
   if (kept.length === held.siblings.length) return undefined
   // The clock covers the dropped siblings.
   if (kept.length > 0) return { clock: held.clock, siblings: kept }
   // If the home has an older version than this host, it has lost the newer one, and this host will restore
   // it.
-  if (came !== undefined || held.siblings.every(({ deleted }) => deleted)) return undefined
+  if (remote !== undefined || held.siblings.every(({ deleted }) => deleted)) return undefined
   return deletedNow(held, dot())
 }
 
@@ -188,7 +192,7 @@ const keysMin = 100
 const keysMax = 400
 const growth = 1.1
 
-export class Pacing {
+export class Throttle {
   private readonly areRequestsLate: () => boolean
   private limit = Number.POSITIVE_INFINITY
   private taken = 0

@@ -8,8 +8,8 @@ import type { Conflicts, Dot, Sibling, StoredObject, Timestamp } from '../../src
 import { contextOf } from '../../src/core/versions/read.js'
 import { clockTimestamp, timestampSeconds } from '../../src/core/versions/timestamp.js'
 import { nextWriteTimestamp, write } from '../../src/core/versions/write.js'
-import { deathOf } from '../../src/replication/forgetting.js'
 import type { HomedKey, LocalCopies } from '../../src/replication/home.js'
+import { deathOf } from '../../src/replication/purger.js'
 import type { VirtualTime } from './virtual-time.js'
 
 /** Times of these hosts are short: a story lasts a minute or two. */

@@ -4,7 +4,7 @@
 import { expect, it } from 'vitest'
 import { RingspunError } from '../../src/base/errors.js'
 import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import type { Forgetting } from '../../src/replication/forgetting.js'
+import type { Purger } from '../../src/replication/purger.js'
 import { clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import { epoch, type Host } from './host.js'
@@ -96,10 +96,10 @@ it('has all its keys there soon', async () => {
 it('finds out anew whether the host can keep all deleted keys in mind', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
-  const { forgetting } = (one.replicator as unknown as { parts: { forgetting: Forgetting } }).parts
-  for (let count = 0; count <= 131_072; count++) forgetting.heard(`${count}`, 1, epoch)
-  expect(forgetting.isOverfull).toBe(true)
+  const { purger } = (one.replicator as unknown as { parts: { purger: Purger } }).parts
+  for (let count = 0; count <= 131_072; count++) purger.track(`${count}`, 1, epoch)
+  expect(purger.isOverfull).toBe(true)
   one.replicator?.bucketJoined()
   await scene.time.pass(3_000)
-  expect(forgetting.isOverfull).toBe(false)
+  expect(purger.isOverfull).toBe(false)
 })

@@ -1,8 +1,8 @@
 // What the watch tells of this host's own puts.
 
 import { expect, it } from 'vitest'
-import { OwnPuts } from '../../src/replication/exchange.js'
 import type { Home, Revision } from '../../src/replication/home.js'
+import { OwnPuts } from '../../src/replication/key-sync.js'
 import { VirtualTime } from './virtual-time.js'
 
 const put = { key: 'carts\0ann', bytes: Buffer.from('milk'), diesAt: 7 }
@@ -21,22 +21,22 @@ function begin(answer: Home['put']) {
 it('is known once, when the put has its answer', async () => {
   const { own } = begin(async () => 5)
   expect(await own.put('name', put, 0)).toBe(5)
-  expect(own.told('other', entryOf(5))).toBeUndefined()
-  expect(own.told('name', entryOf(5))).toMatchObject({ key: 'carts\0ann', diesAt: 7 })
-  expect(own.told('name', entryOf(5))).toBeUndefined()
+  expect(own.match('other', entryOf(5))).toBeUndefined()
+  expect(own.match('name', entryOf(5))).toMatchObject({ key: 'carts\0ann', diesAt: 7 })
+  expect(own.match('name', entryOf(5))).toBeUndefined()
 })
 
 it('is the answer, when the home does not give one', async () => {
   const { own, time } = begin(() => new Promise(() => {}))
   const [told, silent] = [own.put('name', put, 0), own.put('silent', put, 0)]
-  expect(own.told('name', entryOf(4, 'eggs'))).toBeUndefined()
-  expect(own.told('name', entryOf(5))).toBeDefined()
+  expect(own.match('name', entryOf(4, 'eggs'))).toBeUndefined()
+  expect(own.match('name', entryOf(5))).toBeDefined()
   expect(await told).toBe(5)
-  expect(own.bytesUnderWay).toBe(4)
-  const failed = expect(silent).rejects.toThrow('the home has not answered a put')
+  expect(own.bytesInFlight).toBe(4)
+  const failed = expect(silent).rejects.toThrow('the home did not respond to a put')
   await time.pass(6_000)
   await failed
-  expect(own.bytesUnderWay).toBe(0)
+  expect(own.bytesInFlight).toBe(0)
 })
 
 it.each([
@@ -45,7 +45,7 @@ it.each([
 ])('is not taken for it if %s', async (_why, entry) => {
   const { own } = begin(async () => 5)
   await own.put('name', put, 0)
-  expect(own.told('name', entry)).toBeUndefined()
+  expect(own.match('name', entry)).toBeUndefined()
 })
 
 it.each([
@@ -54,5 +54,5 @@ it.each([
 ])('is decoded if the put %s', async (_how, answer) => {
   const { own } = begin(answer)
   await own.put('name', put, 0).catch(() => {})
-  expect(own.told('name', entryOf(5))).toBeUndefined()
+  expect(own.match('name', entryOf(5))).toBeUndefined()
 })

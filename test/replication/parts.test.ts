@@ -8,9 +8,9 @@ import type { StoredObject } from '../../src/core/versions/object.js'
 import { encodeObject } from '../../src/core/versions/object-codec.js'
 import { clockTimestamp } from '../../src/core/versions/timestamp.js'
 import { encodeEntry, homeKeyOf, Position, readEntry, versionsOf } from '../../src/replication/entry.js'
-import { Hosts, Proofs, parseBeat } from '../../src/replication/hosts.js'
+import { Hosts, Proofs, parseHeartbeat } from '../../src/replication/hosts.js'
 import { NamedKeys } from '../../src/replication/known-entries.js'
-import { type Debt, OwedKeys, owedKeysMax } from '../../src/replication/owed-keys.js'
+import { type PendingKey, PendingKeys, pendingKeysMax } from '../../src/replication/pending-keys.js'
 import { WallWindow } from '../../src/replication/progress.js'
 import {
   type HostRecord,
@@ -19,7 +19,7 @@ import {
   parseHomeText,
   parseHostText,
 } from '../../src/replication/record.js'
-import { withoutForgotten } from '../../src/replication/walks.js'
+import { withoutPurged } from '../../src/replication/walks.js'
 import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
@@ -141,7 +141,7 @@ describe('records', () => {
 describe('owed keys', () => {
   const begin = () => {
     const full: number[] = []
-    const owed = new OwedKeys(
+    const owed = new PendingKeys(
       () => {},
       (stamp) => full.push(stamp),
     )
@@ -150,37 +150,37 @@ describe('owed keys', () => {
 
   it('come when they are due, the earliest first, and one at a time', () => {
     const { owed } = begin()
-    owed.owe('b', 0, { stamp: 5, due: 20 })
-    owed.owe('a', 0, { stamp: 6, due: 10 })
+    owed.markPending('b', 0, { stamp: 5, due: 20 })
+    owed.markPending('a', 0, { stamp: 6, due: 10 })
     expect(owed.take(5)).toBeUndefined()
-    const first = owed.take(30) as Debt
+    const first = owed.take(30) as PendingKey
     expect(first.key).toBe('a')
-    owed.owe('a', 1, { stamp: 9, due: 0 })
-    const second = owed.take(30) as Debt
+    owed.markPending('a', 1, { stamp: 9, due: 0 })
+    const second = owed.take(30) as PendingKey
     expect(second.key).toBe('b')
     expect(owed.take(30)).toBeUndefined()
-    owed.paid(first, 0)
+    owed.uploaded(first, 0)
     expect(owed.take(30)?.key).toBe('a')
-    owed.paid(second, 0)
+    owed.uploaded(second, 0)
     expect(owed.size).toBe(1)
   })
 
   it('keep the least stamp until it is paid', () => {
     const { owed } = begin()
-    owed.owe('a', 0, { stamp: 5, due: 0 })
-    const debt = owed.take(0) as Debt
-    owed.owe('a', 50_000, { stamp: 3, due: 0 })
-    expect(owed.leastStamp).toBe(3)
+    owed.markPending('a', 0, { stamp: 5, due: 0 })
+    const debt = owed.take(0) as PendingKey
+    owed.markPending('a', 50_000, { stamp: 3, due: 0 })
+    expect(owed.leastTimestamp).toBe(3)
     owed.failed(debt, 10)
-    expect(owed.leastStamp).toBe(3)
+    expect(owed.leastTimestamp).toBe(3)
     expect(owed.take(5)).toBeUndefined()
-    const again = owed.take(10) as Debt
-    owed.owe('a', 90_000, { stamp: 8, due: 0 })
-    owed.paid(again, 0)
-    expect(owed.leastStamp).toBe(8)
+    const again = owed.take(10) as PendingKey
+    owed.markPending('a', 90_000, { stamp: 8, due: 0 })
+    owed.uploaded(again, 0)
+    expect(owed.leastTimestamp).toBe(8)
     expect(owed.since).toBe(90_000)
-    owed.paid(owed.take(10) as Debt, 0)
-    expect([owed.leastStamp, owed.size, owed.since]).toEqual([Number.POSITIVE_INFINITY, 0, undefined])
+    owed.uploaded(owed.take(10) as PendingKey, 0)
+    expect([owed.leastTimestamp, owed.size, owed.since]).toEqual([Number.POSITIVE_INFINITY, 0, undefined])
   })
 
   it('tell a waiter when all is carried that was held at its call', () => {
@@ -190,24 +190,24 @@ describe('owed keys', () => {
       resolve: () => told.push(name),
       reject: () => told.push(`no ${name}`),
     })
-    owed.owe('a', 0, { stamp: 1, due: 100 })
-    owed.owe('a', 0, { stamp: 1, due: 0, waiter: waiter('first') })
-    const debt = owed.take(0) as Debt
-    owed.owe('a', 0, { stamp: 1, due: 0, waiter: waiter('second') })
-    owed.paid(debt, 1_000)
+    owed.markPending('a', 0, { stamp: 1, due: 100 })
+    owed.markPending('a', 0, { stamp: 1, due: 0, waiter: waiter('first') })
+    const debt = owed.take(0) as PendingKey
+    owed.markPending('a', 0, { stamp: 1, due: 0, waiter: waiter('second') })
+    owed.uploaded(debt, 1_000)
     expect(told).toEqual(['first'])
     // A waiting user is not made to wait for further writes.
-    owed.failed(owed.take(0) as Debt, 7)
+    owed.failed(owed.take(0) as PendingKey, 7)
     owed.abandon(new Error('closed'))
     expect(told).toEqual(['first', 'no second'])
   })
 
   it('have a limit, beyond which only the stamp is noted', () => {
     const { owed, full } = begin()
-    for (let at = 0; at < owedKeysMax; at++) owed.owe(`key ${at}`, 0, { stamp: at, due: 0 })
-    owed.owe('one more', 0, { stamp: 77, due: 0 })
-    owed.owe('key 1', 0, { stamp: 1, due: 0 })
-    expect([owed.size, full]).toEqual([owedKeysMax, [77]])
+    for (let at = 0; at < pendingKeysMax; at++) owed.markPending(`key ${at}`, 0, { stamp: at, due: 0 })
+    owed.markPending('one more', 0, { stamp: 77, due: 0 })
+    owed.markPending('key 1', 0, { stamp: 1, due: 0 })
+    expect([owed.size, full]).toEqual([pendingKeysMax, [77]])
   })
 })
 
@@ -289,34 +289,34 @@ describe('tombstones', () => {
 describe('hosts', () => {
   it('let go only what all have heard, without those that are away too long', () => {
     const hosts = new Hosts([{ host: 'old', position: 3, at: 100 }])
-    hosts.told('one', 50, 60, 1_000)
-    hosts.told('two', 40, 61, 1_000)
-    expect(hosts.heardByAll(1_000, 10_000)).toBe(3)
-    expect(hosts.heardByAll(10_200, 10_000)).toBe(40)
+    hosts.recordHeartbeat('one', 50, 60, 1_000)
+    hosts.recordHeartbeat('two', 40, 61, 1_000)
+    expect(hosts.receivedByAll(1_000, 10_000)).toBe(3)
+    expect(hosts.receivedByAll(10_200, 10_000)).toBe(40)
     expect(hosts.list(10_200, 10_000).map(({ host }) => host)).toEqual(['one', 'two'])
-    expect(new Hosts([]).heardByAll(0, 1)).toBe(0)
+    expect(new Hosts([]).receivedByAll(0, 1)).toBe(0)
   })
 
   it('have heard nothing for certain after the home was set back', () => {
     const hosts = new Hosts([])
-    hosts.told('one', 50, 60, 1_000)
-    hosts.doubt()
-    expect(hosts.heardByAll(1_000, 10_000)).toBe(0)
+    hosts.recordHeartbeat('one', 50, 60, 1_000)
+    hosts.resetPositions()
+    expect(hosts.receivedByAll(1_000, 10_000)).toBe(0)
     // This one has not noticed yet.
-    hosts.told('one', 50, 20, 1_000)
-    expect(hosts.heardByAll(1_000, 10_000)).toBe(0)
-    hosts.told('one', 21, 22, 1_000)
-    expect(hosts.heardByAll(1_000, 10_000)).toBe(21)
+    hosts.recordHeartbeat('one', 50, 20, 1_000)
+    expect(hosts.receivedByAll(1_000, 10_000)).toBe(0)
+    hosts.recordHeartbeat('one', 21, 22, 1_000)
+    expect(hosts.receivedByAll(1_000, 10_000)).toBe(21)
   })
 
   it('share tasks: each has exactly one host', () => {
     const hosts = new Hosts([])
     const names = ['one', 'two', 'three']
-    for (const name of names) hosts.told(name, 1, 2, 1_000)
+    for (const name of names) hosts.recordHeartbeat(name, 1, 2, 1_000)
     const counts = names.map(() => 0)
     for (let at = 0; at < 300; at++) {
       const key = homeKeyOf(`b\0${at}`)
-      const tasked = names.map((name) => hosts.isTaskOf(name, key, 1_000))
+      const tasked = names.map((name) => hosts.isAssignedTo(name, key, 1_000))
       expect(tasked.filter(Boolean)).toHaveLength(1)
       counts[tasked.indexOf(true)]++
     }
@@ -324,7 +324,7 @@ describe('hosts', () => {
   })
 
   it.each(['', '[]', 'null', '{"directory":1}'])('a beat that reads %s says nothing', (text) => {
-    expect(parseBeat(text)).toBeUndefined()
+    expect(parseHeartbeat(text)).toBeUndefined()
   })
 })
 
@@ -357,7 +357,7 @@ describe('a host that begins anew', () => {
     ['beside one that the home has', objectOf(old, there), objectOf(there), 'there'],
     ['what is newer than the home stays', objectOf(old), objectOf(there), 'old'],
   ])('%s', (_name, held, came, expected) => {
-    const rest = withoutForgotten(held, came, since, dot)
+    const rest = withoutPurged(held, came, since, dot)
     const result = rest === undefined ? held : merge(held, rest, conflictsOf(rest, held))
     const names = new Map([
       [1, 'old'],
@@ -369,9 +369,9 @@ describe('a host that begins anew', () => {
   })
 
   it('deletes with a stamp that loses against each later write', () => {
-    const rest = withoutForgotten(objectOf(old), undefined, since, dot)
+    const rest = withoutPurged(objectOf(old), undefined, since, dot)
     expect(rest?.siblings).toMatchObject([{ deleted: true, stamp: 11, dot: dot() }])
-    expect(withoutForgotten(rest as StoredObject, undefined, since, dot)).toBeUndefined()
+    expect(withoutPurged(rest as StoredObject, undefined, since, dot)).toBeUndefined()
   })
 })
 

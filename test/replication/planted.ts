@@ -2,12 +2,12 @@
 // hunt begins at the seed `near`.
 
 import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import { Contact } from '../../src/replication/contact.js'
 import { Position } from '../../src/replication/entry.js'
-import { Exchange } from '../../src/replication/exchange.js'
 import { Hosts } from '../../src/replication/hosts.js'
-import { OwedKeys } from '../../src/replication/owed-keys.js'
+import { KeySync } from '../../src/replication/key-sync.js'
+import { PendingKeys } from '../../src/replication/pending-keys.js'
 import { WallWindow } from '../../src/replication/progress.js'
+import { Session } from '../../src/replication/session.js'
 import { Walks } from '../../src/replication/walks.js'
 import type { Trouble, Violation } from './story.js'
 
@@ -31,8 +31,8 @@ const wrongEnd = ['lost', 'unsettled', 'different'] as const
 export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a host that hears less than it has does not mind',
-    of: Exchange,
-    method: 'isOwed',
+    of: KeySync,
+    method: 'needsUpload',
     plant: () => () => false,
     found: wrongEnd,
     only: ['faults'],
@@ -54,7 +54,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'tombstones are forgotten before every host has heard of them',
     of: Hosts,
-    method: 'heardByAll',
+    method: 'receivedByAll',
     plant: () => () => Number.MAX_SAFE_INTEGER,
     found: ['back', ...wrongEnd],
     only: ['cuts', 'deaths'],
@@ -62,12 +62,12 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a host that was away for long goes on as if nothing was',
-    of: Contact,
-    method: 'judge',
-    plant: (judge) =>
-      function (met) {
+    of: Session,
+    method: 'applyHandshake',
+    plant: (applyHandshake) =>
+      function (result) {
         this.parts.progress.beatAt = 0
-        judge.call(this, { ...met, isOldDirectory: false })
+        applyHandshake.call(this, { ...result, isOldDirectory: false })
       },
     found: ['back', ...wrongEnd],
     only: ['absence'],
@@ -75,12 +75,12 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a home that was set back is not noticed',
-    of: Contact,
-    method: 'judge',
-    plant: (judge) =>
-      function (met) {
-        this.isSetBack = false
-        judge.call(this, { ...met, isSetBack: false })
+    of: Session,
+    method: 'applyHandshake',
+    plant: (applyHandshake) =>
+      function (result) {
+        this.isRolledBack = false
+        applyHandshake.call(this, { ...result, isRolledBack: false })
       },
     found: wrongEnd,
     only: ['set-backs'],
@@ -88,7 +88,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a silent watch is believed',
-    of: Contact,
+    of: Session,
     method: 'check',
     plant: () => () => {},
     found: wrongEnd,
@@ -98,15 +98,15 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'missed events are not made up for',
     of: Walks,
-    method: 'want',
+    method: 'request',
     plant: () => () => {},
     found: wrongEnd,
     only: ['local', 'deaths'],
   },
   {
     name: 'the record forgets what is owed',
-    of: OwedKeys,
-    method: 'leastStamp',
+    of: PendingKeys,
+    method: 'leastTimestamp',
     plant: () => () => Number.POSITIVE_INFINITY,
     found: wrongEnd,
     only: ['deaths', 'cuts'],
@@ -126,11 +126,11 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'what is written while a key is carried is not owed',
-    of: OwedKeys,
-    method: 'owe',
-    plant: (owe) =>
+    of: PendingKeys,
+    method: 'markPending',
+    plant: (markPending) =>
       function (key, ...rest) {
-        if (this.debts.get(key)?.taken === undefined) owe.call(this, key, ...rest)
+        if (this.items.get(key)?.taken === undefined) markPending.call(this, key, ...rest)
       },
     found: wrongEnd,
     only: ['faults'],
@@ -138,8 +138,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a host believes what it knew, whatever the home says',
-    of: Exchange,
-    method: 'ask',
+    of: KeySync,
+    method: 'fetch',
     plant: () => async () => Number.POSITIVE_INFINITY,
     found: wrongEnd,
     only: ['faults'],

@@ -15,7 +15,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/keys.js'
 import type { Revision } from '../../replication/home.js'
-import { answerMsMax, backOff } from '../../replication/owed-keys.js'
+import { backOff, responseMsMax } from '../../replication/pending-keys.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../runtime/threads/clock.js'
 import { isOvertaken, type Message, type NatsConnection, newInbox, notEnabled } from './stream.js'
 
@@ -215,7 +215,7 @@ function atMost<T>(ms: Millis, work: Promise<T>): Promise<T> {
 const expectedStream = 'Nats-Expected-Stream'
 const expectedRevision = 'Nats-Expected-Last-Subject-Sequence'
 const lookEveryMs: Millis = 1_000
-const looksMax = answerMsMax / lookEveryMs
+const looksMax = responseMsMax / lookEveryMs
 
 export type Headers = StoredMsg['header']
 
@@ -305,7 +305,7 @@ class Puts {
     for (const [number, { look, reject }] of this.open) {
       if (this.looks - look <= looksMax) return
       this.open.delete(number)
-      reject(new Error(`JetStream did not answer a put within ${answerMsMax} ms`))
+      reject(new Error(`JetStream did not answer a put within ${responseMsMax} ms`))
     }
   }
 

@@ -8,22 +8,22 @@ import type { Millis } from '../base/units.js'
 import { conflictsOf } from '../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import { covers } from '../core/versions/vector.js'
-import { encodeEntry, homeKeyOf, type KeyedObject, leastStamp, readEntry, versionsOf } from './entry.js'
-import { deathOf } from './forgetting.js'
+import { encodeEntry, homeKeyOf, type KeyedObject, leastTimestamp, readEntry, versionsOf } from './entry.js'
 import type { Home, HomedKey, HomeEntry, HomeKey, Revision } from './home.js'
 import type { KnownEntry } from './known-entries.js'
-import { answered, answerMsMax, backOff, type Debt, type ReplicatorClock } from './owed-keys.js'
 import type { ReplicatorParts } from './parts.js'
-import { type Pacing, withoutForgotten } from './walks.js'
+import { backOff, type PendingKey, type ReplicatorClock, responseMsMax, withTimeout } from './pending-keys.js'
+import { deathOf } from './purger.js'
+import { type Throttle, withoutPurged } from './walks.js'
 
 /**
  * The result of an upload attempt.
  *
  * - again: the home's entry has changed, and this host already knows the new one.
- * - ask: the home's entry must be fetched first.
+ * - fetch: the home's entry must be fetched first.
  * - full: too many bytes are in flight, so other puts must finish first.
  */
-type Outcome = 'carried' | 'again' | 'ask' | 'too-large' | 'full'
+type Outcome = 'uploaded' | 'again' | 'fetch' | 'too-large' | 'full'
 
 /**
  * A put starts only while fewer bytes are in flight. This keeps responses within their timeout on a 5 Mbit/s
@@ -38,7 +38,7 @@ const mergeMsMax: Millis = 5_000
 const othersFirstMs: Millis = 20
 const othersFirstRandomMs: Millis = 80
 
-export class Exchange {
+export class KeySync {
   /** Set while this host is resynchronizing after a long absence (walks.ts). */
   renewSince: Timestamp | undefined
   readonly ownPuts: OwnPuts
@@ -49,32 +49,32 @@ export class Exchange {
     this.ownPuts = new OwnPuts(parts.home, parts.clock)
   }
 
-  async carry(key: HomedKey, mustAsk: boolean): Promise<Outcome> {
+  async upload(key: HomedKey, mustFetch: boolean): Promise<Outcome> {
     const { home, local, known } = this.parts
-    if (mustAsk) await this.ask(key)
+    if (mustFetch) await this.fetch(key)
     // Look up the known entry before the read, so that the home refuses the put if a newer entry is merged in
     // between.
     const before = known.get(key)
     const object = await local.read(key)
-    if (object === undefined) return 'carried'
+    if (object === undefined) return 'uploaded'
     const versions = versionsOf(object)
-    if (before?.versions === versions) return 'carried'
-    if (!mustAsk && before !== undefined && !hasSeen(object, before)) return 'ask'
+    if (before?.versions === versions) return 'uploaded'
+    if (!mustFetch && before !== undefined && !hasSeen(object, before)) return 'fetch'
     const bytes = encodeEntry(key, object)
     if (bytes.length > home.entryBytesMax) return 'too-large'
-    if (this.ownPuts.bytesUnderWay >= sentBytesMax) return 'full'
+    if (this.ownPuts.bytesInFlight >= sentBytesMax) return 'full'
     const name = before?.name ?? homeKeyOf(key)
-    const answer = await this.ownPuts.put(
+    const response = await this.ownPuts.put(
       name,
       { key, bytes, diesAt: deathOf(object) },
       before?.revision ?? 0,
     )
     const now = known.get(key)
-    if (answer === 'changed') return now === before ? 'ask' : 'again'
+    if (response === 'changed') return now === before ? 'fetch' : 'again'
     // Ignore a late response: the watch has delivered a newer entry, which may be missing these versions.
-    if (answer > (now?.revision ?? 0))
-      known.set(key, { name, revision: answer, versions, clock: object.clock })
-    return 'carried'
+    if (response > (now?.revision ?? 0))
+      known.set(key, { name, revision: response, versions, clock: object.clock })
+    return 'uploaded'
   }
 
   /**
@@ -82,55 +82,57 @@ export class Exchange {
    * have been rolled back. Returns the lowest timestamp that the home may be missing, or Infinity if it has
    * everything.
    */
-  private async ask(key: HomedKey): Promise<Timestamp> {
+  private async fetch(key: HomedKey): Promise<Timestamp> {
     const { home, clock, known } = this.parts
     const name = homeKeyOf(key)
-    const entry = await answered(clock, 'a get', () => home.get(name))
+    const entry = await withTimeout(clock, 'a get', () => home.get(name))
     if (entry === undefined) {
       known.delete(key)
       return Number.POSITIVE_INFINITY
     }
     const { revision } = entry
-    const came = readEntry(entry.bytes)
-    if (came?.key !== key) {
+    const remote = readEntry(entry.bytes)
+    if (remote?.key !== key) {
       // The entry is corrupt in the home. The next put replaces it.
       known.set(key, { name, revision, versions: '', clock: [] })
       return 0
     }
-    const versions = versionsOf(came.object)
-    const merged = await this.merge(key, came.object)
+    const versions = versionsOf(remote.object)
+    const merged = await this.merge(key, remote.object)
     // If the entry is older than the known one, either the response is late or the home was rolled back. The
     // next put will reveal which.
     const isEarlier = revision < (known.get(key)?.revision ?? 0)
-    known.set(key, { name, revision, versions: isEarlier ? '' : versions, clock: came.object.clock })
-    return this.isOwed(versions, merged) ? leastStamp(merged) : Number.POSITIVE_INFINITY
+    known.set(key, { name, revision, versions: isEarlier ? '' : versions, clock: remote.object.clock })
+    return this.needsUpload(versions, merged) ? leastTimestamp(merged) : Number.POSITIVE_INFINITY
   }
 
   /** Resolves once this host has what the home held for the key at the time of the call. */
   async refresh(key: HomedKey): Promise<void> {
-    const { owed, clock } = this.parts
-    const stamp = await this.ask(key)
+    const { pending, clock } = this.parts
+    const stamp = await this.fetch(key)
     const now = clock.now()
-    if (stamp < Number.POSITIVE_INFINITY) owed.owe(key, now, { stamp, due: now + this.othersFirst() })
+    if (stamp < Number.POSITIVE_INFINITY)
+      pending.markPending(key, now, { stamp, due: now + this.othersFirst() })
   }
 
   /** Merges an entry that the watch has delivered. */
-  async hear(name: HomeKey, revision: Revision, { key, object }: KeyedObject): Promise<void> {
-    const { clock, owed, known } = this.parts
+  async receive(name: HomeKey, revision: Revision, { key, object }: KeyedObject): Promise<void> {
+    const { clock, pending, known } = this.parts
     const versions = versionsOf(object)
     const before = known.get(key)
     // This entry was delivered before.
     if (before?.revision === revision && before.versions === versions) return
     // The nodes report the merge as a local write, possibly before it is durable. Postpone the upload,
     // because the home would refuse a put until then.
-    known.rest(key, clock.now() + mergeMsMax)
+    known.postpone(key, clock.now() + mergeMsMax)
     const merged = await this.merge(key, object)
     if (revision > (known.get(key)?.revision ?? 0))
       known.set(key, { name, revision, versions, clock: object.clock })
     const due = clock.now() + this.othersFirst()
-    known.rest(key, due)
-    if (this.isOwed(versions, merged)) owed.owe(key, clock.now(), { stamp: leastStamp(merged), due })
-    else owed.hasten(key, due)
+    known.postpone(key, due)
+    if (this.needsUpload(versions, merged))
+      pending.markPending(key, clock.now(), { stamp: leastTimestamp(merged), due })
+    else pending.expedite(key, due)
   }
 
   private othersFirst(): Millis {
@@ -138,15 +140,15 @@ export class Exchange {
   }
 
   /** Applies the rule: true if the merged object differs from the versions that the home has. */
-  private isOwed(came: string, merged: StoredObject): boolean {
-    return versionsOf(merged) !== came
+  private needsUpload(remote: string, merged: StoredObject): boolean {
+    return versionsOf(merged) !== remote
   }
 
   private async merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
     const { local, nextDot } = this.parts
     const merged = await local.merge(key, object)
     if (this.renewSince === undefined) return merged
-    const rest = withoutForgotten(merged, object, this.renewSince, nextDot)
+    const rest = withoutPurged(merged, object, this.renewSince, nextDot)
     return rest === undefined ? merged : local.merge(key, rest)
   }
 
@@ -154,7 +156,7 @@ export class Exchange {
   async drop(key: HomedKey, since: Timestamp): Promise<void> {
     const { local, nextDot } = this.parts
     const held = await local.read(key)
-    const rest = held && withoutForgotten(held, undefined, since, nextDot)
+    const rest = held && withoutPurged(held, undefined, since, nextDot)
     if (rest !== undefined) await local.merge(key, rest)
   }
 }
@@ -183,8 +185,8 @@ function hasSeen(object: StoredObject, { clock }: KnownEntry): boolean {
 const roundEveryMs: Millis = 25
 /** The delay of the first round after an idle period. */
 const gatherMs: Millis = 2
-const underWayMax = 256
-const roomAtFirst = 16
+const inFlightMax = 256
+const initialWindow = 16
 const failuresMax = 8
 const changedMsMin: Millis = 2
 const failedMsMin: Millis = 100
@@ -192,37 +194,37 @@ const pauseMsMax: Millis = 10_000
 /** When to retry an oversized object. A write may shrink it, and makes it due immediately. */
 const tooLargeMs: Millis = 60_000
 
-interface SendingParts extends ReplicatorParts {
-  readonly exchange: Exchange
-  readonly pacing: Pacing
+interface UploaderParts extends ReplicatorParts {
+  readonly sync: KeySync
+  readonly throttle: Throttle
 }
 
-export class Sending {
+export class Uploader {
   /** The keys whose objects exceed the home's size limit. */
   readonly tooLarge = new Set<HomedKey>()
-  private readonly parts: SendingParts
+  private readonly parts: UploaderParts
   private isOpen = false
-  private underWay = 0
-  private room = roomAtFirst
+  private inFlight = 0
+  private window = initialWindow
   private failures = 0
-  private restsUntil: Millis = 0
+  private backoffUntil: Millis = 0
   private timer: { cancel(): void } | undefined
   private timerAt: Millis = Number.POSITIVE_INFINITY
   private roundAt: Millis = 0
 
-  constructor(parts: SendingParts) {
+  constructor(parts: UploaderParts) {
     this.parts = parts
   }
 
   open(): void {
     this.isOpen = true
     this.failures = 0
-    this.room = roomAtFirst
+    this.window = initialWindow
     this.pump()
   }
 
   /** Stops starting uploads. Those in flight continue. */
-  hold(): void {
+  pause(): void {
     this.isOpen = false
     this.timer?.cancel()
     this.timerAt = Number.POSITIVE_INFINITY
@@ -236,26 +238,26 @@ export class Sending {
 
   /** Call this when a key has become pending. */
   wake(): void {
-    if ((this.parts.owed.nextDue ?? Number.POSITIVE_INFINITY) < this.timerAt) this.pump()
+    if ((this.parts.pending.nextDue ?? Number.POSITIVE_INFINITY) < this.timerAt) this.pump()
   }
 
   private pump(): void {
     if (!this.isOpen) return
-    const { owed, clock, pacing } = this.parts
+    const { pending, clock, throttle } = this.parts
     const now = clock.now()
-    while (this.underWay < this.roomAt(now) && pacing.allows(owed.nextDue ?? now, now)) {
-      const debt = owed.take(now)
-      if (debt === undefined) break
-      pacing.note()
-      this.underWay++
-      void this.carry(debt)
+    while (this.inFlight < this.windowAt(now) && throttle.allows(pending.nextDue ?? now, now)) {
+      const item = pending.take(now)
+      if (item === undefined) break
+      throttle.note()
+      this.inFlight++
+      void this.upload(item)
     }
     this.wakeFor(now)
   }
 
-  private roomAt(now: Millis): number {
-    if (this.failures < failuresMax) return this.room
-    return now < this.restsUntil ? 0 : 1
+  private windowAt(now: Millis): number {
+    if (this.failures < failuresMax) return this.window
+    return now < this.backoffUntil ? 0 : 1
   }
 
   /**
@@ -263,11 +265,11 @@ export class Sending {
    * finishes.
    */
   private wakeFor(now: Millis): void {
-    const { owed, clock, pacing } = this.parts
-    const rest = this.failures < failuresMax ? 0 : this.restsUntil
-    const { nextDue = Number.POSITIVE_INFINITY } = owed
-    const isPaced = nextDue <= now && !pacing.allows(nextDue, now)
-    const due = Math.max(isPaced ? pacing.nextAt(nextDue) : nextDue, rest)
+    const { pending, clock, throttle } = this.parts
+    const rest = this.failures < failuresMax ? 0 : this.backoffUntil
+    const { nextDue = Number.POSITIVE_INFINITY } = pending
+    const isPaced = nextDue <= now && !throttle.allows(nextDue, now)
+    const due = Math.max(isPaced ? throttle.nextAt(nextDue) : nextDue, rest)
     if (due <= now || due >= this.timerAt) return
     this.timer?.cancel()
     this.timerAt = due
@@ -277,55 +279,55 @@ export class Sending {
     })
   }
 
-  private async carry(debt: Debt): Promise<void> {
-    const { exchange, clock, random, failed } = this.parts
+  private async upload(item: PendingKey): Promise<void> {
+    const { sync, clock, random, failed } = this.parts
     try {
-      this.ended(debt, await exchange.carry(debt.key, debt.mustAsk))
+      this.ended(item, await sync.upload(item.key, item.mustFetch))
     } catch (error) {
       const now = clock.now()
       // Uploads that fail together count as one failure.
-      if (now >= this.restsUntil) this.failures++
-      this.restsUntil = now + backOff(this.failures - failuresMax, failedMsMin, pauseMsMax, random)
-      this.tryAgain(debt, backOff(debt.failures, failedMsMin, pauseMsMax, random))
+      if (now >= this.backoffUntil) this.failures++
+      this.backoffUntil = now + backOff(this.failures - failuresMax, failedMsMin, pauseMsMax, random)
+      this.tryAgain(item, backOff(item.failures, failedMsMin, pauseMsMax, random))
       failed(error)
     }
-    this.underWay--
+    this.inFlight--
     this.pump()
   }
 
-  private ended(debt: Debt, outcome: Outcome): void {
-    const { owed, known, clock, random } = this.parts
-    const { key } = debt
+  private ended(item: PendingKey, outcome: Outcome): void {
+    const { pending, known, clock, random } = this.parts
+    const { key } = item
     if (outcome === 'full') {
-      this.room = Math.max(1, this.underWay - 1)
-      debt.mustAsk = false
-      return owed.putBack(debt)
+      this.window = Math.max(1, this.inFlight - 1)
+      item.mustFetch = false
+      return pending.putBack(item)
     }
     this.failures = 0
-    this.room = Math.min(underWayMax, this.room + 1)
+    this.window = Math.min(inFlightMax, this.window + 1)
     if (outcome !== 'too-large') this.tooLarge.delete(key)
-    if (outcome === 'carried') return owed.paid(debt, known.restsUntil(key))
+    if (outcome === 'uploaded') return pending.uploaded(item, known.postponedUntil(key))
     if (outcome === 'too-large') {
       this.tooLarge.add(key)
-      return owed.failed(debt, clock.now() + tooLargeMs)
+      return pending.failed(item, clock.now() + tooLargeMs)
     }
-    debt.mustAsk = outcome === 'ask'
-    this.tryAgain(debt, backOff(debt.failures, changedMsMin, pauseMsMax, random))
+    item.mustFetch = outcome === 'fetch'
+    this.tryAgain(item, backOff(item.failures, changedMsMin, pauseMsMax, random))
   }
 
-  private tryAgain(debt: Debt, ms: Millis): void {
-    const { owed, clock } = this.parts
-    owed.failed(debt, clock.now() + ms)
+  private tryAgain(item: PendingKey, ms: Millis): void {
+    const { pending, clock } = this.parts
+    pending.failed(item, clock.now() + ms)
     // If a caller is waiting for the key, its retry goes ahead of all other keys.
-    if (debt.mark !== undefined && debt.mark.waiters.length > 0)
-      clock.after(ms, () => owed.hasten(debt.key, 0))
+    if (item.mark !== undefined && item.mark.waiters.length > 0)
+      clock.after(ms, () => pending.expedite(item.key, 0))
   }
 }
 
 // Remembers this host's puts until the watch delivers their entries. The host already has those entries, so
 // it need not decode and merge them.
 //
-// Invariants: every put gets a response, or fails after about `answerMsMax`. An entry matches a put only if
+// Invariants: every put gets a response, or fails after about `responseMsMax`. An entry matches a put only if
 // the bytes are identical, because the home may have given the same revision to another entry.
 
 interface OwnPut {
@@ -341,12 +343,12 @@ interface Sent extends OwnPut {
   isOver: boolean
   /** 0 if the put has not been stored, as far as this host knows. */
   revision: Revision
-  resolve(answer: Revision | 'changed'): void
+  resolve(response: Revision | 'changed'): void
   reject(error: unknown): void
 }
 
 /** How often to check for timeouts. One timer serves all puts. */
-const lookEveryMs: Millis = 500
+const checkEveryMs: Millis = 500
 /**
  * Limits on the number and size of acknowledged puts to remember. Other puts are decoded like the entries of
  * other hosts.
@@ -356,12 +358,12 @@ const keptBytesMax = 4_096
 
 export class OwnPuts {
   /** The total size of the puts that are awaiting a response. */
-  bytesUnderWay = 0
+  bytesInFlight = 0
   private readonly home: Pick<Home, 'put'>
   private readonly clock: ReplicatorClock
   /** The remembered puts, oldest first. */
   private readonly sent = new Map<HomeKey, Sent>()
-  private isLooking = false
+  private isCheckScheduled = false
 
   constructor(home: Pick<Home, 'put'>, clock: ReplicatorClock) {
     this.home = home
@@ -378,22 +380,22 @@ export class OwnPuts {
       const sent: Sent = { name, key, bytes, diesAt, at, isOver: false, revision: 0, resolve, reject }
       this.sent.delete(name)
       this.sent.set(name, sent)
-      this.bytesUnderWay += bytes.length
-      this.lookLater()
+      this.bytesInFlight += bytes.length
+      this.scheduleCheck()
       this.home.put(name, bytes, expected).then(
-        (answer) => this.answered(sent, answer),
+        (response) => this.acknowledged(sent, response),
         (error: unknown) => this.failed(sent, error),
       )
     })
   }
 
-  private answered(sent: Sent, answer: Revision | 'changed'): void {
+  private acknowledged(sent: Sent, response: Revision | 'changed'): void {
     if (sent.isOver) return
     this.end(sent)
-    if (answer !== 'changed') sent.revision = answer
+    if (response !== 'changed') sent.revision = response
     const isKept = sent.revision > 0 && this.sent.size <= keptMax && sent.bytes.length <= keptBytesMax
     if (!isKept) this.drop(sent)
-    sent.resolve(answer)
+    sent.resolve(response)
   }
 
   private failed(sent: Sent, error: unknown): void {
@@ -405,7 +407,7 @@ export class OwnPuts {
 
   private end(sent: Sent): void {
     sent.isOver = true
-    this.bytesUnderWay -= sent.bytes.length
+    this.bytesInFlight -= sent.bytes.length
   }
 
   /** Removes the put, unless a later put of the same key has replaced it. */
@@ -413,17 +415,17 @@ export class OwnPuts {
     if (this.sent.get(sent.name) === sent) this.sent.delete(sent.name)
   }
 
-  private lookLater(): void {
-    if (this.isLooking) return
-    this.isLooking = true
-    this.clock.after(lookEveryMs, () => {
-      this.isLooking = false
-      const lateAt = this.clock.now() - answerMsMax
+  private scheduleCheck(): void {
+    if (this.isCheckScheduled) return
+    this.isCheckScheduled = true
+    this.clock.after(checkEveryMs, () => {
+      this.isCheckScheduled = false
+      const lateAt = this.clock.now() - responseMsMax
       for (const sent of this.sent.values()) {
         if (sent.at > lateAt) break
-        this.failed(sent, new Error(`the home has not answered a put within ${answerMsMax} ms`))
+        this.failed(sent, new Error(`the home did not respond to a put within ${responseMsMax} ms`))
       }
-      if (this.bytesUnderWay > 0) this.lookLater()
+      if (this.bytesInFlight > 0) this.scheduleCheck()
     })
   }
 
@@ -431,12 +433,12 @@ export class OwnPuts {
    * Returns the put that produced an entry from the watch. Returns undefined for other hosts' entries, and
    * for entries that were delivered before.
    */
-  told(name: HomeKey, { revision, bytes }: HomeEntry): OwnPut | undefined {
+  match(name: HomeKey, { revision, bytes }: HomeEntry): OwnPut | undefined {
     const sent = this.sent.get(name)
     if (sent === undefined) return undefined
     const isStored = sent.revision > 0
     const isOwn = (!isStored || sent.revision === revision) && Buffer.compare(sent.bytes, bytes) === 0
-    if (isOwn) this.answered(sent, revision)
+    if (isOwn) this.acknowledged(sent, revision)
     // The watch delivers only the latest entry of a key, so a replaced entry will never arrive.
     if (isOwn || (isStored && revision > sent.revision)) this.sent.delete(name)
     return isOwn ? sent : undefined

@@ -13,18 +13,18 @@
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import { homeKeyOf, Position } from './entry.js'
-import type { Exchange, Sending } from './exchange.js'
-import type { Forgetting } from './forgetting.js'
-import type { Hearing } from './hearing.js'
+import { type HandshakeResult, handshake, joinAgain, openWatch } from './handshake.js'
 import type { HomeNews, Revision } from './home.js'
-import { type Beat, parseBeat } from './hosts.js'
-import { joinAgain, type Met, meet, openWatch } from './meeting.js'
-import { answered, answerMsMax, backOff } from './owed-keys.js'
+import { type Heartbeat, parseHeartbeat } from './hosts.js'
+import type { KeySync, Uploader } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
+import { backOff, responseMsMax, withTimeout } from './pending-keys.js'
 import type { Progress } from './progress.js'
-import { Comparing, type Walks } from './walks.js'
+import type { Purger } from './purger.js'
+import type { Receiver } from './receiver.js'
+import { Reconciliation, type Walks } from './walks.js'
 
-export const beatEveryMs: Millis = 1_000
+export const heartbeatEveryMs: Millis = 1_000
 const silentMsMax: Millis = 5_000
 /**
  * How many heartbeats the home may refuse in a row. If the response to a heartbeat is lost, the home refuses
@@ -32,32 +32,32 @@ const silentMsMax: Millis = 5_000
  * backlog.
  */
 const refusalsMax = 20
-const compareEveryMs: Millis = 604_800_000
+const reconcileEveryMs: Millis = 604_800_000
 /** The shorter reconciliation interval that applies when there are more dead keys than fit in memory. */
-const compareSoonMs: Millis = 86_400_000
+const reconcileSoonMs: Millis = 86_400_000
 const pauseMsMin: Millis = 50
 /** Kept short, because writes with `home: true` wait for the session. */
 const pauseMsMax: Millis = 2_000
 /** A session that has lasted this long resets the backoff. */
 const steadyMs: Millis = 30_000
 /** How long to assume that another host has this host's name, after receiving its last heartbeat. */
-const twinMs: Millis = 60_000
+const duplicateHostMs: Millis = 60_000
 const skewMsMax: Millis = 1_000
 /**
  * A host resynchronizes after this fraction of `hostAwayMs`, shortly before the others start purging without
  * it.
  */
 const awayShare = 0.9
-const joinedLookMs: Millis = 10
+const joinedPollMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
 const notJoined = new Error('the handshake with the home has not completed yet')
 
-export interface ContactParts extends ReplicatorParts {
-  readonly exchange: Exchange
-  readonly sending: Sending
+export interface SessionParts extends ReplicatorParts {
+  readonly sync: KeySync
+  readonly uploader: Uploader
   readonly walks: Walks
-  readonly hearing: Hearing
-  readonly forgetting: Forgetting
+  readonly receiver: Receiver
+  readonly purger: Purger
   readonly progress: Progress
 }
 
@@ -67,7 +67,7 @@ export interface ContactParts extends ReplicatorParts {
  */
 type Phase = 'closed' | 'opening' | 'open' | 'caught-up'
 
-export class Contact {
+export class Session {
   phase: Phase = 'closed'
   /** This host's clock minus the home's. */
   clockSkewMs: Millis = 0
@@ -75,26 +75,26 @@ export class Contact {
    * When the latest returned heartbeat was sent. This host has received everything that the home had at that
    * time.
    */
-  heardUntil: Millis
-  private readonly parts: ContactParts
+  receivedUntil: Millis
+  private readonly parts: SessionParts
   /** If set, the reason why this host must not accept anything from the home. */
   private refusal: Error | undefined = notJoined
-  private begunAt: Millis = 0
-  private toldAt: Millis = 0
+  private startedAt: Millis = 0
+  private deliveredAt: Millis = 0
   /** When the watch last delivered an entry. */
   private entryAt: Millis = 0
   /** The last time at which the receiver was seen applying backpressure. */
   private fullUntil: Millis = 0
   private refusals = 0
   /** True if the home has reused a revision number. */
-  private isSetBack = false
+  private isRolledBack = false
   /** The phase to enter when the open session ends, or undefined while it should continue. */
   private ending: 'closed' | 'opening' | undefined
-  private twin: { readonly position: Revision; readonly heardAt: Millis } | undefined
+  private duplicateHost: { readonly position: Revision; readonly receivedAt: Millis } | undefined
 
-  constructor(parts: ContactParts) {
+  constructor(parts: SessionParts) {
     this.parts = parts
-    this.heardUntil = parts.clock.now()
+    this.receivedUntil = parts.clock.now()
   }
 
   get isOpen(): boolean {
@@ -104,22 +104,22 @@ export class Contact {
   /** The current time on the home's clock. Undefined unless this host has caught up. */
   get homeTime(): Millis | undefined {
     const { clock, progress } = this.parts
-    return this.phase === 'caught-up' ? progress.beatAt + clock.now() - this.heardUntil : undefined
+    return this.phase === 'caught-up' ? progress.beatAt + clock.now() - this.receivedUntil : undefined
   }
 
   /** Runs one session after another until the replicator is closed. Never rejects. */
-  async keepUp(): Promise<void> {
+  async run(): Promise<void> {
     const { clock, pauses, random, failed } = this.parts
     for (let failures = 0; !pauses.isOver; failures++) {
-      const begunAt = clock.now()
+      const startedAt = clock.now()
       try {
-        await this.talk()
+        await this.runOnce()
         failures = 0
       } catch (error) {
         this.phase = 'closed'
         // Closing the replicator makes all calls fail, which is not worth reporting.
         if (!pauses.isOver) failed(error)
-        if (clock.now() - begunAt > steadyMs) failures = 0
+        if (clock.now() - startedAt > steadyMs) failures = 0
       }
       await pauses.for(backOff(failures, pauseMsMin, pauseMsMax, random))
     }
@@ -130,8 +130,8 @@ export class Contact {
    */
   async joined(): Promise<void> {
     const { clock, pauses } = this.parts
-    const until = clock.now() + answerMsMax
-    while (this.refusal === notJoined && clock.now() < until && !pauses.isOver) await pauses.for(joinedLookMs)
+    const until = clock.now() + responseMsMax
+    while (this.refusal === notJoined && clock.now() < until && !pauses.isOver) await pauses.for(joinedPollMs)
     if (this.refusal !== undefined) throw this.refusal
   }
 
@@ -146,124 +146,129 @@ export class Contact {
   }
 
   /** Ends the session within a second, and starts a new one. */
-  beginAgain(): void {
+  restart(): void {
     this.ending = this.isOpen ? 'opening' : 'closed'
   }
 
-  private async talk(): Promise<void> {
-    const { home, clock, pauses, progress, hearing, known, sending, exchange, forgetting } = this.parts
+  private async runOnce(): Promise<void> {
+    const { home, clock, pauses, progress, receiver, known, uploader, sync, purger } = this.parts
     await this.join()
-    this.judge(await meet(this.parts, (isAfterLoss) => this.beatText(isAfterLoss)))
+    this.applyHandshake(await handshake(this.parts, (isAfterLoss) => this.heartbeatText(isAfterLoss)))
     await progress.save()
-    const { comparing, position } = hearing
-    if (comparing?.stage === 'waiting') {
-      comparing.stage = 'hearing'
-      forgetting.hearAll()
+    const { reconciliation, position } = receiver
+    if (reconciliation?.stage === 'waiting') {
+      reconciliation.stage = 'receiving'
+      purger.restartTracking()
     }
-    const isHearingAll = comparing?.stage === 'hearing'
-    const after = isHearingAll ? comparing.told : position.settled
-    for (const [key, revision] of known.later(after)) hearing.untold.set(key, revision)
+    const isReceivingAll = reconciliation?.stage === 'receiving'
+    const after = isReceivingAll ? reconciliation.position : position.settled
+    for (const [key, revision] of known.later(after)) receiver.undelivered.set(key, revision)
     this.ending = undefined
     this.refusals = 0
-    this.begunAt = clock.now()
-    this.toldAt = this.begunAt
+    this.startedAt = clock.now()
+    this.deliveredAt = this.startedAt
     const watch = await openWatch(
       home,
       clock,
       after,
-      (news) => this.hear(news),
+      (news) => this.receive(news),
       () => {
         this.ending ??= 'closed'
       },
     )
     this.phase = 'open'
-    if (exchange.renewSince === undefined) sending.open()
+    if (sync.renewSince === undefined) uploader.open()
     try {
       while (this.ending === undefined && !pauses.isOver) {
         void this.beat()
-        await pauses.for(beatEveryMs)
+        await pauses.for(heartbeatEveryMs)
         this.check()
       }
     } finally {
       this.phase = this.ending ?? 'closed'
-      sending.hold()
+      uploader.pause()
       watch.close()
     }
   }
 
   /** Decides from the handshake's result whether this host must reconcile or resynchronize. */
-  private judge({ revision, at, isSetBack, isOldDirectory }: Met): void {
-    const { hostAwayMs, log, progress, hearing, exchange, known } = this.parts
+  private applyHandshake({ revision, at, isRolledBack, isOldDirectory }: HandshakeResult): void {
+    const { hostAwayMs, log, progress, receiver, sync, known } = this.parts
     const awayMs = progress.beatAt === 0 ? 0 : at - progress.beatAt
-    if (isSetBack || this.isSetBack) {
-      this.isSetBack = false
+    if (isRolledBack || this.isRolledBack) {
+      this.isRolledBack = false
       log(
         'warn',
         'the home has lost entries: this host is comparing all keys, and will upload the missing ones',
       )
       this.startOver()
-    } else if ((isOldDirectory || awayMs >= hostAwayMs * awayShare) && hearing.comparing?.since !== 0) {
+    } else if ((isOldDirectory || awayMs >= hostAwayMs * awayShare) && receiver.reconciliation?.since !== 0) {
       log(
         'warn',
         'this host was offline for too long, or was restored from a backup: it is downloading everything from the home again',
       )
-      exchange.renewSince ??= progress.through
-      hearing.position = new Position(0)
-      hearing.comparing = new Comparing(never)
-    } else if (this.isCompareDue(at)) {
-      hearing.comparing ??= new Comparing(never)
+      sync.renewSince ??= progress.through
+      receiver.position = new Position(0)
+      receiver.reconciliation = new Reconciliation(never)
+    } else if (this.isReconcileDue(at)) {
+      receiver.reconciliation ??= new Reconciliation(never)
     }
     // The home still has the last heartbeat, but may have lost later entries and reused their revisions.
-    if (hearing.position.settled > progress.beat) hearing.position = new Position(progress.beat)
-    const { comparing } = hearing
-    if (comparing !== undefined) comparing.told = Math.min(comparing.told, progress.beat)
+    if (receiver.position.settled > progress.beat) receiver.position = new Position(progress.beat)
+    const { reconciliation } = receiver
+    if (reconciliation !== undefined)
+      reconciliation.position = Math.min(reconciliation.position, progress.beat)
     progress.beat = revision
     progress.beatAt = at
     known.latest = Math.max(known.latest, revision)
   }
 
   private startOver(): void {
-    const { known, forgetting, hosts, hearing, exchange } = this.parts
+    const { known, purger, hosts, receiver, sync } = this.parts
     known.clear()
-    exchange.ownPuts.clear()
-    hearing.untold.clear()
-    forgetting.clear()
-    hosts.doubt()
-    exchange.renewSince = undefined
-    hearing.position = new Position(0)
-    hearing.comparing = new Comparing(0)
+    sync.ownPuts.clear()
+    receiver.undelivered.clear()
+    purger.clear()
+    hosts.resetPositions()
+    sync.renewSince = undefined
+    receiver.position = new Position(0)
+    receiver.reconciliation = new Reconciliation(0)
   }
 
-  private isCompareDue(at: Millis): boolean {
-    const { progress, forgetting } = this.parts
-    return at - progress.comparedAt >= (forgetting.isOverfull ? compareSoonMs : compareEveryMs)
+  private isReconcileDue(at: Millis): boolean {
+    const { progress, purger } = this.parts
+    return at - progress.comparedAt >= (purger.isOverfull ? reconcileSoonMs : reconcileEveryMs)
   }
 
   /** Throws if the session has been lost. */
   private check(): void {
-    const { clock, hearing } = this.parts
+    const { clock, receiver } = this.parts
     const now = clock.now()
-    if (this.isSetBack) throw new Error('the home was rolled back')
-    if (hearing.isFull) this.fullUntil = now
+    if (this.isRolledBack) throw new Error('the home was rolled back')
+    if (receiver.isFull) this.fullUntil = now
     // The watch may still deliver other hosts' heartbeats while the home refuses this host's, so those do not
     // count. Entries do count, because many of them may be queued ahead of the next heartbeat.
-    const heardAt = this.phase === 'caught-up' ? Math.max(this.heardUntil, this.entryAt) : this.toldAt
-    if (now - Math.max(heardAt, this.fullUntil) > silentMsMax)
+    const receivedAt =
+      this.phase === 'caught-up' ? Math.max(this.receivedUntil, this.entryAt) : this.deliveredAt
+    if (now - Math.max(receivedAt, this.fullUntil) > silentMsMax)
       throw new Error('the watch on the home has stopped delivering changes')
     if (this.refusals > refusalsMax) throw new Error('the home refuses the heartbeats of this host')
     const { homeTime } = this
-    if (homeTime !== undefined && hearing.comparing === undefined && this.isCompareDue(homeTime))
+    if (homeTime !== undefined && receiver.reconciliation === undefined && this.isReconcileDue(homeTime))
       this.ending ??= 'closed'
   }
 
-  private beatText(isAfterLoss = false): string {
+  private heartbeatText(isAfterLoss = false): string {
     const { clock, life, progress } = this.parts
     const { directory, saved, through } = progress
     const now = clock.now()
     // While two hosts share a name, the heartbeats report the position of the host that is further behind.
-    const others = this.twin !== undefined && now - this.twin.heardAt < twinMs ? this.twin.position : never
+    const others =
+      this.duplicateHost !== undefined && now - this.duplicateHost.receivedAt < duplicateHostMs
+        ? this.duplicateHost.position
+        : never
     const position = Math.min(saved.position, others)
-    const beat: Beat = { directory, life, sent: now, position, through, isAfterLoss }
+    const beat: Heartbeat = { directory, life, sent: now, position, through, isAfterLoss }
     return JSON.stringify(beat)
   }
 
@@ -273,60 +278,62 @@ export class Contact {
   private async beat(): Promise<void> {
     const { home, clock, known, progress, failed } = this.parts
     const { latest } = known
-    const { begunAt } = this
+    const { startedAt } = this
     try {
-      const answer = await answered(clock, 'a beat', () => home.beat(this.beatText(), progress.beat))
-      if (begunAt !== this.begunAt) return
-      if (answer === 'changed') this.refusals++
-      else if (answer <= latest) this.isSetBack = true
+      const response = await withTimeout(clock, 'a heartbeat', () =>
+        home.beat(this.heartbeatText(), progress.beat),
+      )
+      if (startedAt !== this.startedAt) return
+      if (response === 'changed') this.refusals++
+      else if (response <= latest) this.isRolledBack = true
       else {
         this.refusals = 0
-        progress.beat = Math.max(progress.beat, answer)
+        progress.beat = Math.max(progress.beat, response)
       }
     } catch (error) {
       failed(error)
     }
   }
 
-  private hear(news: HomeNews): Promise<void> | undefined {
-    const { clock, known, hearing, progress } = this.parts
-    this.toldAt = clock.now()
+  private receive(news: HomeNews): Promise<void> | undefined {
+    const { clock, known, receiver, progress } = this.parts
+    this.deliveredAt = clock.now()
     if (news.type === 'entry') {
       const { key, entry } = news
       known.latest = Math.max(known.latest, entry.revision)
-      progress.isNews = true
-      this.entryAt = this.toldAt
-      return hearing.hear(key, entry)
+      progress.isDirty = true
+      this.entryAt = this.deliveredAt
+      return receiver.receive(key, entry)
     }
     known.latest = Math.max(known.latest, news.revision)
-    hearing.position.begin(news.revision)()
-    this.hearBeat(news)
-    return hearing.untilRoom()
+    receiver.position.begin(news.revision)()
+    this.receiveHeartbeat(news)
+    return receiver.untilRoom()
   }
 
-  private hearBeat({ host, text, revision, at }: Extract<HomeNews, { type: 'beat' }>): void {
+  private receiveHeartbeat({ host, text, revision, at }: Extract<HomeNews, { type: 'beat' }>): void {
     const { life, hosts, progress, clock, host: own } = this.parts
-    const beat = parseBeat(text)
-    hosts.told(host, beat?.position ?? 0, revision, at)
+    const beat = parseHeartbeat(text)
+    hosts.recordHeartbeat(host, beat?.position ?? 0, revision, at)
     if (host !== own) return
     const isLater = revision > progress.beat
     progress.beat = Math.max(progress.beat, revision)
-    if (beat !== undefined && isLater && beat.directory !== progress.directory) this.hearTwin(beat)
+    if (beat !== undefined && isLater && beat.directory !== progress.directory) this.reportDuplicateHost(beat)
     if (beat?.life !== life) return
     progress.beatAt = at
     progress.proven = beat.through
-    this.heardUntil = beat.sent
+    this.receivedUntil = beat.sent
     this.measureSkew(clock.wall() - (clock.now() - beat.sent), at)
-    if (beat.sent >= this.begunAt && this.phase === 'open') this.caughtUp()
+    if (beat.sent >= this.startedAt && this.phase === 'open') this.caughtUp()
     // The host may have discovered since the heartbeat that the home is missing more.
     const through = Math.min(beat.through, progress.through)
     if (this.phase === 'caught-up') progress.proofs.add(Math.min(at, clock.wall()), through)
   }
 
   /** Reports that another host has sent a heartbeat under this host's name since the handshake. */
-  private hearTwin({ position }: Beat): void {
+  private reportDuplicateHost({ position }: Heartbeat): void {
     const { host, clock, failed } = this.parts
-    this.twin = { position, heardAt: clock.now() }
+    this.duplicateHost = { position, receivedAt: clock.now() }
     failed(new RingspunError('home-mismatch', `several hosts are named ${host}: give each its own name`))
   }
 
@@ -341,7 +348,7 @@ export class Contact {
     const isOff = Math.abs(skew) > skewMsMax
     this.clockSkewMs = Math.round(skew)
     if (isOff === wasOff) return
-    if (!isOff) log('info', 'the clock of this host agrees with that of the home again')
+    if (!isOff) log('info', "the clock of this host agrees with the home's clock again")
     else
       log(
         'warn',
@@ -350,39 +357,40 @@ export class Contact {
   }
 
   private caughtUp(): void {
-    const { clock, hearing, known, owed } = this.parts
+    const { clock, receiver, known, pending } = this.parts
     this.phase = 'caught-up'
     // The home has lost every known entry that the new watch did not deliver again.
-    for (const key of hearing.untold.keys()) {
+    for (const key of receiver.undelivered.keys()) {
       known.delete(key)
-      owed.owe(key, clock.now(), { stamp: 0, due: clock.now(), mustAsk: true })
+      pending.markPending(key, clock.now(), { stamp: 0, due: clock.now(), mustFetch: true })
     }
-    hearing.untold.clear()
-    const { comparing } = hearing
-    if (comparing?.stage === 'hearing') void this.findUnnamed(comparing)
+    receiver.undelivered.clear()
+    const { reconciliation } = receiver
+    if (reconciliation?.stage === 'receiving') void this.findUnnamed(reconciliation)
   }
 
   /**
    * The second half of a reconciliation: finds the local keys that the home did not mention. Never rejects.
    */
-  private async findUnnamed(comparing: Comparing): Promise<void> {
-    const { clock, pauses, hearing, exchange, walks, owed, known, progress, sending } = this.parts
-    comparing.stage = 'looking'
-    const { renewSince } = exchange
+  private async findUnnamed(reconciliation: Reconciliation): Promise<void> {
+    const { clock, pauses, receiver, sync, walks, pending, known, progress, uploader } = this.parts
+    reconciliation.stage = 'scanning'
+    const { renewSince } = sync
     const { beat } = progress
     await walks.visit(0, (key) => {
-      if (hearing.comparing !== comparing || comparing.named.has(homeKeyOf(key))) return undefined
-      if (renewSince !== undefined) return exchange.drop(key, renewSince)
+      if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
+        return undefined
+      if (renewSince !== undefined) return sync.drop(key, renewSince)
       // The home had this key before the heartbeat, and has lost it.
       if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
-      return owed.owe(key, clock.now(), { stamp: 0, due: clock.now() })
+      return pending.markPending(key, clock.now(), { stamp: 0, due: clock.now() })
     })
-    if (hearing.comparing !== comparing || pauses.isOver) return
-    hearing.comparing = comparing.isOutdated ? new Comparing(0) : undefined
-    if (comparing.isOutdated) this.beginAgain()
-    exchange.renewSince = undefined
+    if (receiver.reconciliation !== reconciliation || pauses.isOver) return
+    receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0) : undefined
+    if (reconciliation.isOutdated) this.restart()
+    sync.renewSince = undefined
     progress.comparedAt = progress.beatAt
     await progress.save()
-    if (this.isOpen) sending.open()
+    if (this.isOpen) uploader.open()
   }
 }

@@ -10,7 +10,7 @@ import type { Timestamp } from '../core/versions/object.js'
 import type { HomedKey } from './home.js'
 
 /** Beyond this many keys, only the timestamp is recorded, and a walk finds the keys later (walks.ts). */
-export const owedKeysMax = 262_144
+export const pendingKeysMax = 262_144
 /** Keys that became pending within the same interval of this length share one lowest timestamp. */
 const groupMs: Millis = 10_000
 
@@ -19,12 +19,12 @@ interface Waiter {
   reject(error: Error): void
 }
 
-interface Owing {
+interface PendingOptions {
   /** The lowest timestamp that the home may be missing. */
   readonly stamp: Timestamp
   readonly due: Millis
   /** True if the home probably has an entry that this host does not know. */
-  readonly mustAsk?: boolean
+  readonly mustFetch?: boolean
   /** Notified once the home has everything that this host now holds for the key. */
   readonly waiter?: Waiter
 }
@@ -41,9 +41,9 @@ interface Mark {
   readonly waiters: Waiter[]
 }
 
-export interface Debt {
+export interface PendingKey {
   readonly key: HomedKey
-  mustAsk: boolean
+  mustFetch: boolean
   /** The number of failed attempts since the last success. */
   failures: number
   /** The writes that are being uploaded. */
@@ -52,64 +52,66 @@ export interface Debt {
   mark: Mark | undefined
 }
 
-interface Place {
+interface QueueEntry {
   readonly due: Millis
   readonly number: number
-  readonly debt: Debt
+  readonly item: PendingKey
 }
 
-export class OwedKeys {
+export class PendingKeys {
   /** The pending keys, oldest first. */
-  private readonly debts = new Map<HomedKey, Debt>()
+  private readonly items = new Map<HomedKey, PendingKey>()
   private readonly groups = new Map<number, Group>()
-  private readonly line = new Heap<Place>((a, b) => a.due < b.due || (a.due === b.due && a.number < b.number))
+  private readonly heap = new Heap<QueueEntry>(
+    (a, b) => a.due < b.due || (a.due === b.due && a.number < b.number),
+  )
   private lastNumber = 0
-  private readonly whenOwed: () => void
-  private readonly whenFull: (stamp: Timestamp) => void
+  private readonly onPending: () => void
+  private readonly onFull: (stamp: Timestamp) => void
 
   /**
-   * `whenFull` is called when there is no room for another key. The home may be missing that key's versions
+   * `onFull` is called when there is no room for another key. The home may be missing that key's versions
    * from the given timestamp on.
    */
-  constructor(whenOwed: () => void, whenFull: (stamp: Timestamp) => void) {
-    this.whenOwed = whenOwed
-    this.whenFull = whenFull
+  constructor(onPending: () => void, onFull: (stamp: Timestamp) => void) {
+    this.onPending = onPending
+    this.onFull = onFull
   }
 
   get size(): number {
-    return this.debts.size
+    return this.items.size
   }
 
   /** When the oldest key became pending. */
   get since(): Millis | undefined {
-    for (const { taken, mark } of this.debts.values()) return (taken ?? mark)?.since
+    for (const { taken, mark } of this.items.values()) return (taken ?? mark)?.since
     return undefined
   }
 
   /** A lower bound on the timestamps of all pending versions, or Infinity if nothing is pending. */
-  get leastStamp(): Timestamp {
+  get leastTimestamp(): Timestamp {
     let least = Number.POSITIVE_INFINITY
     for (const { stamp } of this.groups.values()) least = Math.min(least, stamp)
     return least
   }
 
   get nextDue(): Millis | undefined {
-    return this.line.peek()?.due
+    return this.heap.peek()?.due
   }
 
-  owe(key: HomedKey, now: Millis, { stamp, due, mustAsk = false, waiter }: Owing): void {
-    let debt = this.debts.get(key)
-    if (debt === undefined) {
-      if (this.debts.size >= owedKeysMax && waiter === undefined) return this.whenFull(stamp)
-      debt = { key, mustAsk, failures: 0, taken: undefined, mark: undefined }
-      this.debts.set(key, debt)
+  markPending(key: HomedKey, now: Millis, { stamp, due, mustFetch = false, waiter }: PendingOptions): void {
+    let item = this.items.get(key)
+    if (item === undefined) {
+      if (this.items.size >= pendingKeysMax && waiter === undefined) return this.onFull(stamp)
+      item = { key, mustFetch, failures: 0, taken: undefined, mark: undefined }
+      this.items.set(key, item)
     }
-    if (mustAsk) debt.mustAsk = true
-    let { mark } = debt
+    if (mustFetch) item.mustFetch = true
+    let { mark } = item
     const isSooner = mark === undefined || due < mark.due
     if (mark === undefined) {
       mark = { since: now, due, waiters: [] }
-      debt.mark = mark
+      item.mark = mark
       this.join(mark, stamp)
     } else {
       const group = this.groups.get(groupOf(mark)) as Group
@@ -117,18 +119,18 @@ export class OwedKeys {
       mark.due = Math.min(mark.due, due)
     }
     if (waiter !== undefined) mark.waiters.push(waiter)
-    if (isSooner && debt.taken === undefined) this.queue(debt, mark)
-    this.whenOwed()
+    if (isSooner && item.taken === undefined) this.queue(item, mark)
+    this.onPending()
   }
 
   /** If the key is pending, makes it due no later than `due`. */
-  hasten(key: HomedKey, due: Millis): void {
-    const debt = this.debts.get(key)
-    if (debt?.mark === undefined || debt.mark.due <= due) return
-    debt.mark.due = due
-    if (debt.taken !== undefined) return
-    this.queue(debt, debt.mark)
-    this.whenOwed()
+  expedite(key: HomedKey, due: Millis): void {
+    const item = this.items.get(key)
+    if (item?.mark === undefined || item.mark.due <= due) return
+    item.mark.due = due
+    if (item.taken !== undefined) return
+    this.queue(item, item.mark)
+    this.onPending()
   }
 
   private join(mark: Mark, stamp: Timestamp): void {
@@ -148,22 +150,22 @@ export class OwedKeys {
     return group.stamp
   }
 
-  private queue(debt: Debt, { due }: Mark): void {
-    this.line.push({ due, number: ++this.lastNumber, debt })
+  private queue(item: PendingKey, { due }: Mark): void {
+    this.heap.push({ due, number: ++this.lastNumber, item })
   }
 
   /** Returns the next key that is due. It is in flight until `uploaded`, `failed` or `putBack` is called. */
-  take(now: Millis): Debt | undefined {
+  take(now: Millis): PendingKey | undefined {
     for (;;) {
-      const place = this.line.peek()
-      if (place === undefined || place.due > now) return undefined
-      this.line.pop()
-      const { debt, due } = place
+      const entry = this.heap.peek()
+      if (entry === undefined || entry.due > now) return undefined
+      this.heap.pop()
+      const { item, due } = entry
       // Skip a stale queue entry: the key is in flight, has been uploaded, or was rescheduled.
-      if (debt.taken !== undefined || debt.mark?.due !== due) continue
-      debt.taken = debt.mark
-      debt.mark = undefined
-      return debt
+      if (item.taken !== undefined || item.mark?.due !== due) continue
+      item.taken = item.mark
+      item.mark = undefined
+      return item
     }
   }
 
@@ -171,33 +173,33 @@ export class OwedKeys {
    * Records that the home has everything that this host held when the key was taken. Later writes wait until
    * `notBefore`.
    */
-  paid(debt: Debt, notBefore: Millis): void {
-    const { key, taken, mark } = debt
+  uploaded(item: PendingKey, notBefore: Millis): void {
+    const { key, taken, mark } = item
     if (taken === undefined) return
-    debt.taken = undefined
-    debt.mustAsk = false
-    debt.failures = 0
+    item.taken = undefined
+    item.mustFetch = false
+    item.failures = 0
     this.leave(taken)
-    this.debts.delete(key)
+    this.items.delete(key)
     if (mark !== undefined) {
-      this.debts.set(key, debt)
+      this.items.set(key, item)
       if (mark.waiters.length === 0) mark.due = Math.max(mark.due, notBefore)
-      this.queue(debt, mark)
+      this.queue(item, mark)
     }
     for (const waiter of taken.waiters) waiter.resolve()
   }
 
-  failed(debt: Debt, due: Millis): void {
-    debt.failures++
-    this.putBack(debt, due)
+  failed(item: PendingKey, due: Millis): void {
+    item.failures++
+    this.putBack(item, due)
   }
 
   /** Requeues a key that was not uploaded. Without `due`, it keeps its previous due time. */
-  putBack(debt: Debt, due?: Millis): void {
-    const { taken, mark } = debt
+  putBack(item: PendingKey, due?: Millis): void {
+    const { taken, mark } = item
     if (taken === undefined) return
-    debt.taken = undefined
-    debt.mark = taken
+    item.taken = undefined
+    item.mark = taken
     taken.due = due ?? taken.due
     if (mark !== undefined) {
       const stamp = this.leave(mark)
@@ -205,12 +207,12 @@ export class OwedKeys {
       group.stamp = Math.min(group.stamp, stamp)
       taken.waiters.push(...mark.waiters)
     }
-    this.queue(debt, taken)
+    this.queue(item, taken)
   }
 
   /** Rejects all waiters, because nothing more will be uploaded. */
   abandon(error: Error): void {
-    for (const { taken, mark } of this.debts.values())
+    for (const { taken, mark } of this.items.values())
       for (const waiter of [...(taken?.waiters ?? []), ...(mark?.waiters ?? [])]) waiter.reject(error)
   }
 }
@@ -239,18 +241,18 @@ export function backOff(failures: number, msMin: Millis, msMax: Millis, random: 
 }
 
 /** How long the home may take to respond. */
-export const answerMsMax: Millis = 5_000
+export const responseMsMax: Millis = 5_000
 
 /** Rejects if the call does not complete in time. A late response is ignored. */
-export function answered<T>(
+export function withTimeout<T>(
   clock: ReplicatorClock,
   what: string,
   call: () => Promise<T>,
-  ms: Millis = answerMsMax,
+  ms: Millis = responseMsMax,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(ms, () =>
-      reject(new Error(`the home has not answered ${what} within ${ms} ms`)),
+      reject(new Error(`the home did not respond to ${what} within ${ms} ms`)),
     )
     call().then(
       (value) => {

@@ -7,37 +7,37 @@
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import { Position, readEntry } from './entry.js'
-import type { Exchange } from './exchange.js'
-import { deathOf, type Forgetting } from './forgetting.js'
 import { type HomedKey, type HomeEntry, type HomeKey, neverMerged, type Revision } from './home.js'
-import { backOff } from './owed-keys.js'
+import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
-import type { Comparing } from './walks.js'
+import { backOff } from './pending-keys.js'
+import { deathOf, type Purger } from './purger.js'
+import type { Reconciliation } from './walks.js'
 
 const mergingMax = 256
 const mergingBytesMax = 4_194_304
 const pauseMsMin = 50
 const pauseMsMax = 5_000
 
-interface HearingParts extends ReplicatorParts {
-  readonly exchange: Exchange
-  readonly forgetting: Forgetting
+interface ReceiverParts extends ReplicatorParts {
+  readonly sync: KeySync
+  readonly purger: Purger
 }
 
-export class Hearing {
+export class Receiver {
   position: Position
-  comparing: Comparing | undefined
+  reconciliation: Reconciliation | undefined
   /**
    * The keys whose entries this host knew before the watch started and that the watch has not yet delivered,
    * with their revisions.
    */
-  untold: Map<HomedKey, Revision> = new Map()
-  private readonly parts: HearingParts
+  undelivered: Map<HomedKey, Revision> = new Map()
+  private readonly parts: ReceiverParts
   private merging = 0
   private mergingBytes = 0
   private room: { readonly made: Promise<void>; readonly make: () => void } | undefined
 
-  constructor(parts: HearingParts, position: Revision) {
+  constructor(parts: ReceiverParts, position: Revision) {
     this.parts = parts
     this.position = new Position(position)
   }
@@ -51,9 +51,9 @@ export class Hearing {
    * Handles an entry from the watch. Returns a promise if the watch should wait before delivering the next
    * one.
    */
-  hear(name: HomeKey, entry: HomeEntry): Promise<void> | undefined {
+  receive(name: HomeKey, entry: HomeEntry): Promise<void> | undefined {
     const merged = this.position.begin(entry.revision)
-    const own = this.parts.exchange.ownPuts.told(name, entry)
+    const own = this.parts.sync.ownPuts.match(name, entry)
     if (own === undefined) void this.merge(name, entry, merged)
     else {
       this.note(name, entry.revision, own.key, own.diesAt)
@@ -65,9 +65,9 @@ export class Hearing {
   /** Records a delivered entry. `diesAt` is when its last value is deleted or expires. */
   private note(name: HomeKey, revision: Revision, key: HomedKey, diesAt: Millis): void {
     // An older revision than the known one means that the home was rolled back and has grown again since.
-    if (revision >= (this.untold.get(key) ?? 0)) this.untold.delete(key)
-    this.comparing?.hear(name, revision)
-    this.parts.forgetting.heard(name, revision, diesAt)
+    if (revision >= (this.undelivered.get(key) ?? 0)) this.undelivered.delete(key)
+    this.reconciliation?.record(name, revision)
+    this.parts.purger.track(name, revision, diesAt)
   }
 
   /**
@@ -81,18 +81,18 @@ export class Hearing {
 
   /** Merges an entry, retrying after transient errors. Never rejects. */
   private async merge(name: HomeKey, entry: HomeEntry, merged: () => void): Promise<void> {
-    const { exchange, pauses, random, failed } = this.parts
-    const came = readEntry(entry.bytes)
-    if (came === undefined) {
+    const { sync, pauses, random, failed } = this.parts
+    const remote = readEntry(entry.bytes)
+    if (remote === undefined) {
       failed(new Error(`the home has a corrupt entry, with revision ${entry.revision}`))
       return merged()
     }
-    this.note(name, entry.revision, came.key, deathOf(came.object))
+    this.note(name, entry.revision, remote.key, deathOf(remote.object))
     this.merging++
     this.mergingBytes += entry.bytes.length
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
-        await exchange.hear(name, entry.revision, came)
+        await sync.receive(name, entry.revision, remote)
         merged()
         break
       } catch (error) {

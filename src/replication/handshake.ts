@@ -8,22 +8,22 @@
 import { isErrorCode, RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Home, HomeNews, HomeWatch, LocalCopies, Revision } from './home.js'
-import { parseBeat } from './hosts.js'
-import { answered, backOff, type ReplicatorClock } from './owed-keys.js'
+import { parseHeartbeat } from './hosts.js'
 import type { ReplicatorParts } from './parts.js'
+import { backOff, type ReplicatorClock, withTimeout } from './pending-keys.js'
 import type { Progress } from './progress.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
 
-type BeatNews = Extract<HomeNews, { type: 'beat' }>
+type HeartbeatNews = Extract<HomeNews, { type: 'beat' }>
 
 const triesMax = 5
 const silentMsMax: Millis = 2_000
 
-export interface Met {
+export interface HandshakeResult {
   readonly revision: Revision
   /** The time of the heartbeat on the home's clock. */
   readonly at: Millis
-  readonly isSetBack: boolean
+  readonly isRolledBack: boolean
   /**
    * True if this host once reported a later position to the home than its checkpoint now has, which means
    * that the data directory was restored from a backup.
@@ -32,10 +32,10 @@ export interface Met {
 }
 
 /** Performs the handshake. `text` builds the content of each heartbeat. */
-export async function meet(
+export async function handshake(
   parts: ReplicatorParts & { readonly progress: Progress },
   text: (isAfterLoss: boolean) => string,
-): Promise<Met> {
+): Promise<HandshakeResult> {
   const { home, clock, host } = parts
   const { directory, beat, beatAt } = parts.progress
   const { position } = parts.progress.saved
@@ -45,34 +45,34 @@ export async function meet(
   let isAfterLoss = false
   for (let tries = 0; tries < triesMax; tries++) {
     const isLost = isAfterLoss || expected < beat
-    const answer = await answered(clock, 'a beat', () => home.beat(text(isLost), expected))
-    if (answer !== 'changed') {
-      const told = await nextBeat(parts, answer - 1)
-      if (told === undefined) throw new Error('the watch on the home has stopped delivering changes')
-      const { revision, at } = told
-      return { revision, at, isSetBack: isLost || answer <= latest, isOldDirectory }
+    const response = await withTimeout(clock, 'a heartbeat', () => home.beat(text(isLost), expected))
+    if (response !== 'changed') {
+      const delivered = await nextHeartbeat(parts, response - 1)
+      if (delivered === undefined) throw new Error('the watch on the home has stopped delivering changes')
+      const { revision, at } = delivered
+      return { revision, at, isRolledBack: isLost || response <= latest, isOldDirectory }
     }
     // Either the response to a later heartbeat was lost, or the home has an earlier heartbeat.
-    const last = (await nextBeat(parts, Math.max(0, expected - 1))) ?? (await nextBeat(parts, 0))
+    const last = (await nextHeartbeat(parts, Math.max(0, expected - 1))) ?? (await nextHeartbeat(parts, 0))
     expected = last?.revision ?? 0
-    const told = last && parseBeat(last.text)
-    if (last === undefined || told?.directory !== directory) continue
+    const delivered = last && parseHeartbeat(last.text)
+    if (last === undefined || delivered?.directory !== directory) continue
     // The host has sent heartbeats elsewhere since then. A previous home is back, and is missing whatever the
     // other home received in the meantime.
     if (last.at < beatAt) isAfterLoss = true
     // A position beyond the heartbeat's own revision predates a rollback of the home, and proves nothing.
-    else if (told.position > position && told.position < expected) isOldDirectory = true
+    else if (delivered.position > position && delivered.position < expected) isOldDirectory = true
     // An earlier handshake detected the loss, but did not complete.
-    if (told.isAfterLoss) isAfterLoss = true
+    if (delivered.isAfterLoss) isAfterLoss = true
   }
   throw new RingspunError('home-mismatch', `several hosts are named ${host}: give each its own name`)
 }
 
 /** Returns this host's first heartbeat in the home after the given revision. */
-async function nextBeat(parts: ReplicatorParts, after: Revision): Promise<BeatNews | undefined> {
+async function nextHeartbeat(parts: ReplicatorParts, after: Revision): Promise<HeartbeatNews | undefined> {
   const { home, clock, host } = parts
-  let heardAt = clock.now()
-  let found: BeatNews | undefined
+  let receivedAt = clock.now()
+  let found: HeartbeatNews | undefined
   let isOver = false
   let end = () => {}
   const ended = new Promise<void>((resolve) => {
@@ -82,18 +82,18 @@ async function nextBeat(parts: ReplicatorParts, after: Revision): Promise<BeatNe
     }
   })
   const watch = await openWatch(home, clock, after, (news) => {
-    heardAt = clock.now()
+    receivedAt = clock.now()
     if (news.type === 'beat' && news.host === host) found ??= news
     if (found !== undefined || news.pending === 0) end()
   })
-  const look = () => {
+  const checkTimeout = () => {
     if (isOver) return
-    const silentMs = clock.now() - heardAt
+    const silentMs = clock.now() - receivedAt
     if (silentMs >= silentMsMax) end()
-    else clock.after(Math.max(1, silentMsMax - silentMs), look)
+    else clock.after(Math.max(1, silentMsMax - silentMs), checkTimeout)
   }
   if (watch.isAtEnd) end()
-  look()
+  checkTimeout()
   await ended
   watch.close()
   return found
@@ -114,7 +114,7 @@ export async function openWatch(
     () => isOver || interrupted(),
   )
   try {
-    const watch = await answered(clock, 'a watch', () => opening)
+    const watch = await withTimeout(clock, 'a watch', () => opening)
     return {
       isAtEnd: watch.isAtEnd === true,
       close() {
@@ -159,7 +159,7 @@ async function identityOf(
   patience: Millis = 0,
 ): Promise<Identity> {
   const join = () => home.join(homeText(proposed), patience).catch(refusedByHome)
-  return parseHomeText(await answered(clock, 'a join', join, ms + patience))
+  return parseHomeText(await withTimeout(clock, 'a join', join, ms + patience))
 }
 
 /**
@@ -181,29 +181,29 @@ export async function joinAgain(parts: ReplicatorParts, { set, secret }: Identit
 interface Joined {
   readonly identity: Identity
   /** False if the host is starting without its home. */
-  readonly hasAnswered: boolean
+  readonly hasResponded: boolean
 }
 
 /**
  * Joins the home at startup. Throws `home-mismatch` or `home-invalid`, or `unavailable` if the home is
  * required but does not respond.
  */
-export async function joinFirst(parts: ReplicatorParts, known: Identity | undefined): Promise<Joined> {
-  if (known === undefined) return { identity: await meetFirst(parts), hasAnswered: true }
+export async function joinAtStartup(parts: ReplicatorParts, known: Identity | undefined): Promise<Joined> {
+  if (known === undefined) return { identity: await joinFirstTime(parts), hasResponded: true }
   let found: Identity
   try {
     found = await identityOf(parts, known, againMsMax)
   } catch (error) {
     if (error instanceof RingspunError && error.outcome === 'refused' && error.code !== 'unavailable')
       throw error
-    return { identity: known, hasAnswered: false }
+    return { identity: known, hasResponded: false }
   }
-  if (found.set === known.set) return { identity: known, hasAnswered: true }
-  if (parts.join) return { identity: found, hasAnswered: true }
+  if (found.set === known.set) return { identity: known, hasResponded: true }
+  if (parts.join) return { identity: found, hasResponded: true }
   throw mismatch('the data directory belongs to another home')
 }
 
-async function meetFirst(parts: ReplicatorParts): Promise<Identity> {
+async function joinFirstTime(parts: ReplicatorParts): Promise<Identity> {
   const { clock, random, pauses, local, home, join } = parts
   const proposed = newIdentity(random)
   const until = clock.now() + firstMsMax

@@ -9,47 +9,47 @@ import type { Millis } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { timestampMillis } from '../core/versions/timestamp.js'
 import type { HomeKey, Revision } from './home.js'
-import { answered } from './owed-keys.js'
 import type { ReplicatorParts } from './parts.js'
+import { withTimeout } from './pending-keys.js'
 
 const entriesMax = 131_072
 /** Each second, this many entries are checked, plus one percent of all dead entries. */
-const looksMin = 200
-const underWayMax = 256
+const checksMin = 200
+const inFlightMax = 256
 
 interface Dead {
   readonly revision: Revision
   /** When the entry's last value was deleted or expires. */
   readonly diesAt: Millis
   /** When the entry was received, on the monotonic clock. */
-  readonly heardAt: Millis
+  readonly receivedAt: Millis
 }
 
-export class Forgetting {
+export class Purger {
   /** True if there are more dead entries than this host can track. */
   isOverfull = false
   private readonly parts: ReplicatorParts
   private readonly dead = new Map<HomeKey, Dead>()
-  private rest: ReturnType<Map<HomeKey, Dead>['entries']> | undefined
-  private underWay = 0
+  private cursor: ReturnType<Map<HomeKey, Dead>['entries']> | undefined
+  private inFlight = 0
 
   constructor(parts: ReplicatorParts) {
     this.parts = parts
   }
 
   /** Records an entry from the watch. `diesAt` is the result of `deathOf` for its object. */
-  heard(key: HomeKey, revision: Revision, diesAt: Millis): void {
+  track(key: HomeKey, revision: Revision, diesAt: Millis): void {
     this.dead.delete(key)
     if (diesAt === Number.POSITIVE_INFINITY) return
     if (this.dead.size >= entriesMax) this.isOverfull = true
-    else this.dead.set(key, { revision, diesAt, heardAt: this.parts.clock.now() })
+    else this.dead.set(key, { revision, diesAt, receivedAt: this.parts.clock.now() })
   }
 
   /**
    * Called when the home starts to deliver all entries again, including the dead ones that did not fit
    * before.
    */
-  hearAll(): void {
+  restartTracking(): void {
     this.isOverfull = false
   }
 
@@ -63,36 +63,36 @@ export class Forgetting {
    * Purges the entries that are due. Call this every second while the host is caught up. `at` is the time on
    * the home's clock.
    */
-  look(at: Millis): void {
+  purgeDue(at: Millis): void {
     const { hosts, host, clock, forgetAfterMs, hostAwayMs, travelMsMax } = this.parts
-    const heardByAll = hosts.heardByAll(at, hostAwayMs)
+    const receivedByAll = hosts.receivedByAll(at, hostAwayMs)
     const diedBefore = Math.min(at, clock.wall()) - forgetAfterMs
     // A replica from before the deletion may still be in flight for this long.
-    const heardBefore = clock.now() - travelMsMax
-    for (let looks = looksMin + this.dead.size / 100; looks > 0; looks--) {
-      this.rest ??= this.dead.entries()
-      const { value, done } = this.rest.next()
+    const receivedBefore = clock.now() - travelMsMax
+    for (let checks = checksMin + this.dead.size / 100; checks > 0; checks--) {
+      this.cursor ??= this.dead.entries()
+      const { value, done } = this.cursor.next()
       if (done === true) {
-        this.rest = undefined
+        this.cursor = undefined
         return
       }
-      const [key, { revision, diesAt, heardAt }] = value
-      if (diesAt > diedBefore || revision > heardByAll || heardAt > heardBefore) continue
-      if (this.underWay >= underWayMax) return
+      const [key, { revision, diesAt, receivedAt }] = value
+      if (diesAt > diedBefore || revision > receivedByAll || receivedAt > receivedBefore) continue
+      if (this.inFlight >= inFlightMax) return
       this.dead.delete(key)
-      if (hosts.isTaskOf(host, key, at)) void this.forget(key, revision)
+      if (hosts.isAssignedTo(host, key, at)) void this.purge(key, revision)
     }
   }
 
-  private async forget(key: HomeKey, revision: Revision): Promise<void> {
+  private async purge(key: HomeKey, revision: Revision): Promise<void> {
     const { home, clock } = this.parts
-    this.underWay++
+    this.inFlight++
     try {
-      await answered(clock, 'to forget a key', () => home.forget(key, revision))
+      await withTimeout(clock, 'a purge', () => home.forget(key, revision))
     } catch {
       // The next reconciliation will find the entry again.
     }
-    this.underWay--
+    this.inFlight--
   }
 }
 
