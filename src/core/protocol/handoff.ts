@@ -1,29 +1,35 @@
-// Handoff, Dynamo 4.9: one position of a partition's preference list passes from the node that has it (the giver) to the node
-// that the next ring names (the receiver).
+// The handoff messages (Dynamo 4.9). One position in a partition's preference list is transferred from the
+// node that holds it (the source, or `giver`) to the node that the next ring names (the receiver).
 //
-//   claimant --start-transfer--> receiver --forward-writes--> giver      each new write goes to the receiver too
-//                                receiver <--forwarding-started--
-//                                receiver copies the partition (fetch-page) and compares it with the giver (sync)
-//                                receiver --take-over--> giver           the giver asks the receiver before it answers
-//                                receiver <-- taken-over | take-over-refused
-//   claimant <--transfer-progress, transfer-done | transfer-failed--
-//   claimant --persist-ring--> machine --ring-persisted--> claimant --ring-changed--> every host
-//   claimant --drop-partition--> giver, when no node sends to it as a replica any more
+//     claimant --start-transfer--> receiver
+//         receiver --forward-writes--> source       every new write also goes to the receiver
+//         receiver <--forwarding-started--
+//         the receiver copies the partition (fetch-page) and compares it with the source (sync)
+//         receiver --take-over--> source            the source then relays requests to the receiver
+//         receiver <--taken-over | take-over-refused--
+//     claimant <--transfer-progress, transfer-done | transfer-failed--
+//     claimant --persist-ring--> machine --ring-persisted--> claimant --ring-changed--> every dispatcher
+//     claimant --drop-partition--> source           once no node treats it as a replica any longer
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { NodeId, Partition } from '../../base/units.js'
 import type { Ring } from '../ring/ring.js'
 
-/** Claimant to the receiver's vnode: take over this position. Ends with `transfer-done` or `transfer-failed`. */
+/**
+ * Claimant to the receiver's vnode: take over this position. The transfer ends with `transfer-done` or
+ * `transfer-failed`.
+ */
 export interface StartTransfer {
   readonly type: 'start-transfer'
   /** Index in the preference list, 0 for the first node. */
   readonly place: number
-  /** 0 when that node will not come back: the receiver copies from all other replicas instead. */
+  /**
+   * The source node, or 0 if it will not come back. The receiver then copies from all other replicas instead.
+   */
   readonly giver: NodeId
 }
 
-/** Receiver to claimant: it holds all that the position needs, on disk. */
+/** Receiver to claimant: all the data for the position is on the receiver's disk. */
 export interface TransferDone {
   readonly type: 'transfer-done'
   readonly partition: Partition
@@ -32,7 +38,7 @@ export interface TransferDone {
   readonly bytes: number
 }
 
-/** Receiver to claimant, which starts the transfer again later. */
+/** Receiver to claimant, which retries the transfer later. */
 export interface TransferFailed {
   readonly type: 'transfer-failed'
   readonly partition: Partition
@@ -40,7 +46,10 @@ export interface TransferFailed {
   readonly code: ErrorCode
 }
 
-/** Receiver to claimant, after each page: what was copied so far. Without it the claimant takes the transfer for stuck. */
+/**
+ * Receiver to claimant after each page, with the amount copied so far. Without these reports, the claimant
+ * considers the transfer stalled.
+ */
 export interface TransferProgress {
   readonly type: 'transfer-progress'
   readonly partition: Partition
@@ -50,8 +59,8 @@ export interface TransferProgress {
 }
 
 /**
- * Receiver to giver: send me every write from now on. Answered by `forwarding-started`. A giver that does not know of the
- * transfer yet stays silent, and the receiver asks again.
+ * Receiver to source: forward all further writes. The response is `forwarding-started`. A source that does
+ * not know of the transfer yet does not respond, and the receiver retries.
  */
 export interface ForwardWrites {
   readonly type: 'forward-writes'
@@ -62,36 +71,48 @@ export interface ForwardingStarted {
   readonly type: 'forwarding-started'
 }
 
-/** Receiver to giver, when it has copied everything. Answered by `taken-over` or `take-over-refused`. */
+/** Receiver to source, once it has copied everything. The response is `taken-over` or `take-over-refused`. */
 export interface TakeOver {
   readonly type: 'take-over'
 }
 
-/** The receiver has every write that the giver acknowledged. From here on the giver relays requests to it. */
+/**
+ * The receiver has every write that the source has acknowledged. From this point on, the source relays
+ * requests to it.
+ */
 export interface TakenOver {
   readonly type: 'taken-over'
-  /** The giver lacked no write that it had logged (`Fetched.intact`). */
+  /** Whether the source had every write that it had ever logged (`Fetched.intact`). */
   readonly intact: boolean
 }
 
-/** A forwarded write did not arrive: the receiver compares once more, then asks again. */
+/** A forwarded write did not arrive. The receiver syncs again and then retries. */
 export interface TakeOverRefused {
   readonly type: 'take-over-refused'
 }
 
-/** Claimant to a former giver: delete the partition, unless this node is a replica of it after all. No answer. */
+/**
+ * Claimant to a former source: delete the partition, unless this node turns out to be a replica of it. There
+ * is no response.
+ */
 export interface DropPartition {
   readonly type: 'drop-partition'
-  /** The first so many nodes of the preference list are replicas. */
+  /** The number of replicas, counted from the start of the preference list. */
   readonly copies: number
 }
 
-/** Anti-entropy to a vnode of its own node that is no replica: send what you hold to one, then delete it. No answer. */
+/**
+ * Anti-entropy to a local vnode that is not a replica: send the remaining objects to a replica, then delete
+ * them. There is no response.
+ */
 export interface ReturnLeftovers {
   readonly type: 'return-leftovers'
 }
 
-/** Client to claimant: bring the ring to these owners, one per partition. Ignored while another change is under way. */
+/**
+ * Client to claimant: change the ring to these owners, one per partition. It is ignored while another change
+ * is in progress.
+ */
 export interface ChangeOwners {
   readonly type: 'change-owners'
   readonly owners: readonly NodeId[]
@@ -99,7 +120,10 @@ export interface ChangeOwners {
   readonly copies: number
 }
 
-/** Claimant to machine: write this ring to disk. Answered by `ring-persisted`; only then does any node hear of the ring. */
+/**
+ * Claimant to machine: write this ring to disk. No node learns of the ring before the response,
+ * `ring-persisted`.
+ */
 export interface PersistRing {
   readonly type: 'persist-ring'
   readonly ring: Ring
@@ -110,17 +134,17 @@ export interface RingPersisted {
   readonly epoch: number
 }
 
-/** Timer of a receiver whose `forward-writes` or `take-over` has no answer yet. */
+/** A receiver's timer for retrying an unanswered `forward-writes` or `take-over`. */
 export interface TransferRetryDue {
   readonly type: 'transfer-retry-due'
 }
 
-/** Timer of a giver: forget relayed requests that the receiver did not answer in time. */
+/** A source's timer for dropping relayed requests to which the receiver did not respond in time. */
 export interface RelaySweepDue {
   readonly type: 'relay-sweep-due'
 }
 
-/** Timer of the claimant: start the transfers that can start, and publish what has arrived. */
+/** The claimant's timer for starting transfers and publishing the partitions that have arrived. */
 export interface ClaimDue {
   readonly type: 'claim-due'
 }

@@ -1,20 +1,21 @@
-// Hints, Dynamo 4.6. The owner of a hint is the primary that has missed a write. The keeper of the hint is the node that stores the
-// write for it, apart from its own objects: a fallback, or another primary where there is no fallback. Each node has one
-// hinted-handoff actor, which keeps and delivers all hints of the node.
+// The messages and keys for hints (Dynamo 4.6). A hint's owner is the primary that missed the write. Its
+// keeper is the node that stores the write for the owner, separately from its own objects. The keeper is a
+// fallback, or another primary if there is no fallback. Each node has one hinted handoff actor, which stores
+// and delivers all of that node's hints.
 //
-//   A write misses its owner:     coordinator | gateway --store-hint--> hinted handoff of the keeper
-//                                                       <--replicated | replicate-failed--
-//   The owner is healthy again:   hinted handoff --replicate--> vnode of the owner
-//                                                <--replicated--       then the keeper deletes the hint
-//   A read while it is away:      gateway --fetch-hint--> hinted handoff
-//                                         <--hint-fetched | fetch-failed--
+//     The owner misses a write:     coordinator | gateway --store-hint--> hinted handoff of the keeper
+//                                                         <--replicated | replicate-failed--
+//     The owner is healthy again:   hinted handoff --replicate--> vnode of the owner
+//                                                  <--replicated--       then the keeper deletes the hint
+//     A read while it is down:      gateway --fetch-hint--> hinted handoff
+//                                           <--hint-fetched | fetch-failed--
 
 import type { Key, NodeId } from '../../base/units.js'
 import type { Level } from './write.js'
 
 /**
- * Coordinator or gateway to hinted handoff: keep this write for `owner`. It merges with an earlier hint for the key. Answered by
- * `replicated` or `replicate-failed`.
+ * Coordinator or gateway to hinted handoff: store this write for `owner`, merging it with any earlier hint
+ * for the key. The response is `replicated` or `replicate-failed`.
  */
 export interface StoreHint {
   readonly type: 'store-hint'
@@ -24,11 +25,14 @@ export interface StoreHint {
   readonly object: Uint8Array
   /** How durable the hint must be before it is acknowledged. */
   readonly level: Level
-  /** The write misses its quorum without this hint: it is kept beyond the limits of size and age. */
+  /**
+   * Whether the write would miss its quorum without this hint. If so, the hint is stored regardless of the
+   * size and age limits.
+   */
   readonly neededForQuorum: boolean
 }
 
-/** Gateway to hinted handoff, for a read. Answered by `hint-fetched` or `fetch-failed`. */
+/** Gateway to hinted handoff, during a read. The response is `hint-fetched` or `fetch-failed`. */
 export interface FetchHint {
   readonly type: 'fetch-hint'
   readonly owner: NodeId
@@ -39,16 +43,18 @@ export interface FetchHint {
 export interface HintFetched {
   readonly type: 'hint-fetched'
   readonly owner: NodeId
-  /** Undefined without a hint. The key may exist all the same: its owner may have an earlier version. */
+  /**
+   * Undefined if there is no hint. The key may still exist, because the owner may have an earlier version.
+   */
   readonly object: Uint8Array | undefined
 }
 
-/** Timer of hinted handoff: deliver hints to the owners that are healthy. */
+/** Hinted handoff's timer for delivering hints to healthy owners. */
 export interface HintsDue {
   readonly type: 'hints-due'
 }
 
-/** Operator to hinted handoff: stop delivering to this owner, or resume. No answer. */
+/** Operator to hinted handoff: pause or resume delivery to this owner. There is no response. */
 export interface PauseHints {
   readonly type: 'pause-hints'
   readonly owner: NodeId
@@ -56,21 +62,21 @@ export interface PauseHints {
 }
 
 /**
- * Operator to hinted handoff: delete the hints for this owner. It lacks these writes until anti-entropy repairs it. Hints that
- * cannot be read stay. No answer.
+ * Operator to hinted handoff: delete the hints for this owner, which will be missing these writes until
+ * anti-entropy repairs it. Unreadable hints are kept. There is no response.
  */
 export interface DropHints {
   readonly type: 'drop-hints'
   readonly owner: NodeId
 }
 
-/** First character of the key of a hint. No bucket's name begins with it, so no listing meets one. */
+/** The first character of a hint's key. No bucket name starts with it, so hints never appear in listings. */
 const mark = '\0'
 export const hintByte = 0
 
 /**
- * The owner of hints for other hosts, which a later version may store. This version stores none, and refuses to open a store that
- * has some.
+ * The owner ID reserved for hints for other hosts, which a future version may store. This version stores
+ * none, and refuses to open a store that has any.
  */
 export const hostsOwner: NodeId = 254
 
@@ -87,7 +93,7 @@ export function ownerOfHint(hint: Key): NodeId {
   return hint.charCodeAt(1)
 }
 
-/** The key of the write that the hint holds. */
+/** Returns the key of the write that the hint holds. */
 export function keyOfHint(hint: Key): Key {
   return hint.slice(2) as Key
 }

@@ -1,10 +1,11 @@
-// The keys of a listing's page as bytes: of each key its length and its bytes, without the prefix of the bucket.
+// The encoding of the keys in a page of a listing. Each key is written as its length followed by its bytes,
+// without the bucket prefix.
 
 import { latin1Slice, Malformed, viewOf, Writer } from '../../base/bytes.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
 
-/** Shorter keys are copied faster by a loop than by a native call. */
+/** For keys shorter than this, a loop copies faster than a native call. */
 const shortKey = 24
 
 /** Appends the key that lies in `bytes` from `start` to `end`. */
@@ -18,7 +19,7 @@ export function appendKey(writer: Writer, bytes: Buffer, start: number, end: num
   writer.length = at + length
 }
 
-/** A list of keys that are binary strings. */
+/** Encodes a list of keys given as binary strings. */
 export function listOf(keys: readonly string[]): Buffer {
   const writer = new Writer()
   for (const key of keys) {
@@ -28,10 +29,13 @@ export function listOf(keys: readonly string[]): Buffer {
   return writer.copy()
 }
 
-/** Bytes of keys that share an ArrayBuffer: an application that keeps one key keeps no more. */
+/**
+ * The maximum size of an ArrayBuffer shared by several keys. An application that holds on to one key retains
+ * no more than this.
+ */
 const sharedBytesMax = 4096
 
-/** The keys, as Buffers of their own. */
+/** Decodes the keys into Buffers that do not refer to `list`. */
 export function keysIn(list: Uint8Array): Buffer[] {
   const keys: Buffer[] = []
   for (let start = 0; start < list.length; ) {
@@ -47,7 +51,7 @@ export function keysIn(list: Uint8Array): Buffer[] {
   return keys
 }
 
-/** The keys as binary strings. */
+/** Decodes the keys as binary strings. */
 export function textsIn(list: Uint8Array): string[] {
   const bytes = viewOf(list, 0, list.length)
   const texts: string[] = []
@@ -59,7 +63,9 @@ export function textsIn(list: Uint8Array): string[] {
   return texts
 }
 
-/** Whole keys of `sharedBytesMax` together, or one that is longer. */
+/**
+ * Returns the end of a group of whole keys that fit in `sharedBytesMax`, or of a single key that is longer.
+ */
 function endOfGroup(list: Uint8Array, start: number): number {
   let end = findKey(list, start).end
   while (end < list.length) {
@@ -72,7 +78,7 @@ function endOfGroup(list: Uint8Array, start: number): number {
 
 const found = { start: 0, end: 0 }
 
-/** Where the key at `at` begins and ends. The result is valid until the next call. */
+/** Returns the start and end of the key at `at`. The result is valid until the next call. */
 function findKey(list: Uint8Array, at: number): { readonly start: number; readonly end: number } {
   let length = 0
   let start = at
@@ -88,16 +94,19 @@ function findKey(list: Uint8Array, at: number): { readonly start: number; readon
   return found
 }
 
-// Counting a bucket without reading it: each node tells its accounts (runtime/accounts), and where r replicas tell the same, that is the
-// count.
+// The messages for counting a bucket without reading it. Each node reports its accounts, the per-partition
+// key statistics of runtime/accounts. A partition's count is the one on which r replicas agree.
 //
-//   client --tally--> gateway --fetch-accounts--> hosts of the nodes
-//          <--tally-answered | tally-failed--     <--accounts-fetched | accounts-failed--
+//     client --tally--> gateway --fetch-accounts--> dispatchers of the nodes
+//            <--tally-answered | tally-failed--     <--accounts-fetched | accounts-failed--
 
-/** Client to gateway: count the live keys of a bucket in these partitions. Answered by `tally-answered` or `tally-failed`. */
+/**
+ * Client to gateway: count a bucket's live keys in these partitions. The response is `tally-answered` or
+ * `tally-failed`.
+ */
 export interface Tally {
   readonly type: 'tally'
-  /** With which all keys of the bucket begin. */
+  /** The prefix of all keys in the bucket. */
   readonly prefix: string
   /** In ascending order. */
   readonly partitions: readonly Partition[]
@@ -108,12 +117,12 @@ export interface Tally {
 export interface TallyAnswered {
   readonly type: 'tally-answered'
   readonly keys: number
-  /** How many of them expire, and the sum of the times at which they do. */
+  /** How many of the keys have an expiry, and the sum of their expiry times. */
   readonly expires: number
   readonly expirySum: number
-  /** Partitions with keys. */
+  /** The partitions that have keys. */
   readonly live: readonly Partition[]
-  /** Partitions that are not counted: fewer than r replicas agree. */
+  /** The partitions that were not counted, because fewer than r replicas agree. */
   readonly unknown: readonly Partition[]
 }
 
@@ -123,28 +132,35 @@ export interface TallyFailed {
   readonly details: ErrorDetails
 }
 
-/** Gateway to the host of a node. Answered by `accounts-fetched` or `accounts-failed`. */
+/** Gateway to a node's dispatcher. The response is `accounts-fetched` or `accounts-failed`. */
 export interface FetchAccounts {
   readonly type: 'fetch-accounts'
   readonly prefix: string
-  /** The partitions of which the node is a replica, as runs in ascending order: the first of each run, and the one behind its last. */
+  /** The partitions that the node replicates, as ascending runs. Each run is a start and an exclusive end. */
   readonly runs: readonly number[]
-  /** The copies of the bucket: a node tells nothing of a partition that others have taken over. */
+  /** The bucket's replica count. A node reports no statistics for a partition that others have taken over. */
   readonly n: number
-  /** Keys that expire later are live. All nodes are asked for the same time, so that equal replicas tell the same. */
+  /**
+   * Keys that expire after this time count as live. All nodes get the same time, so that equal replicas
+   * report equal counts.
+   */
   readonly asOf: Millis
 }
 
-/** The numbers of one account in `AccountsFetched`: partition, keys, expires, sum of expiry times, two words of signatures. */
+/**
+ * The number of fields per account in `AccountsFetched`: the partition, its keys, its expiring keys, the sum
+ * of their expiry times, and two signature words.
+ */
 export const accountNumbers = 6
-/** In place of the keys of a partition that the node does not serve in full, or has not counted. */
+/** The key count reported for a partition that the node does not fully serve or has not counted. */
 export const unknownKeys = -1
 
 export interface AccountsFetched {
   readonly type: 'accounts-fetched'
   /**
-   * `accountNumbers` 64-bit floats for each partition with live keys or with `unknownKeys`, in ascending order. As bytes, because the
-   * first counts of a process would spend most of their time on packing single numbers.
+   * `accountNumbers` 64-bit floats for each partition with live keys or `unknownKeys`, in ascending order.
+   * They are sent as raw bytes, because a process's first counts would otherwise spend most of their time
+   * packing individual numbers.
    */
   readonly accounts: Uint8Array
 }

@@ -1,4 +1,5 @@
-// The build of msgpackr without the native part, which the others load at import. It brings no types.
+// Types for the build of msgpackr that omits the native addon, which the other builds load on import. This
+// build ships without types.
 declare module 'msgpackr/index-no-eval' {
   export class Packr {
     constructor(options: { useRecords: boolean; mapsAsObjects: boolean; int64AsType: 'number' })

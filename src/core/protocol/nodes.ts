@@ -1,44 +1,59 @@
-// Which nodes are up, what the ring is, and what the supervisor has the machine do. The machine runs threads, or nodes of the
-// simulated world.
+// The messages that report node states and the ring, and the supervisor's commands to the machine. The
+// machine runs threads or simulated nodes.
 //
-//   machine --node-ready, node-exited, node-removed, node-slow, node-responsive, node-full--> supervisor
-//   supervisor --spawn, mark-failed--> machine
-//   supervisor --nodes-changed--> every host        claimant, gossip --ring-changed--> every host
-//   host --probe--> host --probed--> host
+//     machine --node-ready, node-exited, node-removed, node-slow, node-responsive, node-full--> supervisor
+//     supervisor --spawn, mark-failed--> machine
+//     supervisor --nodes-changed--> every dispatcher
+//     claimant, gossip --ring-changed--> every dispatcher
+//     dispatcher --probe--> dispatcher --probed--> dispatcher
 
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Ring } from '../ring/ring.js'
 
 /**
- * slow: its event loop is blocked; it is not dead, and messages to it are kept. suspected: it has not answered this thread
- * (membership/suspicion); no other thread is told. full: its disk is full; it answers reads and refuses writes until its next
- * life. failed: it ended too often in a row, and is started again only now and then. draining: it was ended on purpose, and is not
- * restarted.
+ * The state of a node.
+ * - `slow`: its event loop is blocked. It is not dead, and messages to it are kept.
+ * - `suspected`: it has not responded to this thread (membership/suspicion). Other threads are not notified.
+ * - `full`: its disk is full. It serves reads, but refuses writes until it restarts.
+ * - `failed`: it has crashed too often in a row, and is restarted only occasionally.
+ * - `draining`: it was stopped on purpose, and is not restarted.
  */
 export type NodeState = 'starting' | 'up' | 'slow' | 'suspected' | 'full' | 'down' | 'failed' | 'draining'
 
 export interface NodeView {
   readonly node: NodeId
   readonly state: NodeState
-  /** Counts the node's lives, from 1. When it changes, requests that the node had not answered are lost. */
+  /**
+   * The node's start count, beginning at 1. When it changes, all requests that were pending on the node are
+   * lost.
+   */
   readonly generation: number
 }
 
-/** Supervisor to every host, which tells its actors. */
+/** Supervisor to every dispatcher, which notifies its actors. */
 export interface NodesChanged {
   readonly type: 'nodes-changed'
-  /** Counts these messages, from 1; a host ignores an earlier one that arrives later. 0: the view that a life begins with. */
+  /**
+   * A sequence number starting at 1, which lets a dispatcher ignore messages that arrive out of order.
+   * Version 0 is an incarnation's initial view.
+   */
   readonly version: number
   readonly nodes: readonly NodeView[]
 }
 
-/** Claimant to every host, and gossip to hosts that have an earlier ring. A host tells its actors. */
+/**
+ * Claimant to every dispatcher, or gossip to a dispatcher with an older ring. The dispatcher notifies its
+ * actors.
+ */
 export interface RingChanged {
   readonly type: 'ring-changed'
   readonly ring: Ring
 }
 
-/** Host to the host of a node that owes it an answer. The host itself answers with `probed`: a slow disk does not delay it. */
+/**
+ * Dispatcher to the dispatcher of a node whose response is overdue. That dispatcher itself responds with
+ * `probed`, so a slow disk causes no delay.
+ */
 export interface Probe {
   readonly type: 'probe'
 }
@@ -47,19 +62,22 @@ export interface Probed {
   readonly type: 'probed'
 }
 
-/** Machine to supervisor: the node has left the cluster, and its data are deleted. */
+/** Machine to supervisor: the node has left the cluster, and its data has been deleted. */
 export interface NodeRemoved {
   readonly type: 'node-removed'
   readonly node: NodeId
 }
 
-/** Supervisor to machine: begin a life of this node. Followed by `node-ready` or `node-exited`. */
+/**
+ * Supervisor to machine: start a new incarnation of this node. It is followed by `node-ready` or
+ * `node-exited`.
+ */
 export interface Spawn {
   readonly type: 'spawn'
   readonly node: NodeId
 }
 
-/** Supervisor to machine: the node has failed too often in a row, and is tried only now and then. */
+/** Supervisor to machine: the node has failed too often in a row, and will be retried only occasionally. */
 export interface MarkFailed {
   readonly type: 'mark-failed'
   readonly node: NodeId
@@ -72,13 +90,13 @@ export interface NodeReady {
   readonly generation: number
 }
 
-/** Machine to supervisor: the node's thread has ended. */
+/** Machine to supervisor: the node's thread has exited. */
 export interface NodeExited {
   readonly type: 'node-exited'
   readonly node: NodeId
   readonly generation: number
   readonly reason: string
-  /** False for an end that was asked for (drain, close): the node is not restarted. */
+  /** False for a requested shutdown (drain or close), after which the node is not restarted. */
   readonly failure: boolean
 }
 
@@ -89,19 +107,19 @@ export interface NodeSlow {
   readonly silentMs: Millis
 }
 
-/** Machine to supervisor: the heartbeat is back. */
+/** Machine to supervisor: the node's heartbeat has resumed. */
 export interface NodeResponsive {
   readonly type: 'node-responsive'
   readonly node: NodeId
 }
 
-/** Machine to supervisor: the node's disk is full. Its life ends when there is room again. */
+/** Machine to supervisor: the node's disk is full. The node restarts once space is available again. */
 export interface NodeFull {
   readonly type: 'node-full'
   readonly node: NodeId
 }
 
-/** Timer of the supervisor: start this node again. */
+/** The supervisor's timer for restarting a node. */
 export interface RestartDue {
   readonly type: 'restart-due'
   readonly node: NodeId

@@ -1,22 +1,26 @@
-// Reading a partition page by page: for a listing, and for a replica that copies a partition. Pages are small, so no turn
-// gets long, and no node holds a snapshot between two pages.
+// The messages for reading a partition page by page, for a listing or for a replica that is copying the
+// partition. Pages are small, so turns stay short, and no node holds a snapshot between pages.
 //
-//   client --scan--> gateway --fetch-page--> replicas          vnode --fetch-page--> its peers
-//          <--scan-answered | scan-failed--  <--page-fetched | page-failed--
+//     client --scan--> gateway --fetch-page--> replicas          vnode --fetch-page--> its peers
+//            <--scan-answered | scan-failed--  <--page-fetched | page-failed--
 //
-// For a listing one replica reads the page, and others tell the sum of what they hold: equal sums vouch for the page.
+// For a listing, one replica reads the page and the others report the sum of their objects. Matching sums
+// vouch for the page.
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import type { Conflicts, StoredObject, Timestamp } from '../versions/object.js'
 
-/** What a listing tells of live keys: the objects too, only the keys, or only their number. */
+/** What a listing returns for live keys: the keys with their objects, only the keys, or only their number. */
 export type PageForm = 'objects' | 'keys' | 'count'
 
-/** 'versions': every object, also a deleted or expired one, so that pages of several replicas can be merged. */
+/**
+ * The form 'versions' returns every object, even deleted and expired ones, so that pages from several
+ * replicas can be merged.
+ */
 export type ListedForm = PageForm | 'versions'
 
-/** Client to gateway: one page of a listing. Answered by `scan-answered` or `scan-failed`. */
+/** Client to gateway: read one page of a listing. The response is `scan-answered` or `scan-failed`. */
 export interface Scan {
   readonly type: 'scan'
   readonly partition: Partition
@@ -25,30 +29,34 @@ export interface Scan {
   /** The page holds keys greater than this; '' for the first page. */
   readonly after: string
   readonly limit: number
-  /** When the first page of the listing was asked for: objects stored by then are in it. */
+  /** When the listing's first page was requested. The listing includes all objects stored by then. */
   readonly begunAt: Millis
   readonly form: PageForm
   readonly conflicts: Conflicts
   readonly n: number
   readonly r: number
   /**
-   * Set for the keys of all objects with a version of this stamp or later, also deleted and expired ones; above 0. Such a page is read
-   * when other requests leave time.
+   * If set, it must be above 0, and the page lists the keys of all objects that have a version with this
+   * timestamp or a later one, including deleted and expired objects. Such a page is read at background
+   * priority.
    */
   readonly since?: Timestamp | undefined
-  /** Set for a backup: the page fails when it may lack an acknowledged write, because another node still keeps that as a hint. */
+  /**
+   * Set for backups. The page then fails if it may be missing an acknowledged write that another node still
+   * stores as a hint.
+   */
   readonly isStrict?: true | undefined
 }
 
 export interface ScanAnswered {
   readonly type: 'scan-answered'
-  /** As r replicas hold them; none for the other forms. */
+  /** The objects as r replicas hold them. Empty unless the form is 'objects'. */
   readonly rows: readonly { readonly key: Key; readonly object: StoredObject }[]
   /** The live keys, for the form 'keys' (key-list.ts). */
   readonly keys: Uint8Array
   /** The number of live keys, for the forms 'keys' and 'count'. */
   readonly count: number
-  /** `after` of the next page; undefined at the end of the partition. */
+  /** The `after` of the next page, or undefined at the end of the partition. */
   readonly next: string | undefined
 }
 
@@ -58,28 +66,34 @@ export interface ScanFailed {
   readonly details: ErrorDetails
 }
 
-/** Gateway or vnode to a replica. Answered by `page-fetched` or `page-failed`. */
+/** Gateway or vnode to a replica. The response is `page-fetched` or `page-failed`. */
 export interface FetchPage {
   readonly type: 'fetch-page'
   readonly prefix: string
   readonly after: string
   readonly limit: number
-  /** Objects that the replica had stored by then are in the page. */
+  /** The page includes the objects that the replica had stored by this time. */
   readonly begunAt: Millis
-  /** Only objects with a version of this stamp or later; 0 for all, which is what listings of clients ask for. */
+  /**
+   * Return only objects that have a version with this timestamp or a later one. Client listings pass 0, which
+   * returns all objects.
+   */
   readonly since: Timestamp
-  /** 'sum': no page, only the sum. */
+  /** The form 'sum' requests only the sum, without a page. */
   readonly form: ListedForm | 'sum'
-  /** For the sum: the n of the bucket, and the time as of which objects have expired or not. */
+  /** The parameters of the sum: the bucket's n, and the time at which expiry is evaluated. */
   readonly n: number
   readonly asOf: Millis
 }
 
-/** What a replica holds of a partition, as sums of signatures: two words each, none where the replica does not know the sum. */
+/**
+ * A summary of a replica's partition, as sums of signatures. Each sum has two words, or none if the replica
+ * does not know it.
+ */
 export interface ReplicaSum {
-  /** Of the bucket's live objects. */
+  /** The sum over the bucket's live objects. */
   readonly live: readonly number[]
-  /** Of all objects of the partition, deleted ones and those of other buckets included. */
+  /** The sum over all objects in the partition, including deleted ones and other buckets' objects. */
   readonly all: readonly number[]
 }
 
@@ -93,14 +107,14 @@ export interface WalkedRow {
 export interface PageFetched {
   readonly type: 'page-fetched'
   readonly rows: readonly WalkedRow[]
-  /** As in `scan-answered`. */
+  /** The live keys (key-list.ts) and their number, for the forms 'keys' and 'count'. */
   readonly keys: Uint8Array
   readonly count: number
   /** The sum of the objects that the page was read from. */
   readonly sum: ReplicaSum
-  /** `after` of the next page; undefined at the end of the partition. */
+  /** The `after` of the next page, or undefined at the end of the partition. */
   readonly next: string | undefined
-  /** False while the replica catches up: objects may be missing from the page. */
+  /** False while the replica is catching up, when objects may be missing from the page. */
   readonly complete: boolean
 }
 
@@ -109,11 +123,16 @@ export interface PageFailed {
   readonly code: ErrorCode
 }
 
-/** Host to the actor that asked it for rows (`turn.walk`). `from` of the envelope is the actor itself. */
+/**
+ * Dispatcher to the actor that requested rows with `turn.walk`. The envelope's `from` is that actor itself.
+ */
 export interface RowsRead {
   readonly type: 'rows-read'
   readonly rows: readonly WalkedRow[]
-  /** As in `page-fetched`; left out of pages that are not for clients. */
+  /**
+   * The live keys, their number and the replica's sum, as in `page-fetched`. They are present only in pages
+   * for clients.
+   */
   readonly keys?: Uint8Array
   readonly count?: number
   readonly sum?: ReplicaSum
@@ -121,7 +140,7 @@ export interface RowsRead {
   readonly failed: boolean
 }
 
-/** Timer of a vnode that catches up: ask the next peer, or the same one again. */
+/** The timer of a vnode that is catching up, for querying the next peer or retrying the current one. */
 export interface CatchUpDue {
   readonly type: 'catch-up-due'
 }

@@ -1,21 +1,27 @@
-// What follows when the `n` of a bucket is raised. Each object carries its own number of copies (versions/mode), by which
-// anti-entropy and handoff go: so objects that are stored with a smaller number get the new one.
+// The messages that follow an increase of a bucket's `n`. Each object carries its own replica count
+// (versions/mode), which anti-entropy and handoff rely on, so objects stored with a smaller count must be
+// updated.
 //
-//   client --copies-changed--> anti-entropy of each node      when a node begins a life, and when the n of a bucket changes
-//   anti-entropy --raise-copies--> vnodes of its own node     object by object; comparing replicas then fills the new ones
+//     client --copies-changed--> anti-entropy of each node     when a node starts, or a bucket's n changes
+//     anti-entropy --raise-copies--> local vnodes              per object; syncs then fill the new replicas
 
 import type { Key } from '../../base/units.js'
 
-/** Client to anti-entropy of each node. No answer. */
+/** Client to the anti-entropy actor of each node. There is no response. */
 export interface CopiesChanged {
   readonly type: 'copies-changed'
-  /** Of every bucket that is not in `nByBucket`. */
+  /** The n of every bucket that is not in `nByBucket`. */
   readonly defaultN: number
-  /** Buckets by their stored name. Caches are not listed: they always have one copy. */
+  /**
+   * The n of each bucket, by its stored name. Caches are not listed, because they always have one replica.
+   */
   readonly nByBucket: readonly (readonly [string, number])[]
 }
 
-/** Anti-entropy to a vnode of its own node: the object under this key shall have at least so many copies. No answer. */
+/**
+ * Anti-entropy to a local vnode: raise the replica count of this key's object to at least `copies`. There is
+ * no response.
+ */
 export interface RaiseCopies {
   readonly type: 'raise-copies'
   readonly key: Key
@@ -23,7 +29,7 @@ export interface RaiseCopies {
   readonly copies: number
 }
 
-/** Timer of anti-entropy: look for objects with too small a number. */
+/** Anti-entropy's timer for scanning for objects whose replica count is too small. */
 export interface RaiseCopiesDue {
   readonly type: 'raise-copies-due'
 }

@@ -1,28 +1,29 @@
-// Ranges: the nodes propose keys from their sorted lists (runtime/lists), and the client reads them.
+// The messages for range queries. The nodes propose keys from their sorted lists (runtime/lists), and the
+// client then reads those keys.
 //
-//   client --range--> gateway --fetch-entries--> hosts of the nodes
-//          <--range-answered | range-failed--    <--entries-fetched | entries-failed--
+//     client --range--> gateway --fetch-entries--> dispatchers of the nodes
+//            <--range-answered | range-failed--    <--entries-fetched | entries-failed--
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Partition } from '../../base/units.js'
 
-/** One page of a list. Entries are as in core/indexing/terms.ts. */
+/** A request for one page of a list. core/indexing/terms.ts defines the entries. */
 export interface EntriesWanted {
-  /** With which all keys of the bucket begin. */
+  /** The prefix of all keys in the bucket. */
   readonly prefix: string
-  /** By which the list is sorted; none: by key. */
+  /** The fields by which the list is sorted. If empty, it is sorted by key. */
   readonly fields: readonly string[]
-  /** The first entry, and the one behind the last. */
+  /** The inclusive lower bound and the exclusive upper bound. */
   readonly from: string
   readonly to: string
-  /** Entries of the page; 0: only their number. */
+  /** The maximum number of entries in the page, or 0 to request only their count. */
   readonly limit: number
-  /** The greatest entries first. */
+  /** Whether to return the entries in descending order. */
   readonly isReverse: boolean
   readonly n: number
 }
 
-/** Client to gateway. Answered by `range-answered` or `range-failed`. */
+/** Client to gateway. The response is `range-answered` or `range-failed`. */
 export interface Range extends EntriesWanted {
   readonly type: 'range'
   readonly r: number
@@ -30,11 +31,11 @@ export interface Range extends EntriesWanted {
 
 export interface RangeAnswered {
   readonly type: 'range-answered'
-  /** Each entry that one of r replicas has (key-list.ts). */
+  /** The union of the entries of r replicas (key-list.ts). */
   readonly entries: Uint8Array
-  /** Further entries follow behind the last one. */
+  /** Whether more entries follow the last one. */
   readonly isCut: boolean
-  /** For a `limit` of 0: how many keys the range has, or -1 when the lists cannot tell. */
+  /** For a `limit` of 0, the number of keys in the range, or -1 if the lists cannot determine it. */
   readonly count: number
 }
 
@@ -44,7 +45,7 @@ export interface RangeFailed {
   readonly details: ErrorDetails
 }
 
-/** Gateway to the host of a node. Answered by `entries-fetched` or `entries-failed`. */
+/** Gateway to a node's dispatcher. The response is `entries-fetched` or `entries-failed`. */
 export interface FetchEntries extends EntriesWanted {
   readonly type: 'fetch-entries'
 }
@@ -54,16 +55,22 @@ export interface EntriesFetched {
   readonly entries: Uint8Array
   readonly isCut: boolean
   /**
-   * For a `limit` of 0: two numbers for each slot (core/indexing/tally.ts), of the entries whose keys have the node in this slot. One slot for
-   * all where each node has a copy of each key. None: the list does not know, because some of its keys expire.
+   * For a `limit` of 0, two numbers per slot (core/indexing/tally.ts), which cover the entries whose keys
+   * have this node in that slot. If every node holds every key, there is a single slot. It is empty if the
+   * list cannot count because some of its keys expire.
    */
   readonly tally: readonly number[]
-  /** The epoch of the node's ring, and the partitions of which it is a replica there and may lack writes. */
+  /**
+   * The epoch of the node's ring, and the partitions that it replicates in that ring but may be missing
+   * writes for.
+   */
   readonly epoch: number
   readonly lacking: readonly Partition[]
 }
 
-/** `index-too-large` means that the list does not fit into memory. After any other code, the gateway retries. */
+/**
+ * `index-too-large` means that the list does not fit into memory. After any other code, the gateway retries.
+ */
 export interface EntriesFailed {
   readonly type: 'entries-failed'
   readonly code: ErrorCode

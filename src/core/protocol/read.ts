@@ -1,14 +1,15 @@
-// A read, Dynamo 4.5: the gateway asks the replicas, answers when r of them have, and repairs those that lack something.
+// The messages of a read (Dynamo 4.5). The gateway queries the replicas, responds once r of them have, and
+// repairs the stale ones.
 //
-//   client --get--> gateway --fetch--> replicas
-//          <--get-answered | get-failed--  <--fetched | fetch-failed--
-//                   gateway --replicate--> stale replicas (read repair)
+//     client --get--> gateway --fetch--> replicas
+//            <--get-answered | get-failed--  <--fetched | fetch-failed--
+//                     gateway --replicate--> stale replicas (read repair)
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Key, NodeId } from '../../base/units.js'
 import type { Conflicts, StoredObject } from '../versions/object.js'
 
-/** Client to gateway. Answered by `get-answered` or `get-failed`. */
+/** Client to gateway. The response is `get-answered` or `get-failed`. */
 export interface Get {
   readonly type: 'get'
   readonly key: Key
@@ -16,17 +17,20 @@ export interface Get {
   readonly conflicts: Conflicts
   readonly n: number
   readonly r: number
-  /** How many primaries must have answered; 0: hints count as well. `0 <= pr <= r <= n`. */
+  /** How many primaries must respond. With 0, hints count as well. `0 <= pr <= r <= n`. */
   readonly pr: number
-  /** Set for an exact bucket, to its w: the decider of the partition answers (actors/deciders.ts), and r does not matter. */
+  /**
+   * For an exact bucket, its w. The get then goes to the partition's decider (actors/deciders.ts), and r is
+   * ignored.
+   */
   readonly w?: number
 }
 
 export interface GetAnswered {
   readonly type: 'get-answered'
-  /** All answers, merged; undefined when no replica has the key. */
+  /** The merge of all responses, or undefined if no replica has the key. */
   readonly object: StoredObject | undefined
-  /** The replica that answered first: the best coordinator for a put that follows (Dynamo 4.5, 5). */
+  /** The replica that responded first, which is the best coordinator for a subsequent put (Dynamo 4.5, 5). */
   readonly fastest: NodeId
 }
 
@@ -36,7 +40,9 @@ export interface GetFailed {
   readonly details: ErrorDetails
 }
 
-/** Gateway to a replica; a vnode to its peer during a sync. Answered by `fetched` or `fetch-failed`. */
+/**
+ * Gateway to a replica, or a vnode to its peer during a sync. The response is `fetched` or `fetch-failed`.
+ */
 export interface Fetch {
   readonly type: 'fetch'
   readonly key: Key
@@ -47,9 +53,15 @@ export interface Fetched {
   readonly type: 'fetched'
   /** The encoded object; undefined when the replica has none. */
   readonly object: Uint8Array | undefined
-  /** False while the replica catches up: an object counts, a missing one proves nothing. */
+  /**
+   * False while the replica is catching up. An object that it returns still counts, but a missing object
+   * proves nothing.
+   */
   readonly complete: boolean
-  /** False while it may lack writes that it had logged. What was never logged does not matter to exact buckets. */
+  /**
+   * False while the replica may be missing writes that it had logged. Writes that were never logged do not
+   * matter to exact buckets.
+   */
   readonly intact: boolean
 }
 
@@ -58,7 +70,7 @@ export interface FetchFailed {
   readonly code: ErrorCode
 }
 
-/** Timer of a gateway: end the requests whose deadline has passed. */
+/** The gateway's timer for failing requests whose deadline has passed. */
 export interface RequestSweepDue {
   readonly type: 'request-sweep-due'
 }
