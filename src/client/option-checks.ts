@@ -14,19 +14,24 @@ import type { RequestOptions } from './api.js'
 import { isSignal } from './call-arguments.js'
 import { describe } from './keys.js'
 
-/** Throws for a wrong value. It never gets undefined: that leaves an option out. */
+/**
+ * Throws if the value is invalid. It is never called with undefined, which means that the option was omitted.
+ */
 export type Check = (name: string, value: unknown) => unknown
 
-/** With the type of the options, the compiler names each option that has no check. */
+/**
+ * Maps each option to its check. Given the type of the options, the compiler reports any option without a
+ * check.
+ */
 export type Shape<Options = Record<string, unknown>> = { readonly [Name in keyof Options]-?: Check }
 
-/** Stands for a call without options. Checks compare by identity and skip it. */
+/** The options of a call that has none. Checks recognize it by identity and skip it. */
 export const noOptions: Readonly<Record<never, never>> = {}
 
 interface Layout {
   readonly shape: Shape
   readonly names: ReadonlySet<string>
-  /** The options that have a check of their own. */
+  /** The options whose check is not deferred with `onUse`. */
   readonly checked: readonly string[]
 }
 
@@ -46,7 +51,10 @@ function layoutOf(shape: Shape): Layout {
   return layout
 }
 
-/** Validates the options on every call, since the caller may have changed the object. `where` names the method. */
+/**
+ * Validates the options on every call, because the caller may have changed the object. `where` names the
+ * method.
+ */
 export function checkOptions(options: object, shape: Shape, where: string): void {
   if (options === noOptions) return
   checkNames(options, shape, where)
@@ -83,7 +91,7 @@ function unknownOption(name: string, shape: Shape, where: string): RingspunError
   })
 }
 
-/** `rule` completes "NAME must be". */
+/** Returns the error for an invalid option. `rule` completes the sentence "NAME must be ...". */
 export function invalidOption(
   option: string,
   rule: string,
@@ -96,7 +104,7 @@ export function invalidOption(
   })
 }
 
-// Checks of one value. They return it with its type.
+// Checks of individual values. Each returns the value with its narrowed type.
 
 export function checkInteger(name: string, value: unknown, min: number, max: number): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
@@ -118,12 +126,18 @@ export function checkFlag(name: string, value: unknown): boolean {
   throw invalidOption(name, 'true or false', value)
 }
 
-// The checks of shapes.
+// Checks for use in shapes.
 
-/** For an option whose range depends on others, or that is read once more: the code that uses it checks it. */
+/**
+ * Defers the check to the code that uses the option, because its range depends on other options or it is read
+ * again there.
+ */
 export const onUse: Check = () => {}
 
-/** For a flag that the type of the options allows but this method cannot honor. Its default may be written out. */
+/**
+ * Refuses a flag that the type of the options allows, but this method cannot honor. An explicit `false` is
+ * accepted.
+ */
 export const unsupported: Check = (option, value) => {
   if (value === false) return
   const reason = `this method does not support the option "${option}"`
@@ -151,7 +165,7 @@ export function oneOf(...choices: readonly string[]): Check {
   return (name, value) => checkOneOf(name, value, choices)
 }
 
-/** Of a host, or of a home in NATS. */
+/** Checks the name of a host, or of a home in NATS. */
 export const shortName: Check = such(
   '1 to 32 characters of A-Z a-z 0-9 _ -',
   (value) => typeof value === 'string' && /^[A-Za-z0-9_-]{1,32}$/.test(value),
@@ -165,27 +179,29 @@ export function someText(rule: string): Check {
   return such(rule, (value) => typeof value === 'string' && value !== '')
 }
 
-/** For an option that takes null as its default, too. */
+/** Also accepts null, which selects the default. */
 export function orNull(check: Check): Check {
   return (name, value) => value === null || check(name, value)
 }
 
 export const abortSignal = such('an AbortSignal', isSignal)
 
-// What every request takes.
+// The options that every request accepts.
 
-/** `timeoutOf` checks them. */
+/** These options are checked by `timeoutOf`. */
 export const requestShape: Shape<RequestOptions> = { timeout: onUse, signal: onUse }
 
 const timeoutMsDefault: Millis = 5_000
 
-/** The timeout of a request. Checks its signal as well. */
+/** Validates a request's timeout and signal, and returns the timeout. */
 export function timeoutOf({ signal, timeout }: RequestOptions): Millis {
   if (signal !== undefined) abortSignal('signal', signal)
   return timeout === undefined ? timeoutMsDefault : checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
 }
 
-/** A copy of the options that later requests of the same call need: the caller may change the original. */
+/**
+ * Copies the options that later requests of the same call need, because the caller may change the original.
+ */
 export function copyWaitOptions(options: RequestOptions, where: string): RequestOptions {
   checkObject(options, where)
   const { timeout, signal } = options

@@ -1,4 +1,5 @@
-// The options of clusters and buckets: their shapes (option-checks.ts), the rules between them, and their defaults.
+// The options of clusters and buckets: their shapes (option-checks.ts), the constraints between them, and
+// their defaults.
 
 import { resolve } from 'node:path'
 import { RingspunError } from '../base/errors.js'
@@ -32,7 +33,7 @@ import { areDecisionsLogged, writeError } from './standard-error.js'
 
 const MiB = 1024 * 1024
 
-/** `min <= value <= max`, where `max` is the value of `bound`. */
+/** Checks that `min <= value <= max`. `bound` names the option that `max` comes from. */
 function checkQuorum(name: string, value: unknown, min: number, max: number, bound: string): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
   const reason = `${name} must be an integer from ${min} to ${bound} (${max}), got ${describe(value)}`
@@ -59,14 +60,20 @@ export function checkPw(value: unknown, w: number): number {
   return checkQuorum('pw', value, 0, w, 'w')
 }
 
-/** A write of an exact bucket waits for the bucket's w, and for its disk. Returns its pw. */
+/**
+ * Checks that a write to an exact bucket uses the bucket's w, with all of those replicas durable. Returns the
+ * write's pw.
+ */
 export function checkExactWrite(w: number, dw: number, properties: BucketProperties): number {
   if (w === properties.w && dw === w) return w
   const reason = `writes of an exact bucket have its w, and dw = w (${properties.w}), got w ${w} and dw ${dw}`
   throw new RingspunError('quorum-invalid', reason, { option: w === properties.w ? 'dw' : 'w' })
 }
 
-/** An exact bucket keeps one value, which w replicas have in a file, and every read meets the last write. */
+/**
+ * An exact bucket keeps a single value that w replicas have stored durably, and every read must overlap the
+ * last write.
+ */
 function checkExact(properties: BucketProperties): BucketProperties {
   const { conflicts, durability, n, r, w, dw } = properties
   let needed: string | undefined
@@ -87,7 +94,10 @@ function isHomed(home: unknown): boolean {
   return home !== undefined && checkOneOf('home', home, ['all', 'none']) === 'all'
 }
 
-/** The host notes on disk up to where it has heard from the home. What it has heard must be there, too. */
+/**
+ * A bucket with a home must be persistent. The host records on disk how far it has consumed the home's
+ * changes, so those changes must be on disk too.
+ */
 function checkHomed(properties: BucketProperties): BucketProperties {
   const { exact, durability } = properties
   let reason: string | undefined
@@ -97,7 +107,10 @@ function checkHomed(properties: BucketProperties): BucketProperties {
   throw new RingspunError('option-invalid', reason, { option: 'home' })
 }
 
-/** `given` over `base`. A quorum that no longer fits is refused, not adjusted. */
+/**
+ * Applies `given` on top of `base`, and validates the result. A quorum that no longer fits is refused, not
+ * adjusted.
+ */
 export function checkProperties(
   given: Partial<BucketProperties>,
   base: BucketProperties,
@@ -106,7 +119,8 @@ export function checkProperties(
 ): BucketProperties {
   const n = checkQuorum('n', given.n ?? base.n, 1, Math.min(nodes, limits.copiesMax), 'nodes')
   const wanted = checkOneOf('durability', given.durability ?? base.durability, ['memory', 'os', 'disk'])
-  // An exact bucket must never evict. Without a directory it uses the nodes' stores, which are in memory then.
+  // An exact bucket must never evict. Without a directory, it uses the nodes' stores, which are then in
+  // memory.
   const isExactInMemory =
     given.exact === true && diskless?.code === withoutDirectory.code && wanted !== 'disk'
   const durability = isExactInMemory ? 'os' : wanted
@@ -136,7 +150,7 @@ export function checkProperties(
   return isHomed(given.home) ? checkHomed(effective) : effective
 }
 
-/** The options of `getSync` and of the reads of data types. */
+/** The options of `getSync`, and of reading counters, maps and sets. */
 const readShape = { ...requestShape, r: onUse, pr: onUse, explain: unsupported, home: unsupported }
 export const getManyShape = { ...readShape, home: checkFlag }
 export const getShape = { ...getManyShape, explain: checkFlag }
@@ -155,7 +169,7 @@ export function readQuorum(
   return r
 }
 
-/** The properties that buckets take from their cluster. `checkProperties` checks them. */
+/** The properties that buckets inherit from their cluster. `checkProperties` validates them. */
 const defaultsShape = {
   conflicts: onUse,
   n: onUse,
@@ -211,7 +225,7 @@ const clusterShape: Shape<ClusterOptions & { readonly shared: unknown }> = {
 
 export interface ClusterSettings {
   readonly dir: string | undefined
-  /** Undefined: the nodes have stores. */
+  /** Undefined if the nodes have stores on disk. */
   readonly diskless: Diskless | undefined
   readonly nodes: number
   readonly partitions: number | undefined
@@ -222,7 +236,10 @@ export interface ClusterSettings {
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
   readonly routing: 'client' | 'server'
-  /** `module`: has the settings of the home (replication/replicator.ts), if they were not given themselves. Undefined: there is no home. */
+  /**
+   * Undefined if there is no home. `module` is the module that exports the home's settings, unless they were
+   * passed directly.
+   */
   readonly home: { readonly module: string | undefined } | undefined
   readonly log: NonNullable<ClusterOptions['log']>
   readonly defaults: BucketProperties
@@ -232,7 +249,7 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
   checkOptions(options, clusterShape, 'Cluster.open')
   const { dir, partitions, hash } = options
   const nodes = options.nodes ?? nodesDefault(options.n)
-  // Defaults follow the options that were given: n <= nodes, r <= n, w <= n, dw <= w.
+  // The defaults adapt to the given options, so that n <= nodes, r <= n, w <= n and dw <= w.
   const n = options.n ?? Math.min(3, nodes)
   const majority = typeof n === 'number' ? Math.min(2, n) : 2
   const w = options.w ?? majority
@@ -282,7 +299,10 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
   }
 }
 
-/** The next process with the nodes may have another working directory. */
+/**
+ * Makes a module path absolute, because the next process that runs the nodes may have a different working
+ * directory.
+ */
 export function absoluteModule(path: string): string {
   return path.startsWith('file:') ? path : resolve(path)
 }
@@ -303,7 +323,7 @@ export function logToStandardError(level: 'info' | 'warn' | 'error', text: strin
   if (level !== 'info' || areDecisionsLogged()) writeError(`ringspun ${level}: ${text}`)
 }
 
-/** `cluster.options`: the options in force. */
+/** Returns the effective options, for `cluster.options`. */
 export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['options'] {
   const { dir, nodes, memory, valueBytesMax, decodedBytesMax } = settings
   const { reapAfterMs, gossipEveryMs, routing, home } = settings

@@ -1,4 +1,5 @@
-// `cluster.status()`, read from shared memory: no message is sent, so a blocked node cannot delay it.
+// Implements `cluster.status()`. It reads shared memory and sends no messages, so a blocked node cannot delay
+// it.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { preferenceList } from '../../core/ring/preference.js'
@@ -14,16 +15,16 @@ import type { ClusterCore } from '../core.js'
 import { checkFlag, checkOptions, noOptions, onUse } from '../option-checks.js'
 import type { ClusterSettings } from '../options.js'
 
-/** Properties of clusters for the monitor. They are not public. */
+/** The private properties that a cluster provides for the monitor. */
 export interface WithCounters {
   readonly counters: Counters
-  /** For the memory that a bucket uses. */
+  /** Provides the memory use of buckets. */
   readonly core: Pick<ClusterCore, 'memoryOf' | 'propertiesOf'>
-  /** With its change, if partitions are moving. */
+  /** The ring, including the change in progress if partitions are moving. */
   readonly ring: Ring
 }
 
-/** Partitions that have arrived at their new owners; all, if none are moving. */
+/** Returns how many partitions have reached their new owners, which is all of them if none are moving. */
 export function movedPartitions({ change, partitions }: Ring): number {
   return change === undefined ? partitions : change.moved.reduce((sum, each) => sum + each, 0)
 }
@@ -35,7 +36,7 @@ export interface StatusSource {
   readonly openedAt: Millis
 }
 
-/** The status as this thread sees it: requests in flight are those of `client`. */
+/** Returns the status as this thread sees it. Only the requests of `client` count as in flight. */
 export function statusOf(
   client: ClientThread,
   { ring, settings, id, openedAt }: StatusSource,
@@ -114,9 +115,10 @@ let counted:
   | { readonly ring: Ring; readonly n: number; readonly counts: ReadonlyMap<NodeId, number> }
   | undefined
 
-/** The number of partitions of which each node is a primary. */
+/** Returns the number of partitions for which each node is a primary. */
 export function primaryPartitions(ring: Ring, n: number): ReadonlyMap<NodeId, number> {
-  // The answer changes with the ring only, and a large ring takes milliseconds.
+  // The result is cached, because it changes only with the ring, and a large ring takes milliseconds to
+  // count.
   if (counted?.ring === ring && counted.n === n) return counted.counts
   const counts = new Map<NodeId, number>()
   for (let partition = 0; partition < ring.partitions; partition++) {

@@ -1,4 +1,5 @@
-// Backups for an application that goes on: a thread of their own makes them (backup-thread.ts), and this one passes their bytes on.
+// Backs up a running application. A separate thread creates the backup (backup-thread.ts), and this thread
+// forwards its bytes.
 
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -12,7 +13,10 @@ import type { BackupReport, ByteStream } from '../api-operator.js'
 import { describe } from '../keys.js'
 import type { BackupSource, BackupTask } from './backup-thread.js'
 
-/** The bytes of a backup, a frame at a time, as fast as they are taken. `only`: this bucket alone, also one that is in memory only. */
+/**
+ * Yields the bytes of a backup one frame at a time, at the pace of the consumer. With `only`, it backs up
+ * just that bucket, even if it is memory-only.
+ */
 export function backupAside(
   cluster: Pick<Cluster, 'handle'>,
   only?: string,
@@ -24,7 +28,7 @@ function framesOf(task: BackupTask): AsyncGenerator<Buffer, Summary & { readonly
   return takePieces(holderRest, 'makeBackup', task)
 }
 
-/** Writes a backup to the stream and ends it. An abort of `signal` destroys the stream. */
+/** Writes a backup to the stream and ends it. Aborting `signal` destroys the stream. */
 export async function writeBackup(
   source: () => BackupSource,
   stream: ByteStream,

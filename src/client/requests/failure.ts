@@ -22,7 +22,7 @@ export function verbOf({ change }: Put): string {
   return verbs[change]
 }
 
-/** The error of a failed request. `reason` defaults to a description of the code. */
+/** Returns the error for a failed request. `reason` defaults to a description of the code. */
 export function failureOf(
   message: Message,
   code: ErrorCode,
@@ -34,7 +34,7 @@ export function failureOf(
   return new RingspunError(code, withNotes(reason, notesOf(details)), details)
 }
 
-/** The error of a call for one key. Every verb except 'get' stands for a write. */
+/** Returns the error for a call on one key. Every verb except 'get' denotes a write. */
 export function keyFailure(
   verb: string,
   internalKey: Key,
@@ -63,7 +63,7 @@ const settled = Promise.resolve()
 
 /**
  * Creates the error two microtasks later. By then the caller's promise has adopted the returned one, so V8
- * finds the functions that await it, and the stack trace includes the line of the application.
+ * can find the functions that await it, and the stack trace includes the application's call site.
  */
 export function rejectedWithStack(createError: () => unknown): Promise<never> {
   return settled
@@ -73,7 +73,7 @@ export function rejectedWithStack(createError: () => unknown): Promise<never> {
     })
 }
 
-/** Details that the reason puts into words. */
+/** The details that the reason already describes, and that are not listed again. */
 const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refused', 'number']
 
 /** Why an operation on a counter, map or set was refused. `number` is the value of the key or field. */

@@ -1,7 +1,9 @@
-// Counts what the requests of one thread do, in the thread's row of shared memory (runtime/shared/counters.ts).
+// Counts and times the requests of one thread, in that thread's entry of the shared counters
+// (runtime/shared/counters.ts).
 //
-// A get from shared memory takes about a microsecond, and reading the clock a good part of that. So only some of these gets are timed,
-// and each stands for all since the last one that was timed. Requests that travel as messages are all timed.
+// A get from shared memory takes about a microsecond, and reading the clock would add a good part of that.
+// These gets are therefore sampled, and each sample is weighted by the number of gets since the previous one.
+// Requests that use messages are all timed.
 
 import { type ErrorCode, errorTable } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -14,15 +16,15 @@ import {
 } from '../../runtime/shared/counters.js'
 import { now } from '../../runtime/threads/clock.js'
 
-/** A prime number, so that the timed gets do not keep step with groups of 64. */
+/** The sampling interval. It is prime so that the samples do not synchronize with groups of 64 gets. */
 const getsPerTimedMax = 61
 const mostValues = fieldsOf.bucket.indexOf('more')
 const writesField = fieldsOf.bucket.indexOf('writes')
 
 export class Meter {
-  /** Gets that shared memory has answered since the last one that was timed. */
+  /** The number of shared-memory gets since the last sample. */
   private untimed = 0
-  /** After so many untimed gets the next is timed. The first gets of a thread are timed more often. */
+  /** The current sampling interval. It starts small, so that a thread's first gets are sampled more often. */
   private untimedMax = 0
   private readonly counters: Counters
   private readonly thread: NodeId
@@ -35,7 +37,7 @@ export class Meter {
     this.values = counters.values
   }
 
-  /** The place of a bucket's counters, for the calls below. */
+  /** Returns the offset of a bucket's counters, which the counting methods take as `bucket`. */
   bucket(name: string): number {
     let place = this.buckets.get(name)
     if (place === undefined) {
@@ -45,13 +47,13 @@ export class Meter {
     return place
   }
 
-  /** A get that shared memory has answered with so many values. */
+  /** Counts a get that was served from shared memory, and returned this many values. */
   countSharedGet(bucket: number, values: number): void {
     this.untimed++
     this.countValues(bucket, values)
   }
 
-  /** A get has returned so many values. */
+  /** Counts a get by the number of values that it returned. */
   countValues(bucket: number, values: number): void {
     this.values[bucket + (values < mostValues ? values : mostValues)]!++
   }
@@ -60,7 +62,9 @@ export class Meter {
     this.values[bucket + writesField]!++
   }
 
-  /** For `endGets`: the time when a call that reads from shared memory begins; 0 when the call is not timed. */
+  /**
+   * Returns the start time of a shared-memory read, to pass to `endGets`, or 0 if the read is not sampled.
+   */
   beginGets(): Millis {
     return this.untimed < this.untimedMax ? 0 : now()
   }
@@ -74,8 +78,8 @@ export class Meter {
   }
 
   /**
-   * A request that travelled as messages has ended. `code`: of its error. A condition that is not met is an answer: locks that are taken
-   * and updates that meet are no trouble of the cluster.
+   * Counts a finished request that used messages. `code` is its error code, if any. A failed condition counts
+   * as a success, because a held lock or a conflicting update is not a problem with the cluster.
    */
   ended(message: Message, begunAt: Millis, code: ErrorCode | undefined): void {
     const kind = kindOf(message)
@@ -84,7 +88,7 @@ export class Meter {
     this.counters.countLatency(this.thread, latencyKindOf[kind], now() - begunAt, 1)
   }
 
-  /** A request was refused before it was sent. */
+  /** Counts a request that was refused before it was sent. */
   refused(message: Message): void {
     this.counters.countOperation(this.thread, kindOf(message), 'refused')
   }

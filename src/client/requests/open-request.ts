@@ -1,4 +1,4 @@
-// A request that has been handed to `Requests` and has not ended.
+// A request that has been handed to `Requests` and is still in flight.
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -6,10 +6,13 @@ import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
 import type { KeyQueue } from './write-queue.js'
 
-/** Not a failure, which has a code. `receive` does not compile without a case for each failure. */
+/**
+ * A successful response, that is, one without an error code. `receive` does not compile unless it has a case
+ * for every failure.
+ */
 export type Answer = Exclude<ClientMessage, { readonly code: ErrorCode }>
 
-/** Makes the result of an answer. An error that it throws rejects the request. */
+/** Converts a response to the call's result. If it throws, the request is rejected. */
 export type ReadAnswer<M, R> = (answer: Answer, message: M) => R
 
 export interface WriteReader<R> {
@@ -30,7 +33,10 @@ export class OpenRequest {
   /** The queue that this write occupies until it ends. */
   queue: KeyQueue | undefined
   unsubscribe: (() => void) | undefined
-  /** The caller has aborted this write. It stays open only so that the next write cannot overtake it. */
+  /**
+   * True if the caller has aborted this write. It stays in flight only so that the next write cannot overtake
+   * it.
+   */
   isAbandoned = false
 
   constructor(

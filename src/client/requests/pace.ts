@@ -1,18 +1,21 @@
-// Resolves reads that were answered at once, without starving the event loop: a caller that awaits one such read after the other
-// would otherwise never let a timer, a socket or a message through.
+// Resolves reads that completed synchronously, without starving the event loop. A caller that awaits such
+// reads in a loop would otherwise block all timers, sockets and messages.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { now, setImmediate } from '../../runtime/threads/clock.js'
 
-/** Results in a row before the event loop turns: less than a millisecond of reads. */
+/**
+ * The number of consecutive results before yielding to the event loop, which is less than a millisecond of
+ * reads.
+ */
 const inRowMax = 512
 
 export class Pace {
   private inRow = 0
   private turn: Promise<void> | undefined
 
-  /** A promise of `value`, resolved already unless the event loop must turn first. */
+  /** Returns a promise of `value`. It is already resolved, unless it is time to yield to the event loop. */
   resolve<T>(value: T): Promise<T> {
     if (this.inRow < inRowMax) {
       this.inRow++
@@ -21,7 +24,7 @@ export class Pace {
     return this.yield().then(() => value)
   }
 
-  /** The same for an existing promise, by its `resolve`. */
+  /** Like `resolve`, but settles an existing promise through its resolve function. */
   settle<T>(resolve: (value: T) => void, value: T): void {
     if (this.inRow < inRowMax) {
       this.inRow++
@@ -29,7 +32,7 @@ export class Pace {
     } else void this.yield().then(() => resolve(value))
   }
 
-  /** Resolves when the event loop has turned. */
+  /** Resolves after yielding to the event loop. */
   yield(): Promise<void> {
     this.turn ??= new Promise((resolve) => {
       setImmediate(() => {
@@ -42,12 +45,12 @@ export class Pace {
   }
 }
 
-// Flow control for large values. A mailbox refuses messages that it has no room for; so that many large puts at once do not fail,
-// they wait here, first come, first served.
+// Flow control for large values. A full mailbox refuses messages, so concurrent large puts wait here in FIFO
+// order instead of failing.
 
-/** Bytes in flight; a larger value goes alone. Half of `outboxBytesMax`. */
+/** The maximum bytes in flight, which is half of `outboxBytesMax`. A larger value is sent alone. */
 const bytesMax = 4 * 1024 * 1024
-/** Smaller values are not counted: `requestsInFlightMax` bounds them. */
+/** Smaller values are not counted, because `requestsInFlightMax` already bounds them. */
 export const countedBytes = 1024
 
 interface Waiting {
@@ -59,7 +62,7 @@ export class Flow {
   private bytes = 0
   private readonly waiting: Waiting[] = []
 
-  /** Calls `send` as soon as there is room, with the rest of the timeout. */
+  /** Calls `send` with the remaining timeout as soon as there is room. */
   async pass<R>(bytes: number, timeoutMs: Millis, send: (timeoutMs: Millis) => Promise<R>): Promise<R> {
     let leftMs = timeoutMs
     if (this.waiting.length > 0 || !this.fits(bytes)) {

@@ -18,7 +18,9 @@ import { KeyQueue, type Waiter } from './write-queue.js'
 const ignore = () => {}
 
 export abstract class QueuedWrite<R> implements Waiter {
-  /** The requests that admitted the call. They pass it on if another process takes over the nodes. */
+  /**
+   * The request table that admitted the call. It forwards the call if another process takes over the nodes.
+   */
   readonly requests: Requests
   readonly flow: Flow
   readonly key: Key
@@ -64,7 +66,7 @@ export abstract class QueuedWrite<R> implements Waiter {
     return this.sentUntil !== 0
   }
 
-  /** Takes the last place in the key's queue. The caller must go on to `begin` or `cancel`. */
+  /** Takes the last place in the key's queue. The caller must then call `begin` or `cancel`. */
   reserve(isOrdered: boolean): this {
     const { key, hash } = this
     const { writes } = this.requests
@@ -106,12 +108,14 @@ export abstract class QueuedWrite<R> implements Waiter {
     )
   }
 
-  /** Gives up the place of a write that has not begun. */
+  /** Gives up the place of a write that has not started. */
   cancel(): void {
     if (!this.isReady) this.end()
   }
 
-  /** Returns a write that has left its queue to the head, because it was called before the waiting writes. */
+  /**
+   * Puts a write that has left its queue back at the head, because it was called before the waiting writes.
+   */
   protected requeue(): void {
     const { key, hash } = this
     const { writes } = this.requests
@@ -176,13 +180,14 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.unsubscribe?.()
     this.requests.writes.pending.delete(this)
     this.onSettled?.()
-    // A ready write keeps its queue busy, or stands behind a write that does or that is not ready.
+    // A ready write need not resume its queue: it either occupies the queue, or is behind a write that does
+    // or that is not ready.
     if (!this.isReady) this.queue?.resume()
     return true
   }
 }
 
-/** The time until the last of these calls gives up. */
+/** Returns the time until the last of these calls times out. */
 export function timeLeftOf(calls: readonly { readonly deadline: Millis }[]): Millis {
   let latest = 0
   for (const { deadline } of calls) latest = Math.max(latest, deadline)
@@ -198,8 +203,9 @@ export function withRoom<R>(calls: readonly Caller[], put: Put, send: () => Prom
 }
 
 /**
- * Sends one put on behalf of several calls. Resolves with undefined, and sends nothing, if any of the calls has
- * timed out or was aborted: its change is part of the put, and it has been told that it had no effect.
+ * Sends one put on behalf of several calls. Resolves to undefined without sending if any call has timed out
+ * or been aborted, because that call's change is part of the put, and its caller was told that it had no
+ * effect.
  */
 export function sendForAll<R>(
   calls: readonly Caller[],
@@ -215,7 +221,7 @@ export function sendForAll<R>(
   })
 }
 
-/** The request that carried these calls was refused, and they will be tried again. */
+/** Marks calls as unsent after their request was refused, so that they can be retried. */
 export function markUnsent(calls: readonly Caller[]): void {
   const at = now()
   for (const call of calls) {

@@ -1,9 +1,10 @@
-// Reads gets together that were called together. A read mostly waits for main memory, and the memory of sixty reads can be
-// prefetched in a few times the wait of one (storage/buffer/prefetch.ts). So a get waits until the current microtasks are done, long
-// before the event loop turns, and is read with all gets that were called until then. An application that awaits each get does
-// not wait for others.
+// Batches gets that were called together. A read mostly waits for main memory, and the memory for sixty reads
+// can be prefetched in a few times the latency of one (storage/buffer/prefetch.ts). A get therefore waits for
+// the current microtasks to finish, well before the next event loop iteration, and is read along with all
+// gets called until then. An application that awaits each get does not wait for others.
 //
-// Invariant: a get sees its key as it was at some instant between call and result, and its options as they were at the call.
+// Invariant: a get sees its key as it was at some instant between the call and the result, and its options as
+// they were at the call.
 
 import { KeyWords } from '../../core/ring/hash.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
@@ -11,20 +12,20 @@ import type { BucketProperties, GetResult, ReadOptions } from '../api.js'
 import type { Meter } from './meter.js'
 import type { Pace } from './pace.js'
 
-/** The prefetched memory of so many reads fits the processor's caches. */
+/** The largest group whose prefetched memory fits in the CPU caches. */
 export const groupMax = 64
-/** Gets that are read at once after one that has waited alone. */
+/** After a group of just one get, this many gets skip grouping and are read immediately. */
 const aloneMax = 15
 
 /** The bucket of a grouped get. */
 interface GetReader<T> {
-  /** Reads from shared memory, or by messages. */
+  /** Reads from shared memory, or with messages. */
   readGrouped(get: GroupedGet<T>): GetResult<T> | Promise<GetResult<T>>
 }
 
 const idle = () => {}
 
-/** A place of the group, which is reused. */
+/** A reusable slot in the group. */
 export class GroupedGet<T = unknown> implements ReadOptions {
   readonly keyWords = new KeyWords()
   reader: GetReader<T> | undefined
@@ -43,7 +44,7 @@ export class ReadGroup {
   private readonly meter: Meter
   private readonly gets: GroupedGet[] = []
   private waiting = 0
-  /** When the first get that waits was called, if the group is timed. */
+  /** When the first waiting get was called, if the group is timed. */
   private begunAt = 0
   private alone = 0
   private isDue = false
@@ -55,9 +56,9 @@ export class ReadGroup {
     this.meter = meter
   }
 
-  /** A place for a get that waits for others; undefined for one that must be read at once. */
+  /** Returns a slot for a get that will wait for others, or undefined if the get must be read immediately. */
   join(): GroupedGet | undefined {
-    // A merge function of the application may call get.
+    // The application's merge function may call `get` while a group is being read.
     if (this.isReading) return undefined
     if (!this.isDue) {
       if (this.alone > 0) {
@@ -73,7 +74,10 @@ export class ReadGroup {
     return this.gets[at]
   }
 
-  /** The caller of `join` has filled its place. It must be done with its own work: a merge function may run in here. */
+  /**
+   * Called when the caller of `join` has filled its slot. The caller must have finished its own work, because
+   * a merge function may run during this call.
+   */
   placeFilled(): void {
     if (this.waiting === groupMax) this.read()
   }
@@ -84,7 +88,7 @@ export class ReadGroup {
     this.read()
   }
 
-  /** Answers all gets that wait. */
+  /** Reads all waiting gets. */
   read(): void {
     const { gets, shared, waiting } = this
     if (waiting === 0 || this.isReading) return
@@ -108,7 +112,7 @@ export class ReadGroup {
     } catch (error) {
       found = Promise.reject(error)
     }
-    // An unused place must not keep objects of the application alive.
+    // An unused slot must not keep the application's objects alive.
     get.resolve = idle
     get.signal = undefined
     get.text = ''

@@ -1,5 +1,5 @@
-// The open requests of one application thread. Each gets a number and goes to a gateway, either in this thread
-// or on a node.
+// The requests that one application thread has in flight. Each gets an ID and goes to a gateway, either in
+// this thread or on a node.
 //
 // Invariant: each request ends exactly once: with the gateway's response, by an abort, or at the latest
 // shortly after its deadline.
@@ -31,15 +31,20 @@ export type { Answer, ReadAnswer, WriteReader }
 const unchanged: ReadAnswer<unknown, Answer> = (answer) => answer
 
 interface RequestPath {
-  /** Delivers to a gateway on this thread, or sends to one on another. */
+  /** Delivers an envelope to the gateway in this thread, or sends it to one in another thread. */
   readonly deliver: (envelope: Envelope) => void
-  /** The thread whose gateway gets the next request. */
+  /** Returns the thread whose gateway gets the next request. */
   readonly gateway: () => NodeId
-  /** Called when a request to a gateway of another thread has ended, with an answer in time or without. */
+  /**
+   * Called when a request to another thread's gateway has ended. `isInTime` says whether it was answered
+   * before its deadline.
+   */
   readonly ended: (gateway: NodeId, isInTime: boolean) => void
 }
 
-/** The gateway answers at the deadline. If no answer has come this much later, the request fails. */
+/**
+ * The gateway responds by the deadline. If no response has arrived this long afterwards, the request fails.
+ */
 export const graceMs = 200
 const sweepMs = 100
 
@@ -52,8 +57,8 @@ export class Requests {
   private readonly open = new NumberMap<OpenRequest>()
   private abandoned = 0
   /**
-   * Begins at random: an answer to an earlier client with the same thread number, which has ended meanwhile, must not fit a request of
-   * this one.
+   * The last request ID. It starts at a random value, so that a late response to an earlier client with the
+   * same thread number does not match a request of this one.
    */
   private last: RequestId = randomBytes(4).readUInt32LE(0)
   private sweep: NodeJS.Timeout | undefined
@@ -63,7 +68,10 @@ export class Requests {
   private closed: RingspunError | undefined
   private hasEnded = false
   private hasMoved = false
-  /** Requests that wait for the next nodes, and were not sent or can be sent again. Undefined while there are nodes. */
+  /**
+   * The requests that are waiting for new nodes, and were either never sent or are safe to resend. Undefined
+   * while there are nodes.
+   */
   private held: Set<RequestId> | undefined
 
   constructor(thread: NodeId, meter: Meter, path: RequestPath) {
@@ -72,7 +80,7 @@ export class Requests {
     this.meter = meter
   }
 
-  /** True when a request with this signal would be refused now. */
+  /** Returns true if a request with this signal would be refused now. */
   refuses(signal: AbortSignal | undefined): boolean {
     return this.closed !== undefined || signal?.aborted === true
   }
@@ -91,7 +99,10 @@ export class Requests {
     return this.sendTo(singleAddress('gateway', this.path.gateway()), message, timeoutMs, signal)
   }
 
-  /** Resolves with what `read` makes of the answer, without a second promise. */
+  /**
+   * Sends a request, and resolves to the response as converted by `read`, without allocating a second
+   * promise.
+   */
   sendFor<M extends GatewayMessage, R>(
     message: M,
     timeoutMs: Millis,
@@ -111,7 +122,9 @@ export class Requests {
     return this.start(to, message, timeoutMs, signal, unchanged)
   }
 
-  /** Returns the rejection of a new call that cannot be accepted now. `message` is counted as refused. */
+  /**
+   * Returns a rejected promise if a new call cannot be accepted now, and then counts `message` as refused.
+   */
   admit(message: Message | undefined, signal: AbortSignal | undefined): Promise<never> | undefined {
     const refusal = this.closed ?? this.refusal(signal) ?? this.overload()
     if (refusal === undefined) return undefined
@@ -216,7 +229,7 @@ export class Requests {
     return this.last
   }
 
-  /** An answer to a request. It is dropped when the request has ended already. */
+  /** Handles a response. It is dropped if its request has already ended. */
   receive(envelope: Envelope): void {
     const open = this.remove(envelope.request)
     if (open === undefined) return
@@ -257,7 +270,7 @@ export class Requests {
     open.resolve(result as never)
   }
 
-  /** Fails the requests that the gateway of this node has. */
+  /** Fails the requests that were sent to this node's gateway. */
   nodeLost(node: NodeId): void {
     for (const [request, open] of this.open) {
       if (open.gateway !== node) continue
@@ -267,7 +280,9 @@ export class Requests {
     }
   }
 
-  /** The nodes end, and others will follow them. Requests that begin from now on wait for `moveTo`. */
+  /**
+   * Called when the nodes are stopping and another process will take over. New requests wait for `moveTo`.
+   */
   hold(): void {
     if (this.held !== undefined) return
     const held = new Set<RequestId>()
@@ -275,7 +290,7 @@ export class Requests {
     this.path = heldPath(this.self.node, (request) => held.add(request))
   }
 
-  /** Requests that were sent and are not answered yet. */
+  /** The number of requests that were sent and have no response yet. */
   get unanswered(): number {
     let count = 0
     for (const [request] of this.open) if (!this.isHeld(request)) count++
@@ -286,7 +301,10 @@ export class Requests {
     return this.held?.has(request) === true
   }
 
-  /** After `hold`: no answer comes any more. Writes that were sent may have happened. Reads wait like new requests. */
+  /**
+   * Called after `hold`, once no more responses can arrive. Writes that were sent fail as indeterminate, and
+   * reads are held like new requests.
+   */
   loseAnswers(): void {
     for (const [request, open] of this.open) {
       if (this.isHeld(request)) continue
@@ -299,7 +317,9 @@ export class Requests {
     }
   }
 
-  /** Hands over what waits, and all later requests. `renew` makes the message that the next nodes understand. */
+  /**
+   * Hands the held requests, and all later ones, to `next`. `renew` rewrites each message for the new nodes.
+   */
   moveTo(next: Requests, renew: (message: Message) => Message): void {
     const move = (request: RequestId) => {
       const open = this.detach(request)
@@ -308,9 +328,9 @@ export class Requests {
     next.writes = this.writes
     this.hasMoved = true
     this.path = heldPath(this.self.node, move)
-    // In the order of the calls.
+    // The set preserves the order of the calls.
     for (const request of this.held ?? []) move(request)
-    // Nothing is open here any more. The timer would keep the memory of the last nodes.
+    // No requests remain here, and the timer would retain the memory of the previous nodes.
     clearInterval(this.sweep)
   }
 
@@ -335,20 +355,20 @@ export class Requests {
     }
   }
 
-  /** A stand-in that refuses every request, for a closed handle whose thread is still attached. */
+  /** Returns a stand-in that refuses every request, for a closed handle whose thread is still attached. */
   closedCopy(): Requests {
     const copy = new Requests(this.self.node, this.meter, this.path)
     copy.refuseNew()
     return copy
   }
 
-  /** Refuses new requests. Open ones go on. */
+  /** Refuses new requests, while those in flight continue. */
   refuseNew(reason = error('closed', 'the cluster is closed')): RingspunError {
     this.closed ??= reason
     return this.closed
   }
 
-  /** Fails every open request, and refuses new ones. */
+  /** Fails every request in flight, and refuses new ones. */
   close(reason?: RingspunError): void {
     const closed = this.refuseNew(reason)
     this.hasEnded = true
@@ -364,7 +384,7 @@ export class Requests {
     }
   }
 
-  /** After `hold`: fails what waits, because no nodes can follow now. */
+  /** Fails the held requests, when no new nodes can take over for now. Call it after `hold`. */
   refuseHeld(reason: RingspunError): void {
     this.writes.refuseUnsent(reason)
     for (const request of this.held ?? []) this.remove(request)?.reject(reason)
@@ -413,7 +433,7 @@ export class Requests {
   }
 
   private sweepDeadlines(): void {
-    // An idle process does not wake.
+    // Stop the timer, so that an idle process is not woken.
     if (this.open.size === 0) {
       clearInterval(this.sweep)
       this.sweep = undefined
@@ -423,7 +443,8 @@ export class Requests {
     const isLate = at > this.sweptAt + 2 * sweepMs
     this.sweptAt = at
     this.mayReceiveFirst = isLate && !this.mayReceiveFirst
-    // This thread was blocked, and answers may wait in its mailboxes. It receives them before it fails any request.
+    // This thread was blocked, so responses may be waiting in its mailboxes. Receive them before failing any
+    // request.
     if (this.mayReceiveFirst) return
     for (const [request, open] of this.open) {
       if (at < open.envelope.deadline + graceMs) continue
@@ -435,7 +456,7 @@ export class Requests {
   }
 }
 
-/** Requests that change nothing, and can be sent a second time. */
+/** The requests that change nothing, and are therefore safe to resend. */
 const repeatable: ReadonlySet<string> = new Set([
   'get',
   'scan',
@@ -445,7 +466,7 @@ const repeatable: ReadonlySet<string> = new Set([
   'count-subscribers',
 ])
 
-/** The path of requests that are not sent now. */
+/** Returns a path that passes requests to the callback instead of sending them. */
 function heldPath(self: NodeId, deliver: (request: RequestId) => void): RequestPath {
   return { deliver: ({ request }) => deliver(request), gateway: () => self, ended: () => {} }
 }
@@ -454,7 +475,9 @@ function error(code: ErrorCode, reason: string, details = {}): RingspunError {
   return new RingspunError(code, reason, details)
 }
 
-/** Rejects after the event loop has turned: a caller that retries in a loop would otherwise block it. */
+/**
+ * Rejects only after yielding to the event loop, which a caller that retries in a loop would otherwise block.
+ */
 function refusedLater(reason: RingspunError): Promise<never> {
   return new Promise((_, reject) => setImmediate(reject, reason))
 }

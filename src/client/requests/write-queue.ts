@@ -1,5 +1,5 @@
 // Keeps the writes of one thread to one key in call order. A key with a write in flight has a queue, in which
-// later writes wait. When its turn comes, a write may take the writes behind it along in one request.
+// later writes wait. When a write reaches the head, it may combine the writes behind it into one request.
 //
 // Invariant: a key has at most one write request in flight. Retries, second coordinators and different
 // gateways therefore cannot reorder its writes, whatever route each of them takes.
@@ -80,7 +80,10 @@ export class KeyQueue {
     this.head = 0
   }
 
-  /** Lets the next write start. It does so in a microtask, because the host is running when a response arrives. */
+  /**
+   * Lets the next write start. That happens in a microtask, because the dispatcher is running when a response
+   * arrives.
+   */
   release(): void {
     if (this.peek() === undefined) this.advance()
     else this.advanceSoon()
@@ -108,7 +111,7 @@ export class KeyQueue {
 
 /** The queues of one thread, by the hash of their key. The hash does not change when a bucket is cleared. */
 export class WriteQueues {
-  /** Writes that were admitted and are not settled. They count as open requests. */
+  /** The writes that were admitted and have not settled. They count as requests in flight. */
   readonly pending = new Set<Waiter>()
   private readonly queues = new NumberMap<KeyQueue>()
 
@@ -118,7 +121,7 @@ export class WriteQueues {
     return queue
   }
 
-  /** The key must not have a queue yet. */
+  /** Creates the queue for a key that has none yet. */
   create(key: Key, hash: number): KeyQueue {
     const queue = new KeyQueue(this, key, slotOf(hash))
     queue.next = this.queues.get(queue.slot)
@@ -143,7 +146,7 @@ export class WriteQueues {
   }
 }
 
-/** A `NumberMap` has no key 0. */
+/** Avoids 0, which is not a valid key in a `NumberMap`. */
 function slotOf(hash: number): number {
   return hash === 0 ? 1 : hash
 }

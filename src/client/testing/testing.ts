@@ -1,4 +1,4 @@
-// What the package exports as `ringspun/testing`: a clock by which tests let time pass for all threads at once.
+// The `ringspun/testing` module: a clock with which tests advance time for all threads at once.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'

@@ -1,4 +1,5 @@
-// Handles of a counter, a map and a set: they check arguments, and make operations of them. A handle holds no state but its key.
+// The handles for counters, maps and sets. They validate their arguments and convert them to operations. A
+// handle has no state other than its key.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Field } from '../../core/crdt/map.js'
@@ -33,7 +34,7 @@ const addShape = {
   ),
 }
 
-/** The bytes of a field's name or a member. */
+/** Returns the bytes of a field name or set member. */
 function partOf(name: KeyInput): Uint8Array {
   if (typeof name === 'string') {
     if (name.isWellFormed()) return Buffer.from(name)
@@ -56,7 +57,7 @@ function binary(name: KeyInput): string {
   return Buffer.from(partOf(name)).toString('latin1')
 }
 
-/** An addition whose result a JavaScript number can hold. */
+/** Builds an increment whose result is bounded to safe JavaScript integers. */
 function addition(
   action: Action,
   parts: readonly Uint8Array[],
@@ -82,26 +83,28 @@ class Handle {
     this.key = copyKey(key)
   }
 
-  /** The value, if the key has this type; undefined for an absent key. */
+  /**
+   * Returns the key's encoded value, or undefined if the key is missing. Throws if it has a different type.
+   */
   protected async held(type: DataType, options: ReadOptions): Promise<Uint8Array | undefined> {
     const held = await this.keys.read(this.key, options)
     if (held === undefined || held.type === type) return held?.value
     throw mismatch(held, type)
   }
 
-  /** The number after an addition. */
+  /** Applies an increment, and returns the new number. */
   protected async changeNumber(make: () => Operation, amount: number, options: AddOptions): Promise<number> {
     try {
       return await this.change(make, options)
     } catch (error) {
       const isOutOfBounds = error instanceof RingspunError && error.details['refused'] === 'out-of-bounds'
-      // The caller has set no such bound.
+      // If the caller set no such bound, the implicit safe-integer bound was exceeded.
       if (!isOutOfBounds || (amount > 0 ? options.max : options.min) !== undefined) throw error
       throw new RingspunError('number-invalid', 'the number would exceed 2^53', error.details)
     }
   }
 
-  /** The number of things that have changed. `make` checks the arguments. */
+  /** Applies the operation that `build` validates and returns, and resolves to its count of changes. */
   protected async change(make: () => Operation, options: ChangeOptions): Promise<number> {
     const made = make()
     return Number((await this.keys.operate(this.key, made, options)).count)
@@ -123,7 +126,7 @@ export class CounterHandle extends Handle implements Counter {
     const held = await this.keys.read(this.key, options)
     if (held === undefined) return 0
     if (held.type === dataTypes.counter) return Number(numberOfCounter(held.value))
-    // A number that a put has written, which the first addition takes over.
+    // The key holds a plain number from a put, which the first increment converts to a counter.
     const number = held.type === undefined ? plainNumber(held) : undefined
     if (number === undefined) throw mismatch(held, dataTypes.counter)
     return number
@@ -199,7 +202,7 @@ export class MapHandle<T> extends Handle implements DataMap<T> {
 }
 
 export class SetHandle extends Handle implements DataSet {
-  /** `more`: arguments that only a caller gives who means `put`. */
+  /** `more` catches extra arguments, which are only passed by a caller who meant `put`. */
   constructor(keys: TypedKeys, key: KeyInput, more: readonly unknown[] = []) {
     super(keys, key)
     if (more.length === 0) return
@@ -242,16 +245,16 @@ function named(
   return operation(action, parts)
 }
 
-/** The value of a field as operations carry it. */
+/** Encodes a field's value for an operation, prefixed with its codec. */
 function withCodec(codec: number, bytes: Uint8Array): Uint8Array {
   return Buffer.concat([codecBytes[codec] as Uint8Array, bytes])
 }
 
 const codecBytes: readonly Uint8Array[] = Object.values(codecs).map((codec) => Buffer.from([codec]))
 
-// A value of a data type as plain data: what `get` of its key returns.
+// Converts counters, maps and sets to the plain data that `get` returns for their keys.
 
-/** The live values of an object, the last written at the end. */
+/** Returns the live values of an object, with the most recently written last. */
 export function plainValues(object: StoredObject, codec: 'auto' | 'bytes', owned: boolean): unknown[] {
   let live = liveSiblings(object, wall())
   if (live.length > 1) live = [...live].sort((a, b) => (isLater(a, b) ? 1 : -1))
@@ -262,11 +265,14 @@ export function plainValues(object: StoredObject, codec: 'auto' | 'bytes', owned
   )
 }
 
-/** With the codec 'bytes', numbers are the bytes of their decimal text, and members are bytes. */
+/**
+ * Converts a counter, map or set to plain data. With the codec 'bytes', numbers become the bytes of their
+ * decimal form, and members stay bytes.
+ */
 export function plainValue(type: DataType, value: Uint8Array, codec: 'auto' | 'bytes'): unknown {
   if (type === dataTypes.counter) return givenNumber(numberOfCounter(value), codec)
   if (type === dataTypes.set) return plainMembers(namesOf(value), codec)
-  // `fromEntries` defines a field that is named __proto__ as any other.
+  // `fromEntries` defines a field named __proto__ like any other.
   return Object.fromEntries(fieldsOf(value).map(([name, field]) => [textOf(name), plainField(field, codec)]))
 }
 
@@ -286,7 +292,7 @@ function plainMembers(members: readonly string[], codec: 'auto' | 'bytes'): unkn
   return members.map((member) => (codec === 'bytes' ? Buffer.from(member, 'latin1') : textOf(member)))
 }
 
-/** The text of a name with one character a byte. */
+/** Decodes a binary string (one character per byte) as UTF-8. */
 function textOf(name: string): string {
   return Buffer.from(name, 'latin1').toString()
 }

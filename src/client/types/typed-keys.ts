@@ -1,5 +1,5 @@
-// Operations on the keys of a bucket, and reads of what they hold, whatever its type. The public handles (handles.ts) and the commands
-// of the Redis protocol are built on it.
+// Applies operations to the keys of a bucket, and reads their contents whatever their type. The public
+// handles (handles.ts) and the commands of the Redis protocol are built on this.
 
 import { RingspunError } from '../../base/errors.js'
 import {
@@ -26,7 +26,7 @@ import { readQuorum } from '../options.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { ChangeOptions } from './api.js'
 
-/** What a key holds. `type` is undefined for a value that a put has written. */
+/** The contents of a key. `type` is undefined for a plain value that a put has written. */
 export type Held = Pick<Sibling, 'type' | 'value' | 'encoding' | 'expires'>
 
 const nothing: readonly Uint8Array[] = []
@@ -50,7 +50,7 @@ export class TypedKeys {
     return this.core.propertiesOf(this.name)
   }
 
-  /** At once where shared memory can answer. Undefined for an absent key. */
+  /** Reads a key, synchronously if shared memory is enough. The result is undefined for a missing key. */
   read(key: KeyInput, options: ReadOptions = noOptions): Held | undefined | Promise<Held | undefined> {
     const { core, keys } = this
     const { meter, requests } = core
@@ -82,7 +82,7 @@ export class TypedKeys {
     throw new RingspunError('too-many-siblings', reason, { siblings: live.length })
   }
 
-  /** An operation that changes nothing resolves too. */
+  /** Applies an operation. It also resolves if the operation changes nothing. */
   operate(key: KeyInput, operation: Operation, options: ChangeOptions = noOptions): Promise<Result> {
     try {
       this.checkHome(operation)
@@ -96,7 +96,10 @@ export class TypedKeys {
     }
   }
 
-  /** Entries of a counter, map or set are numbered by node, and nodes of two hosts have the same numbers. */
+  /**
+   * Refuses CRDT operations in a bucket with a home. CRDT entries are identified by node number, and the
+   * nodes of different hosts have the same numbers.
+   */
   private checkHome({ action }: Operation): void {
     if (this.properties.home !== 'all' || textActions.includes(action)) return
     const reason = `bucket ${this.name} has a home, so it does not support counters, maps or sets: use a bucket without a home`

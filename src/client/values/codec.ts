@@ -1,5 +1,5 @@
-// Encodes values as bytes, and decodes them. Bytes and text are stored as they are, plain data as MessagePack (pack.ts,
-// unpack.ts).
+// Encodes values as bytes, and decodes them. Bytes and strings are stored as they are, and plain data as
+// MessagePack (pack.ts, unpack.ts).
 
 import { copyBytes, Malformed, textOf, viewIn } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
@@ -10,7 +10,7 @@ import { describe } from '../keys.js'
 import { pack } from './pack.js'
 import { unpack } from './unpack.js'
 
-/** Stored numbers of the encodings. Never reuse one. */
+/** The stored IDs of the encodings. Never reuse one. */
 export const encodings = { bytes: 0, text: 1, messagePack: 2 } as const
 
 export interface EncodedValue {
@@ -18,10 +18,15 @@ export interface EncodedValue {
   readonly bytes: Uint8Array
 }
 
-/** Up to here a piece of a slab costs less than half of a Buffer of its own: 50 ns and 130 ns for 100 bytes. */
+/**
+ * Up to this size, a slice of a slab costs less than half as much as a separate Buffer: 50 ns versus 130 ns
+ * for 100 bytes.
+ */
 const smallBytesMax = 512
 
-/** Copies the value: the caller may change it before it is sent. */
+/**
+ * Encodes a value. The result is always a copy, because the caller may change the value before it is sent.
+ */
 export function encodeValue(value: unknown, codec: 'auto' | 'bytes', bytesMax: number): EncodedValue {
   if (isBytes(value)) {
     checkLength(value.length, bytesMax)
@@ -62,10 +67,10 @@ export function decodeValue(
   return owned ? alignedDown(value) : slice.call(value)
 }
 
-/** Reserved for values behind a header: then not all stored bytes are the user's. */
+/** Reserved for values with a header, in which not all stored bytes belong to the user. */
 const withHeader = 3
 
-/** True when the stored bytes are the value. `mode`: the encoding byte of the sibling. */
+/** Returns true if the stored bytes are the value itself. `mode` is the sibling's encoding byte. */
 export function isRaw(mode: number, codec: 'auto' | 'bytes'): boolean {
   const encoding = codecOf(mode)
   return (codec === 'bytes' && encoding !== withHeader) || encoding === encodings.bytes
@@ -73,7 +78,10 @@ export function isRaw(mode: number, codec: 'auto' | 'bytes'): boolean {
 
 const { copyWithin, slice } = Uint8Array.prototype
 
-/** Moves bytes down to a multiple of 8, over other parts of their sibling. No other object may use that memory. */
+/**
+ * Moves the bytes down to an offset that is a multiple of 8, overwriting other parts of their sibling. No
+ * other object may use that memory.
+ */
 function alignedDown(value: Uint8Array): Uint8Array {
   const { buffer, byteOffset, length } = value
   const shift = byteOffset & 7
@@ -83,7 +91,9 @@ function alignedDown(value: Uint8Array): Uint8Array {
   return viewIn(buffer, byteOffset - shift, byteOffset - shift + length)
 }
 
-/** Decodes the value from `start` to `end`, if it is not raw. The result shares no memory with the stored bytes. */
+/**
+ * Decodes a value that is not raw, from `start` to `end`. The result shares no memory with the stored bytes.
+ */
 export function decodeBytes(bytes: Uint8Array, start: number, end: number, mode: number): unknown {
   const encoding = codecOf(mode)
   if (encoding === encodings.text) return textOf(bytes, start, end)

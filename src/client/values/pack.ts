@@ -1,8 +1,9 @@
-// Encodes values as MessagePack. Each part is read once, checked and written, so that a getter, proxy or `toJSON` cannot store
-// anything that was not checked.
+// Encodes values as MessagePack. Each part is read exactly once, and then checked and written, so that a
+// getter, proxy or `toJSON` cannot store anything unchecked.
 //
-// Invariant: `unpack` returns what `pack` has accepted: of an object its own enumerable properties, of an array its items and
-// holes, of an object with a method `toJSON` what that returns. A value that would come back changed is refused.
+// Invariant: `unpack` returns whatever `pack` has accepted: an object's own enumerable properties, an array's
+// items and holes, or the result of an object's `toJSON` method. A value that would not survive the round
+// trip is refused.
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
@@ -12,14 +13,17 @@ import { checkNotTransferred, isBytes } from '../call-arguments.js'
 import { describe } from '../keys.js'
 
 const scratchBytes = 16 * 1024
-/** A larger buffer is released after its value. */
+/** A larger scratch buffer is released once its value has been packed. */
 const scratchBytesKept = 1024 * 1024
-/** Shorter texts are written character by character, longer ones by Node.js. */
+/** Shorter strings are written character by character, and longer ones by Node.js. */
 const shortText = 64
-/** The largest count that MessagePack writes in two bytes. */
+/** The largest property count that fits in MessagePack's two-byte form. */
 const namesMax = 0xffff
 
-/** MessagePack has no undefined. Many libraries write it as this extension with a 0; here a 1 is a hole in an array. */
+/**
+ * MessagePack has no undefined. Many libraries write it as this extension with a payload of 0. Here, a
+ * payload of 1 is a hole in an array.
+ */
 const undefinedMark = [0xd4, 0, 0] as const
 const holeMark = [0xd4, 0, 1] as const
 
@@ -30,7 +34,7 @@ class Packer {
   private view: DataView = new DataView(this.bytes.buffer)
   private at = 0
   private bytesMax = 0
-  /** The refusal of the current value. Any other error comes from the caller's code. */
+  /** The error with which the current value was refused. Any other error comes from the caller's code. */
   private refusal: RingspunError | undefined
 
   pack(value: unknown, bytesMax: number): Buffer {
@@ -107,7 +111,7 @@ class Packer {
     this.bytes[this.at++] = third
   }
 
-  /** A type byte, and a count of one, two or four bytes. */
+  /** Writes a type byte, followed by a count of one, two or four bytes. */
   private head(type: number, count: number, width: 1 | 2 | 4): void {
     this.bytes[this.at++] = type
     for (let shift = (width - 1) * 8; shift >= 0; shift -= 8) this.bytes[this.at++] = count >>> shift
@@ -136,7 +140,7 @@ class Packer {
     this.at += 9
   }
 
-  /** Always 64 bits. Numbers are never written so, so `unpack` can tell them apart. */
+  /** Bigints always use the 64-bit integer types, and numbers never do, so `unpack` can tell them apart. */
   private bigint(value: bigint): void {
     const isSigned = BigInt.asIntN(64, value) === value
     if (!isSigned && BigInt.asUintN(64, value) !== value)
@@ -167,7 +171,7 @@ class Packer {
   }
 
   private longText(text: string): void {
-    // UTF-8 has no half of a surrogate pair: it would come back as U+FFFD.
+    // UTF-8 cannot encode a lone surrogate, which would come back as U+FFFD.
     if (!text.isWellFormed()) this.refuse('the value must not contain a string with a lone surrogate')
     const length = Buffer.byteLength(text)
     if (length > this.bytesMax) this.tooLarge(length)
@@ -205,7 +209,7 @@ class Packer {
     }
   }
 
-  /** The result of `toJSON`, which may have a `toJSON` too. */
+  /** Returns the result of `toJSON`, repeating the call if that result has a `toJSON` too. */
   private givenBy(value: object): unknown {
     let given: unknown = value
     for (let asked = 0; asked < limits.nestingMax; asked++) {
@@ -222,7 +226,7 @@ class Packer {
   private array(items: readonly unknown[], depth: number): void {
     this.nest(depth)
     const { length } = items
-    // Each item takes one byte or more, and an array may have four billion holes.
+    // Each item takes at least one byte, and a sparse array may have four billion holes.
     if (length > this.bytesMax) this.tooLarge(length)
     if (length < 0x10) this.bytes[this.at++] = 0x90 | length
     else if (length < 0x10000) this.head(0xdc, length, 2)
@@ -244,7 +248,10 @@ class Packer {
     )
   }
 
-  /** Bytes and dates. Other built-in objects, such as Map, would lose their content. */
+  /**
+   * Writes bytes and dates. Other built-in objects, such as a Map, are refused because they would lose their
+   * content.
+   */
   private special(value: object): void {
     if (isBytes(value)) return this.binary(value)
     if (!types.isDate(value))
@@ -266,7 +273,7 @@ class Packer {
     this.at += length
   }
 
-  /** A timestamp of MessagePack: nanoseconds and seconds, in the shortest form. */
+  /** Writes a MessagePack timestamp, with nanoseconds and seconds, in the shortest form. */
   private date(at: number): void {
     this.reserve(15)
     const seconds = Math.floor(at / 1000)
@@ -291,9 +298,9 @@ class Packer {
 
 let idle: Packer | undefined
 
-/** The value as MessagePack, in new memory. Throws `value-invalid` or `value-too-large`. */
+/** Encodes a value as MessagePack in a new buffer. Throws `value-invalid` or `value-too-large`. */
 export function pack(value: unknown, bytesMax: number): Buffer {
-  // A getter of the value may call put: then a second packer is needed.
+  // A getter of the value may call `put`, which then needs a second packer.
   const packer = idle ?? new Packer()
   idle = undefined
   try {

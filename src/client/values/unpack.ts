@@ -1,5 +1,6 @@
-// Decodes MessagePack to plain data. Any program may have written the bytes: nesting is bounded, and no count takes memory that
-// the bytes do not justify. Known extensions are the timestamp, and that of `pack` for undefined and holes.
+// Decodes MessagePack to plain data. Any program may have written the bytes, so nesting is bounded, and a
+// count never allocates more than the remaining bytes could fill. The supported extensions are the timestamp,
+// and the one that `pack` uses for undefined and holes.
 //
 // Invariant: the value shares no memory with the stored bytes.
 
@@ -12,7 +13,7 @@ const timeStamp = 0xff
 const undefinedMark = 0
 const hole = Symbol('hole')
 
-/** The bytes, the place of the next value, and the end. */
+/** The input, the offset of the next value, and the end offset. */
 let bytes = none
 let at = 0
 let end = 0
@@ -20,7 +21,7 @@ let end = 0
 const wordBytes = new Uint8Array(8)
 const words = new DataView(wordBytes.buffer)
 
-/** Recent names of properties: most objects have the same ones. */
+/** A cache of recent property names, since most objects have the same ones. */
 const names: string[] = Array.from({ length: 1024 }, () => '')
 const nameLengthMax = 31
 
@@ -38,7 +39,7 @@ export function unpack(stored: Uint8Array, start: number, stop: number): unknown
   }
 }
 
-/** Skips `count` bytes and returns their place. */
+/** Consumes `count` bytes, and returns their offset. */
 function take(count: number): number {
   const start = at
   if (count > end - start) throw new Malformed('cut short')
@@ -112,7 +113,7 @@ function readRareType(type: number): unknown {
       return binary(long())
     case 0xca:
       return word(4).getFloat32(0)
-    // `pack` writes only bigints so.
+    // `pack` uses the 64-bit integer types only for bigints.
     case 0xcf:
       return word(8).getBigUint64(0)
     case 0xd3:
@@ -134,7 +135,7 @@ function readRareType(type: number): unknown {
   }
 }
 
-/** A DataView of the next bytes. */
+/** Consumes the next bytes, and returns them in a DataView. */
 function word(width: 4 | 8): DataView {
   const from = take(width)
   for (let i = 0; i < width; i++) wordBytes[i] = bytes[from + i] as number
@@ -144,7 +145,7 @@ function word(width: 4 | 8): DataView {
 function text(length: number): string {
   const from = take(length)
   if (length > 1) return textOf(bytes, from, at)
-  // V8 caches texts of one character.
+  // V8 caches single-character strings.
   const code = bytes[from] as number
   return length === 0 ? '' : code < 0x80 ? String.fromCharCode(code) : '\ufffd'
 }
@@ -154,7 +155,7 @@ function binary(length: number): Buffer {
   return slice.call(bytes, from, at) as Buffer
 }
 
-/** Checks the depth, and that the bytes can hold `inside` values, of one byte or more each. */
+/** Checks the depth, and that enough bytes remain for `inside` values of at least one byte each. */
 function checkNested(inside: number, depth: number): void {
   if (depth > limits.nestingMax) throw new Malformed(`nested deeper than ${limits.nestingMax}`)
   if (inside > end - at) throw new Malformed('cut short')
@@ -185,7 +186,7 @@ function object(size: number, depth: number): object {
 function name(depth: number): string {
   const type = bytes[at] as number
   const length = type - 0xa0
-  // Not NaN either, which it is behind the last byte.
+  // The negated comparison also catches NaN, which `length` is past the end of the input.
   if (!(length >= 1 && length <= nameLengthMax)) return otherName(depth)
   const from = take(1 + length) + 1
   const place = (length * 37 + (bytes[from] as number) * 5 + (bytes[at - 1] as number) * 129) & 1023
@@ -201,7 +202,10 @@ function name(depth: number): string {
   return fresh
 }
 
-/** Other types of names. Earlier versions wrote them for a Map that toJSON had returned. */
+/**
+ * Reads a property name that is not a short string. Earlier versions wrote names of other types for a Map
+ * returned by `toJSON`.
+ */
 function otherName(depth: number): string {
   const key = read(depth + 1)
   if (typeof key === 'object' && key !== null) throw new Malformed('the name of a property is not text')

@@ -1,5 +1,5 @@
-// The watches of one thread on buckets: turns the changes that nodes tell into events, and finds out by itself that a bucket was
-// cleared.
+// The bucket watches of one thread. It turns the changes that nodes report into events, and detects clears
+// itself.
 
 import { bucketPrefix, withoutGeneration } from '../../base/internal-key.js'
 import type { Key, Millis } from '../../base/units.js'
@@ -10,7 +10,7 @@ import type { Generations } from '../../runtime/shared/generations.js'
 import type { Timing } from './event-queue.js'
 import { type Change, ToldChanges } from './follower.js'
 
-/** What a watch is told. Keys are binary strings, without the prefix of the bucket. */
+/** An event for a watch. Keys are binary strings, without the bucket's prefix. */
 export type KeyEvent =
   | {
       readonly type: 'put' | 'delete' | 'expire'
@@ -23,26 +23,27 @@ export type KeyEvent =
 
 export interface BucketWatch {
   readonly bucket: string
-  /** Of the keys. A binary string. */
+  /** The prefix of the watched keys, as a binary string. */
   readonly prefix: string
-  /** False: the watch gets no events before all nodes tell of changes. */
+  /** While this is false, the watch gets no events. It becomes true once all nodes are reporting changes. */
   isBegun: boolean
   readonly tell: (event: KeyEvent) => void
   /**
-   * Makes it a watch on copies, which costs much less: the function is called whenever a node has stored a new version, with the key and its
-   * bucket. Reads see the version at the latest when the last copy is told. `tell` is then told of puts and deletes only by repairs, and while
-   * another watch of this thread wants events of the bucket.
+   * Makes this a watch on replicas, which is much cheaper. The function is called with the key, including its
+   * bucket, whenever a node has stored a new version. Reads see the version no later than the call for the
+   * last replica. `emit` then receives puts and deletes only from repairs, or while another watch in this
+   * thread wants the bucket's events.
    */
   readonly copied?: (key: Key, stamp: Timestamp) => void
 }
 
-/** Time between two looks for clears, and for events that wait for a slow replica. */
+/** The interval between checks for clears, and for events that are waiting for a slow replica. */
 export const sweepEveryMs: Millis = 50
 
 interface WatchedBucket {
   readonly name: string
   readonly watches: Set<BucketWatch>
-  /** With which the bucket's keys begin since its last clear. */
+  /** The prefix of the bucket's keys in its current generation. */
   prefix: string
 }
 
@@ -54,7 +55,7 @@ export class BucketWatches {
   private readonly byPrefix = new Map<string, WatchedBucket>()
   private lastFound: WatchedBucket | undefined
   private readonly told = new ToldChanges((change) => this.tellChange(change))
-  /** The value of `Generations.changes` for which the prefixes hold. */
+  /** The value of `Generations.changes` for which the prefixes are valid. */
   private changes = 0
 
   constructor(generations: Generations, rOf: (bucket: string) => number, timing: Timing) {
@@ -89,7 +90,7 @@ export class BucketWatches {
     if (this.buckets.size === 0) this.told.clear()
   }
 
-  /** For the nodes. */
+  /** Returns the watched buckets and prefixes, in the form that is sent to the nodes. */
   watched(): Follow['watched'] {
     return [...this.buckets.values()].flatMap(({ name, watches }) => {
       const prefixes = new Set(Array.from(watches, ({ prefix }) => prefix))
@@ -123,14 +124,14 @@ export class BucketWatches {
 
   private bucketOf(key: Key): WatchedBucket | undefined {
     const { lastFound } = this
-    // Mostly the keys of one bucket come together.
+    // Consecutive keys usually belong to the same bucket.
     if (lastFound !== undefined && key.startsWith(lastFound.prefix)) return lastFound
     this.lastFound = this.byPrefix.get(key.slice(0, key.indexOf('\0') + 1))
     return this.lastFound
   }
 
   private tellChange({ kind, key, stamp }: Change): void {
-    // None: the bucket was cleared meanwhile.
+    // No bucket matches if it was cleared in the meantime.
     const bucket = this.bucketOf(key)
     if (bucket === undefined) return
     const { name, prefix, watches } = bucket
@@ -139,7 +140,7 @@ export class BucketWatches {
       if (watch.isBegun && event.key.startsWith(watch.prefix)) watch.tell(event)
   }
 
-  /** Tells all watches that events may be missing. */
+  /** Notifies all watches that events may have been lost. */
   missed(reason: 'slow' | 'node-ended'): void {
     for (const { watches } of this.buckets.values())
       for (const watch of [...watches]) if (watch.isBegun) watch.tell({ type: 'missed', reason })
@@ -165,7 +166,7 @@ export class BucketWatches {
     }
   }
 
-  /** All watches, which end with the cluster. */
+  /** Returns all watches. */
   all(): BucketWatch[] {
     return [...this.buckets.values()].flatMap(({ watches }) => [...watches])
   }

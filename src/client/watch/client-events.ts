@@ -1,5 +1,6 @@
-// All that the nodes tell one thread of the application by themselves: changes of the buckets that it watches, and messages of the
-// channels to which it has subscribed. `bucket.watch`, `cluster.subscribe` and the Redis server use it.
+// Handles everything that the nodes push to one application thread: changes to the buckets that it watches,
+// and messages on the channels that it subscribes to. `bucket.watch`, `cluster.subscribe` and the Redis
+// server use it.
 
 import { crc32 } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
@@ -23,7 +24,7 @@ import { type BucketWatch, BucketWatches, sweepEveryMs } from './bucket-watches.
 import { type Timing, threadTiming } from './event-queue.js'
 import { Follower } from './follower.js'
 
-/** A subscription does not wait longer for a node that does not answer. */
+/** The longest time that a subscription waits for an unresponsive node. */
 const subscribeMsMax: Millis = 1_000
 
 export interface ClientEventsPorts {
@@ -31,11 +32,14 @@ export interface ClientEventsPorts {
   readonly send: (envelope: Envelope) => void
   readonly requests: Requests
   readonly generations: Generations
-  /** The default r of a bucket. */
+  /** Returns the default r of a bucket. */
   readonly rOf: (bucket: string) => number
-  /** Nodes whose threads run. Left out where their news comes at once. */
+  /**
+   * Returns the nodes whose threads are running. It can be omitted if node changes are announced without
+   * delay.
+   */
   readonly aliveNodes?: () => readonly NodeId[]
-  /** Default: that of this thread. */
+  /** Defaults to this thread's clock and timers. */
   readonly timing?: Timing
 }
 
@@ -46,7 +50,10 @@ export class ClientEvents {
   private readonly follower: Follower
   private readonly timing: Timing
   private endSweeping: (() => void) | undefined
-  /** Subscriptions that the nodes have not been told: those that change together travel together. */
+  /**
+   * The subscription changes that have not been sent to the nodes yet. Changes made in the same tick are sent
+   * together.
+   */
   private changed: Map<string, readonly [SubscriptionKind, string]> | undefined
   private onClose = new Set<() => void>()
   private isClosed = false
@@ -70,14 +77,14 @@ export class ClientEvents {
     this.follower.nodesChanged(message)
   }
 
-  /** A message that is no answer to a request. */
+  /** Handles a message that is not the response to a request. */
   receive({ message, from }: Envelope): void {
     if (message.type === 'changes') this.watches.receive(message)
     else if (message.type === 'channel-message') this.channels.deliver(message.channel, message.message)
     else if (message.type === 'following') this.follower.following(from.node, message.number)
   }
 
-  /** Called when the cluster closes. */
+  /** Registers a callback for when the cluster closes, and returns a function that unregisters it. */
   atClose(end: () => void): () => void {
     const { onClose } = this
     if (this.isClosed) end()
@@ -85,7 +92,10 @@ export class ClientEvents {
     return () => onClose.delete(end)
   }
 
-  /** Goes on with all that the application follows when the nodes that told `last` have ended. Each watch hears that it begins anew. */
+  /**
+   * Takes over the watches and subscriptions of `last`, whose nodes have stopped. Each watch receives another
+   * `begun` event.
+   */
   takeOver(last: ClientEvents): void {
     const watches = last.watches.all()
     for (const watch of watches) watch.isBegun = false
@@ -98,7 +108,10 @@ export class ClientEvents {
 
   // -- buckets ------------------------------------------------------------------------------------------
 
-  /** Resolves when all nodes tell of changes; the watches have heard that they have begun. */
+  /**
+   * Adds watches. Resolves once all nodes are reporting changes, and the watches have received their `begun`
+   * event.
+   */
   async watch(watches: readonly BucketWatch[]): Promise<void> {
     for (const watch of watches) this.watches.add(watch)
     this.endSweeping ??= this.timing.every(sweepEveryMs, () => this.watches.sweep())
@@ -120,21 +133,24 @@ export class ClientEvents {
     if (!this.isClosed) this.follower.changed([])
   }
 
-  /** Tells watches of this thread at once of a clear that it has made itself. */
+  /** Immediately notifies this thread's watches of a clear that it has made itself. */
   bucketCleared(): void {
     if (this.watches.size > 0) this.watches.lookForClears()
   }
 
   // -- channels -----------------------------------------------------------------------------------------
 
-  /** Resolves when the subscriber gets all messages that are published from now on. Names are binary strings. */
+  /**
+   * Subscribes a listener, and resolves once it will receive all messages published from then on. Names are
+   * binary strings.
+   */
   subscribe(kind: SubscriptionKind, name: string, listener: ChannelListener): Promise<void> {
     if (!this.channels.add(kind, name, listener)) return Promise.resolve()
     this.noteChanged(kind, name)
     return new Promise((resolve) => {
       const late = setTimeout(resolve, subscribeMsMax)
       late.unref()
-      // Behind the microtask that tells the nodes.
+      // This runs after the microtask that notifies the nodes.
       queueMicrotask(() =>
         this.follower.whenTold().then(() => {
           clearTimeout(late)
@@ -162,12 +178,15 @@ export class ClientEvents {
     this.changed.set(`${kind} ${name}`, [kind, name])
   }
 
-  /** Hands a message to the subscribers of this thread alone. */
+  /** Delivers a message to this thread's subscribers only. */
   deliver(channel: string, message: Uint8Array): void {
     this.channels.deliver(channel, message)
   }
 
-  /** The number of subscribers, of all threads, to which the message was sent. At most once each. */
+  /**
+   * Publishes a message, and returns the number of subscribers in all threads that it was sent to. Delivery
+   * is at most once.
+   */
   async publish(channel: string, message: Uint8Array, options: RequestOptions = {}): Promise<number> {
     const host = this.hostOf(channel)
     const { requests } = this.ports
@@ -180,7 +199,9 @@ export class ClientEvents {
     return ((await sent) as Published).receivers
   }
 
-  /** Subscribers of these channels, or of all that have some, and the number of patterns. */
+  /**
+   * Counts the subscribers of these channels, or of all channels that have any, and the number of patterns.
+   */
   async countSubscribers(channels: readonly string[] | undefined): Promise<SubscribersCounted> {
     const { requests } = this.ports
     const message = { type: 'count-subscribers', channels } as const
@@ -189,7 +210,7 @@ export class ClientEvents {
 
   private hostOf(channel: string) {
     this.ports.requests.check(undefined)
-    // The news that nodes have begun comes a moment after they have.
+    // The announcement that nodes have started arrives a moment after they have.
     const known = this.follower.runningNodes
     const node = nodeOfChannel(channel, known.length > 0 ? known : (this.ports.aliveNodes?.() ?? known))
     if (node === undefined)
@@ -207,9 +228,9 @@ export class ClientEvents {
   }
 }
 
-// The channels of one thread: which of its subscribers get a message. Names are binary strings.
+// Routes the messages that one thread receives to its subscribers. Names are binary strings.
 
-/** `pattern`: by which the subscriber gets the message; undefined for the channel itself. */
+/** `pattern` is the pattern that matched, or undefined for a subscription to the channel itself. */
 export type ChannelListener = (channel: string, message: Uint8Array, pattern: string | undefined) => void
 
 export class Channels {
@@ -218,7 +239,7 @@ export class Channels {
     pattern: new Map(),
   }
 
-  /** False: the subscriber has this subscription already. */
+  /** Returns false if the listener already has this subscription. */
   add(kind: SubscriptionKind, name: string, listener: ChannelListener): boolean {
     const known = this.listeners[kind].get(name)
     if (known?.has(listener) === true) return false
@@ -227,7 +248,7 @@ export class Channels {
     return true
   }
 
-  /** False: there was no such subscription. */
+  /** Returns false if there was no such subscription. */
   remove(kind: SubscriptionKind, name: string, listener: ChannelListener): boolean {
     const known = this.listeners[kind].get(name)
     if (known?.delete(listener) !== true) return false
@@ -259,7 +280,10 @@ export class Channels {
   }
 }
 
-/** The node that handles a channel: the same for all publishers that see the same nodes, so that messages keep their order. */
+/**
+ * Returns the node that handles a channel. All publishers that see the same nodes pick the same one, so
+ * messages stay in order.
+ */
 function nodeOfChannel(channel: string, nodes: readonly NodeId[]): NodeId | undefined {
   return nodes[(crc32(Buffer.from(channel, 'latin1'), 0) >>> 0) % nodes.length]
 }

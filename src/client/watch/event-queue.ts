@@ -1,6 +1,7 @@
-// Events that wait for the loop of the application: an async iterator with a bound.
+// A bounded queue of events, which the application consumes as an async iterator.
 //
-// Invariant: after the end no event comes, and `end` has released what the queue was for.
+// Invariant: after `end`, no more events are delivered, and the queue's watch or subscription has been
+// released.
 
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
@@ -12,7 +13,7 @@ interface Reader<E> {
 }
 
 export class EventQueue<E> implements AsyncIterableIterator<E> {
-  /** Events from `first` on. */
+  /** The buffered events are those from index `first` on. */
   private events: E[] = []
   private first = 0
   private readers: Reader<E>[] = []
@@ -21,12 +22,15 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
   private release: () => void = () => {}
   private readonly overflow: (queue: EventQueue<E>) => void
 
-  /** `overflow` is called for an event that finds no room. It may empty the queue and push another event, or end the queue. */
+  /**
+   * `overflow` is called when an event does not fit. It may empty the queue and push a different event, or
+   * end the queue.
+   */
   constructor(overflow: (queue: EventQueue<E>) => void) {
     this.overflow = overflow
   }
 
-  /** `release` is called once, at the end. */
+  /** Registers a function that is called once, when the queue ends. */
   endWith(release: () => void): void {
     if (this.isEnded) release()
     else this.release = release
@@ -45,7 +49,7 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
     this.first = 0
   }
 
-  /** `failure`: what the loop throws. Without one it ends. */
+  /** Ends the iteration. With a `failure`, the consumer's loop throws it. */
   end(failure?: Error): void {
     if (this.isEnded) return
     this.isEnded = true
@@ -60,7 +64,7 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
     release()
   }
 
-  /** The error is thrown once. */
+  /** Returns the error and clears it, so that it is thrown only once. */
   private takeFailure(): Error | undefined {
     const { failure } = this
     this.failure = undefined
@@ -88,13 +92,13 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
   }
 }
 
-// The clock and timers by which a client is told of changes. The simulated world has its own.
+// The clock and timers that a client uses for change events. The simulator provides its own.
 
 export interface Timing {
   now(): Millis
-  /** No timer keeps the process alive. */
+  /** Runs a function after a delay. None of these timers keeps the process alive. */
   after(ms: Millis, run: () => void): void
-  /** Runs it again and again. Returns what ends that. */
+  /** Runs a function periodically, and returns a function that stops it. */
   every(ms: Millis, run: () => void): () => void
 }
 

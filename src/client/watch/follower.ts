@@ -1,8 +1,9 @@
-// Keeps the nodes told what this client follows (core/protocol/watch.ts): when that changes, and when a node begins a new life. It repeats
-// what a node has not answered.
+// Keeps the nodes informed of this client's watches and subscriptions (core/protocol/watch.ts). It sends them
+// when they change and when a node restarts, and resends them until each node has acknowledged them.
 //
-// Invariant: `whenTold` resolves when every running node tells the client all that it follows. After the end of a node's life `missed`
-// is called, and once more when its next life tells the client: what was on its way is lost.
+// Invariant: `whenConfirmed` resolves once every running node is reporting everything that the client
+// follows. Events in flight are lost when a node dies, so `missed` is called then, and again when the node's
+// next incarnation starts reporting.
 
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import type { ChangeKind, ToldChange } from '../../core/protocol/changes-codec.js'
@@ -15,10 +16,10 @@ const repeatAfterMs: Millis = 1_000
 
 interface Told {
   readonly generation: number
-  /** The number of the last `follow` that the node has answered. */
+  /** The number of the last `follow` message that the node has acknowledged. */
   answered: number
   sentAt: Millis
-  /** An earlier life of the node has told this client. */
+  /** True if an earlier incarnation of the node has reported to this client. */
   readonly hasEarlierLife: boolean
 }
 
@@ -29,7 +30,10 @@ interface FollowedThings {
 
 const running: readonly NodeState[] = ['up', 'slow', 'suspected', 'full']
 
-/** True for a node that had a life, and may begin another one. A node that leaves in order has told everything. */
+/**
+ * True for a node that has crashed, and may restart. A node that shuts down gracefully has already reported
+ * everything.
+ */
 function hasCrashed({ state, generation }: NodeView): boolean {
   return state === 'down' || state === 'failed' || (state === 'starting' && generation > 1)
 }
@@ -40,9 +44,9 @@ export class Follower {
   private readonly missed: () => void
   private readonly timing: Timing
   private readonly told = new Map<NodeId, Told>()
-  /** Nodes that have ended since the client began to follow. */
+  /** The nodes that have died since the client started following. */
   private readonly ended = new Set<NodeId>()
-  /** Undefined until this thread has heard of them. */
+  /** Undefined until this thread has received the node states. */
   private nodes: readonly NodeView[] | undefined
   private number = 0
   private isActive = false
@@ -61,7 +65,7 @@ export class Follower {
     this.timing = timing
   }
 
-  /** Nodes that run, in ascending order. */
+  /** The running nodes, in ascending order. */
   get runningNodes(): readonly NodeId[] {
     const nodes = this.nodes ?? []
     return nodes.flatMap(({ node, state }) => (running.includes(state) ? node : [])).sort((a, b) => a - b)
@@ -104,7 +108,9 @@ export class Follower {
     return { type: 'follow', number: this.number, isWhole, watched: this.things.watched(), subscribers }
   }
 
-  /** What the client follows has changed. `subscribers`: the counts that differ. */
+  /**
+   * Called when the client's watches or subscriptions have changed. `subscribers` are the counts that differ.
+   */
   changed(subscribers: readonly SubscriberCount[]): void {
     this.number++
     const isNeeded = this.things.watched().length + this.things.subscribers().length > 0
@@ -131,7 +137,7 @@ export class Follower {
     }
   }
 
-  /** A node has answered. */
+  /** Handles a node's acknowledgement. */
   following(node: NodeId, number: number): void {
     const told = this.told.get(node)
     if (told === undefined) return
@@ -141,7 +147,7 @@ export class Follower {
     this.resolveWaiting()
   }
 
-  /** Resolves when all running nodes know what the client follows now. */
+  /** Resolves when all running nodes have acknowledged the client's current watches and subscriptions. */
   whenTold(): Promise<void> {
     const { number } = this
     return new Promise((resolve) => {
@@ -159,7 +165,7 @@ export class Follower {
     for (const { number, resolve } of open) if (number <= least) resolve()
   }
 
-  /** Forgets what the nodes know. */
+  /** Stops following, and discards the state of all nodes. */
   stop(): void {
     this.isActive = false
     this.endRepeating()
@@ -169,48 +175,50 @@ export class Follower {
   }
 }
 
-// Makes one event of what the replicas of a key tell about one write.
+// Coalesces the reports that a key's replicas send about one write into a single event.
 //
-// An event comes when n - r + 1 replicas have the write: each read of r replicas then meets one of them. When a replica is slow, the
-// event comes early, and again when enough replicas have told.
+// The event is emitted when n - r + 1 replicas have the write, so that every read of r replicas overlaps one
+// of them. If a replica is slow, the event is emitted early, and again when enough replicas have reported.
 //
-// Invariants: the last event of a key is that of its last write. A write that a later one has overtaken may have no event. Memory is
-// bounded; a write whose record was dropped may have two events.
+// Invariants: the last event for a key corresponds to its last write. A write that a later one has overtaken
+// may have no event. Memory is bounded, so a write whose record was evicted may have two events.
 
-/** Later the event does not wait for further replicas. */
+/** The longest time that an event waits for more replicas. */
 const lateMs: Millis = 100
-/** Replicas that missed a write mostly have it after this time. */
+/** How long a key's record is kept. Replicas that missed a write usually have it by then. */
 const keptMs: Millis = 60_000
 const keysMax = 65_536
 
 export interface Change {
   readonly kind: ChangeKind
   readonly key: Key
-  /** Of the write. */
+  /** The timestamp of the write. */
   readonly stamp: Timestamp
 }
 
 interface Version extends Change {
   readonly high: number
   readonly low: number
-  /** Replicas that must have told before reads see the write. */
+  /** The number of replicas that must report the write before reads are certain to see it. */
   readonly needed: number
   readonly since: Millis
-  /** Which replicas have told. */
+  /** The replicas that have reported the write. */
   readonly replicas: NodeId[]
 }
 
 interface KeyRecord {
   since: Millis
-  /** Of the last event. */
+  /** The timestamp of the last event. */
   lastStamp: Timestamp
-  /** The last event was that the value has expired. */
+  /** True if the last event was an expiry. */
   hasExpired: boolean
-  /** Versions that some replicas have not told. */
+  /** The versions that some replicas have not reported yet. */
   versions: Version[]
 }
 
-/** True for a change that a later one has replaced, and for the write of a value that has expired. */
+/**
+ * True for a change that a later one has superseded, and for the write of a value that has already expired.
+ */
 function isOver({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: Change): boolean {
   return stamp < lastStamp || (stamp === lastStamp && hasExpired && kind !== 'expire')
 }
@@ -218,14 +226,14 @@ function isOver({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: Change): 
 export class ToldChanges {
   private readonly tell: (change: Change) => void
   private readonly records = new Map<Key, KeyRecord>()
-  /** Versions without an event, the oldest first. */
+  /** The versions that have had no event yet, oldest first. */
   private readonly untold = new Set<Version>()
 
   constructor(tell: (change: Change) => void) {
     this.tell = tell
   }
 
-  /** `r`: of the bucket. */
+  /** Adds one replica's report. `r` is the bucket's read quorum. */
   add(told: ToldChange, r: number, now: Millis): void {
     const record = this.recordOf(told.key, now)
     if (isOver(record, told)) return
@@ -234,11 +242,12 @@ export class ToldChanges {
       (each) => each.high === high && each.low === low && (each.kind === 'expire') === (kind === 'expire'),
     )
     if (version === undefined) {
-      // All replicas have the same clock.
+      // One report of an expiry is enough, because all replicas share a clock.
       const needed = kind === 'expire' ? 1 : Math.max(1, copies - r + 1)
       version = { kind, key, stamp, high, low, needed, since: now, replicas: [] }
       record.versions.push(version)
-      // One replica that was repaired is no news. Several are: the write may not have been acknowledged.
+      // The repair of a single replica is not worth an event. The repair of several is, because the write may
+      // not have been acknowledged.
       if (!told.isOld) this.untold.add(version)
     }
     if (version.replicas.includes(replica)) return
@@ -268,7 +277,7 @@ export class ToldChanges {
     this.untold.delete(version)
     if (isOver(record, version)) return
     const isExpiry = version.kind === 'expire'
-    // The value lived for so short a time that its write has no event yet.
+    // The value may have expired so quickly that its write has had no event yet.
     for (const each of isExpiry ? record.versions : [])
       if (each.stamp === version.stamp && this.untold.delete(each)) this.tell(each)
     record.lastStamp = version.stamp
@@ -281,7 +290,7 @@ export class ToldChanges {
     this.tell(version)
   }
 
-  /** Tells events that have waited too long, and forgets old records. */
+  /** Emits the events that have waited too long, and evicts old records. */
   sweep(now: Millis): void {
     for (const version of this.untold) {
       if (now - version.since < lateMs) break
@@ -294,7 +303,7 @@ export class ToldChanges {
       this.records.delete(key)
       const last = record.versions.at(-1)
       if (last === undefined || now - last.since >= keptMs) continue
-      // The key was written since.
+      // The key has been written since, so its record is kept.
       record.since = now
       this.records.set(key, record)
     }

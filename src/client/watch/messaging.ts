@@ -1,4 +1,5 @@
-// `cluster.publish`, `cluster.subscribe` and `bucket.watch`. Channels are text here, and binary strings in the messages of the nodes.
+// Implements `cluster.publish`, `cluster.subscribe` and `bucket.watch`. Channel names are ordinary strings
+// here, and binary strings in messages to the nodes.
 
 import { onAbort } from '../../base/abort.js'
 import { copyBytes } from '../../base/bytes.js'
@@ -67,7 +68,7 @@ export async function subscribe(
   return queue
 }
 
-// What the Redis server uses of the events of its cluster. It is not public.
+// The private access to a cluster's events that the Redis server uses.
 
 export type ServerEvents = Pick<
   ClientEvents,
@@ -117,7 +118,7 @@ export function watchBucket<K extends keyof WatchedKeys>(
   return queue
 }
 
-/** Ends the queue with its signal and with the cluster. */
+/** Ends the queue when its signal is aborted or the cluster closes. */
 function endWithSignal(
   core: ClusterCore,
   queue: { end(): void; endWith(release: () => void): void },
