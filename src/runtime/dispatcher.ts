@@ -1,9 +1,10 @@
-// Runs the actors of one thread, turn by turn: on a worker thread, in a thread of the application, or in the simulated world.
+// The dispatcher runs one thread's actors, turn by turn: on a worker thread, in an application thread, or in
+// the simulator.
 //
-//   receive --> [inbox] --> gather --> read (pending, if not in memory) --> decide --> commit --> release
+//     receive --> [inbox] --> gather --> read (pending, if not in memory) --> decide --> commit --> release
 //
-// Invariants: messages for one key keep their order, even when the first must wait for the disk; messages for other keys do not
-// wait for it; a request that cannot be served is refused.
+// Invariants: messages for the same key stay in order, even if the first must wait for the disk. Messages for
+// other keys do not wait for it. A request that cannot be served is refused.
 
 import { lostCopy } from '../actors/actor.js'
 import type { AntiEntropyState } from '../actors/anti-entropy/state.js'
@@ -56,11 +57,11 @@ import { WatchService } from './watch/watch-service.js'
 
 const never = Number.POSITIVE_INFINITY
 
-/** Work of a node beside its turns. It does a little after each turn. */
+/** A node's background task, which does a little work after each turn. */
 interface Task {
-  /** When it needs a turn without a message; undefined: never. */
+  /** Returns when the task next needs a turn if no message arrives, or undefined if it never does. */
   nextDue(): Millis | undefined
-  /** `queued`: messages that wait. */
+  /** `queued` is the number of waiting messages. */
   pump(now: Millis, queued: number): void
 }
 
@@ -77,7 +78,7 @@ export class Dispatcher {
   private readonly prefetch: TurnPrefetch | undefined
   private readonly walks: Walks | undefined
   private readonly listReader: ListReader | undefined
-  /** They wait for the ring. */
+  /** The background tasks. They do not run until the ring is known. */
   private readonly tasks: readonly Task[] = []
   private readonly inbox = new Inbox()
   private readonly vnodes: Vnodes
@@ -147,7 +148,7 @@ export class Dispatcher {
     })
   }
 
-  /** In the order in which they work. */
+  /** Creates the background tasks, in the order in which they run. */
   private tasksOf(
     storage: DispatcherStorage,
     journal: Journal,
@@ -183,10 +184,11 @@ export class Dispatcher {
     return this.ring.ring
   }
 
-  /** Takes in an envelope for this thread. The next turn decides it. */
+  /** Queues an envelope for this thread. The next turn handles it. */
   receive(envelope: Envelope): void {
     const { node } = envelope.from
-    // Only an answer proves that the link works both ways. Requests and gossip also arrive while the node receives nothing.
+    // Only a response proves that the link works in both directions. Requests and gossip also arrive from a
+    // node that receives nothing.
     if (this.suspicion.isAwaited(node) && answers.has(envelope.message.type) && this.suspicion.clear(node))
       this.noteAnswer(node)
     this.inbox.push(envelope)
@@ -197,7 +199,10 @@ export class Dispatcher {
     this.turn.note(`node ${node} answers again`)
   }
 
-  /** Sends an envelope from this thread without a turn: requests of a client whose gateway is on a node. */
+  /**
+   * Sends an envelope from this thread outside a turn. Used for the requests of a client whose gateway is on
+   * a node.
+   */
   send(envelope: Envelope): void {
     this.release(envelope)
   }
@@ -206,32 +211,32 @@ export class Dispatcher {
     return this.inbox.length > 0 || (this.pendingReads?.hasReady ?? false)
   }
 
-  /** The state of this thread's gateway, to be read only. */
+  /** The state of this thread's gateway. Callers must not modify it. */
   get gateway(): GatewayState {
     return this.actors.gateway
   }
 
-  /** The nodes as the actors of this thread see them. */
+  /** The nodes as this thread's actors see them. */
   nodesSeen(): NodesChanged['nodes'] {
     return this.nodes === undefined ? [] : this.withSuspicions(this.nodes).nodes
   }
 
-  /** What this node keeps for other nodes. */
+  /** A summary of the hints that this node stores for other nodes. */
   get hints(): readonly KeptHints[] {
     return this.actors.hints(this.ports.now())
   }
 
-  /** Hints that were refused, damaged or dropped. Only a comparison of replicas restores these writes. */
+  /** The number of hints that were refused, corrupt or dropped. Only anti-entropy restores these writes. */
   get hintsLost(): number {
     return this.actors.hintsLost
   }
 
-  /** The transfers of the present change of the ring. */
+  /** The transfers of the current ring change. */
   get transfers(): readonly TransferState[] {
     return [...(this.actors.claimant?.transfers.values() ?? [])]
   }
 
-  /** Tombstones and expired objects that this node's reaper has had forgotten. */
+  /** The number of tombstones and expired objects that this node's reaper has purged. */
   get reaped(): number {
     return this.actors.reaper?.reaped ?? 0
   }
@@ -241,7 +246,7 @@ export class Dispatcher {
     return this.actors.antiEntropy
   }
 
-  /** The history of membership, as far as this node knows it; undefined without gossip. */
+  /** The membership history as far as this node knows it, or undefined without gossip. */
   get history(): History | undefined {
     return this.actors.membership?.history
   }
@@ -251,17 +256,17 @@ export class Dispatcher {
     return this.ring?.ring.epoch ?? 0
   }
 
-  /** The supervisor's latest news of the nodes. */
+  /** The node states that the supervisor last announced. */
   get view(): NodesChanged | undefined {
     return this.nodes
   }
 
-  /** Messages that are not decided yet. */
+  /** The number of messages that have not been handled yet. */
   get queued(): number {
     return this.inbox.length + (this.pendingReads?.messages ?? 0)
   }
 
-  /** When the host needs a turn without a message; undefined: never. */
+  /** Returns when the dispatcher next needs a turn if no message arrives, or undefined if it never does. */
   nextDue(): Millis | undefined {
     const { timers, journal, suspicion, admission, accounts } = this
     let due = Math.min(timers.nextDue() ?? never, journal?.nextDue() ?? never, suspicion.nextDue() ?? never)
@@ -290,7 +295,7 @@ export class Dispatcher {
     for (const envelope of gathered) this.dispatch(envelope)
     this.pendingReads?.fetch()
     this.checkSuspicions()
-    // Before any message of this turn leaves.
+    // This must happen before any of this turn's messages are sent.
     this.publishHintOwners()
     this.releaseAll()
     this.journal?.pump()
@@ -303,7 +308,7 @@ export class Dispatcher {
     this.releaseAll()
   }
 
-  /** Calls the actor, or lets the message wait until its object is in memory. */
+  /** Calls the actor, or holds the message until its object is in memory. */
   private dispatch(envelope: Envelope): void {
     this.counters.messages++
     const { message, to } = envelope
@@ -340,7 +345,10 @@ export class Dispatcher {
     }
   }
 
-  /** Publishes for which nodes this node keeps hints, so that no thread reads their replicas from shared memory. */
+  /**
+   * Publishes the nodes for which this node stores hints, so that no thread reads their replicas from shared
+   * memory.
+   */
   private publishHintOwners(): void {
     const { serving } = this.ports
     const owners = this.actors.hintedHandoff?.owners
@@ -355,7 +363,7 @@ export class Dispatcher {
     else if (message.type === 'fetch') this.counters.gets++
   }
 
-  /** Probes silent nodes, and tells the actors when a suspicion begins or ends. */
+  /** Probes unresponsive nodes, and notifies the actors when a suspicion starts or ends. */
   private checkSuspicions(): void {
     const self = singleAddress('host', this.ports.thread)
     const plain = { from: self, request: 0, deadline: 0 }
@@ -368,7 +376,7 @@ export class Dispatcher {
     if (this.nodes !== undefined) this.tellActors({ ...plain, to: self, message: this.nodes })
   }
 
-  /** The supervisor's news, with the nodes that this thread suspects. */
+  /** Returns the supervisor's node states, with the nodes that this thread suspects marked as such. */
   private withSuspicions(message: NodesChanged): NodesChanged {
     const nodes = message.nodes.map((view) =>
       view.state === 'up' && this.suspicion.isSuspected(view.node)
@@ -412,7 +420,7 @@ export class Dispatcher {
     this.ports.heard(message.version)
     this.ports.news?.(message)
     for (const view of message.nodes) {
-      // A new life has no old requests to answer, and a node that is down is not probed.
+      // A new incarnation will not respond to old requests, and a node that is down is not probed.
       const known = this.nodes?.nodes.find(({ node }) => node === view.node)
       const isSame = known?.generation === view.generation
       if (!isSame || (view.state !== 'up' && view.state !== 'slow')) this.suspicion.clear(view.node)
@@ -435,7 +443,7 @@ export class Dispatcher {
     this.tellActors(envelope)
   }
 
-  /** Delivers news to all actors of this thread. */
+  /** Broadcasts a change of the nodes or the ring to all of this thread's actors. */
   private tellActors(news: Envelope<News>): void {
     const message = news.message.type === 'nodes-changed' ? this.withSuspicions(news.message) : news.message
     const envelope = { ...news, message }
@@ -443,7 +451,9 @@ export class Dispatcher {
     this.vnodes.tell(envelope)
   }
 
-  /** True while the node may lack acknowledged writes that its vnodes are fetching from their peers. */
+  /**
+   * True while the node may be missing acknowledged writes, which its vnodes are fetching from their peers.
+   */
   get catchingUp(): boolean {
     if (this.ring === undefined && this.ports.life.catchUp !== undefined) return true
     return this.vnodes.areCatchingUp
@@ -455,7 +465,7 @@ export class Dispatcher {
     outbox.length = 0
   }
 
-  /** Sends an envelope. When it cannot be delivered, the sender gets a refusal. */
+  /** Sends an envelope. If it cannot be delivered, the sender gets a refusal. */
   private release(envelope: Envelope): void {
     if (envelope.to.node === this.ports.thread) {
       if (envelope.to.kind === 'client' || envelope.to.kind === 'machine') this.ports.outside(envelope)
@@ -469,7 +479,7 @@ export class Dispatcher {
     if (posted !== 'sent') this.refuse(envelope, posted === 'full' ? 'overloaded' : 'unavailable')
   }
 
-  /** Answers a request with a refusal; false for a message that needs no answer. */
+  /** Responds to a request with a refusal. Returns false for a message that expects no response. */
   private refuse(envelope: Envelope, code: ErrorCode): boolean {
     const answer = refusalOf(envelope.message, code)
     if (answer === undefined) return false
@@ -477,7 +487,7 @@ export class Dispatcher {
     return true
   }
 
-  /** Answers a request in the name of its addressee. */
+  /** Responds to a request on behalf of its recipient. */
   private answer({ from, to, request }: Envelope, message: Message): void {
     this.release({ to: from, from: to, request, deadline: 0, message })
   }

@@ -254,7 +254,8 @@ function repairAll(dir: string, { nodes }: ClusterIdentity): string[] {
 }
 
 /**
- * Whether this process may write at the path of the directory. Otherwise what lies there belongs to others.
+ * Checks whether this process may still write to the directory's path. If the lock file is no longer there,
+ * whatever is at that path belongs to another cluster or program.
  */
 function placeOf(dir: string, lock: number) {
   const path = join(dir, lockFileName)

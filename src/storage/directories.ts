@@ -1,5 +1,5 @@
-// Creates and removes directories so that a power cut does not undo it: the name of a file is on disk only when its directory was
-// fsynced. Synchronous, because it happens only at an opening, or once for each new file of a log.
+// Creates and removes directories durably. A file's name survives a power failure only once its directory has
+// been fsynced. The calls are synchronous, because they happen only when opening, or once per new log file.
 
 import {
   closeSync,
@@ -19,8 +19,8 @@ import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 
 /**
- * Creates the missing directories of `path` (mode 0700) and fsyncs their parents. One at a time: the
- * recursive mkdir of Node never ends where no names can be created, as below /proc.
+ * Creates the missing directories of `path` (mode 0700), and fsyncs their parents. It creates them one at a
+ * time, because Node's recursive mkdir loops forever where no names can be created, such as under /proc.
  */
 export function makeDirectory(path: string): void {
   const missing: string[] = []
@@ -34,7 +34,7 @@ export function makeDirectory(path: string): void {
   }
 }
 
-/** Another process may create it at the same moment. */
+/** Creates one directory, tolerating another process that creates it at the same time. */
 function makeOne(path: string): void {
   try {
     mkdirSync(path, { mode: 0o700 })
@@ -44,7 +44,7 @@ function makeOne(path: string): void {
 }
 
 export function syncDirectory(path: string): void {
-  // Windows cannot fsync a directory. Its journal keeps names in order.
+  // Windows cannot fsync a directory. Its file system journal keeps names consistent.
   if (process.platform === 'win32') return
   const file = openSync(path, 'r')
   try {
@@ -60,8 +60,8 @@ export function removeDirectory(path: string): void {
   if (existsSync(dirname(resolve(path)))) syncDirectory(dirname(resolve(path)))
 }
 
-// Whether a disk that was full has space again. A quota may refuse space that the file system reports as free, so a file is written as a
-// test. It is unlinked first, so nothing remains if the process dies.
+// Checks whether a disk that was full has space again. A quota may refuse space that the file system reports
+// as free, so a test file is written. It is unlinked first, so that nothing remains if the process dies.
 
 const partBytes = 1024 * 1024
 
@@ -86,8 +86,9 @@ export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean>
   }
 }
 
-// Tells whether an open file still has its name. It loses it when the file, or a folder above it, is deleted, renamed or replaced, and when
-// its disk is taken away. A process that went on writing would acknowledge what no later opening finds.
+// Checks whether an open file is still at its path. It is not if the file or a parent folder was deleted,
+// renamed or replaced, or if its disk was removed. A process that kept writing would acknowledge writes that
+// no later open can find.
 
 /** On Windows 11 24H2, `stat` and `fstat` of libuv 1.49 and 1.50 report different devices for one file. */
 const isSame = (file: Stats, named: Stats) =>
@@ -101,7 +102,7 @@ export function hasName(file: number, path: string): boolean {
   }
 }
 
-/** The same without blocking this thread, for a disk that may not answer. */
+/** An asynchronous `hasName`, for a disk that may not respond. */
 export function stillHasName(file: number, path: string): Promise<boolean> {
   return Promise.all([promisify(fstat)(file), promisify(stat)(path)]).then(
     ([own, named]) => isSame(own, named),

@@ -1,22 +1,26 @@
-// A store that fails as disks do, for tests and the simulated world. It wraps any other store. The faults are a plan of plain data, so a
-// failing run can print it and repeat it.
+// A store that fails the way disks do, for tests and the simulator. It wraps any other store. The fault plan
+// is plain data, so a failing run can print and replay it.
 //
-// As with real disks, a failed commit may have been applied, no commit is accepted after a failed one, a lost commit is answered like any
-// other, and a rotten row looks like a row. Without faults it passes the contract suite of all stores.
+// As with real disks, a failed commit may have been applied, no commit is accepted after a failed one, a lost
+// commit is acknowledged like any other, and a row with bit rot looks like a normal row. Without faults, it
+// passes the contract suite for all stores.
 
 import { RingspunError } from '../base/errors.js'
 import { type Random, randomBelow } from '../base/random.js'
 import type { Millis } from '../base/units.js'
 import type { CommitLevel, Done, Row, RowKey, Store, Write } from './store.js'
 
-/** `sync` counts the commits at level 'disk': the batch is applied, and its fsync fails. */
+/** `sync` counts the commits at level 'disk'. When it fails, the batch is applied but its fsync fails. */
 export type FaultyCall = 'commit' | 'sync' | 'read' | 'walk'
 
-/** Calls of one kind: from `first` to `last`, counted from 1, or each with a chance from 0 to 1. */
+/**
+ * Selects calls of one kind: those from `first` to `last`, counting from 1, or each with a probability from 0
+ * to 1.
+ */
 export type FaultTime = { readonly first: number; readonly last: number } | { readonly chance: number }
 
 export type Fault =
-  /** The call returns an error. `lands`: a commit is applied nevertheless. */
+  /** The call returns an error. If `lands` is set, a commit is applied anyway. */
   | {
       readonly type: 'fail'
       readonly call: FaultyCall
@@ -24,13 +28,13 @@ export type Fault =
       readonly error: 'EIO' | 'ENOSPC'
       readonly lands?: boolean
     }
-  /** After so many bytes commits fail with ENOSPC and have no effect. */
+  /** After this many bytes, commits fail with ENOSPC and have no effect. */
   | { readonly type: 'full'; readonly bytes: number }
-  /** Commits succeed and have no effect. */
+  /** Commits succeed but have no effect. */
   | { readonly type: 'lose'; readonly when: FaultTime }
-  /** A read or walk returns a value with one flipped bit, in rows whose names begin with `rows`. */
+  /** A read or walk returns a value with one flipped bit, for rows whose names start with `rows`. */
   | { readonly type: 'rot'; readonly rows: string; readonly chance: number }
-  /** A read returns an Error for the row; a walk over the row fails. */
+  /** A read returns an Error for the row, and a walk over the row fails. */
   | { readonly type: 'unreadable'; readonly rows: string; readonly chance: number }
   /** The callback runs late. */
   | {
@@ -42,14 +46,14 @@ export type Fault =
 
 export interface FaultyPorts {
   readonly random: Random
-  /** Runs the task later, never before it returns. */
+  /** Runs the task later, never synchronously. */
   after(delay: Millis, task: () => void): void
 }
 
 export interface FaultyStore extends Store {
-  /** The plan in words, a fault on each line with its count so far. */
+  /** Describes the plan, with one fault per line and how often it has occurred so far. */
   describe(): string
-  /** Ends all faults. Commits are accepted again, as after a repair and a new opening. */
+  /** Ends all faults. Commits are accepted again, as if the disk had been repaired and the store reopened. */
   heal(): void
 }
 
@@ -174,7 +178,7 @@ class PlannedStore implements FaultyStore {
       }
       if (value.length === 0) continue
       this.note(fault)
-      // The inner store keeps the right value: the bit flipped on the way out.
+      // The inner store keeps the correct value. The bit flips only on the way out.
       seen = new Uint8Array(seen)
       const at = randomBelow(this.ports.random, seen.length)
       seen[at] = (seen[at] as number) ^ (1 << randomBelow(this.ports.random, 8))

@@ -1,7 +1,9 @@
-// Locks by which processes agree on one of them. fs-native-extensions takes them, or koffi where that does not load (musl): on Linux both
-// take the same lock of the kernel, so each refuses what the other holds.
+// File locks, with which processes ensure that only one of them proceeds. They are taken with
+// fs-native-extensions, or with koffi where that does not load (musl). On Linux, both take the same kernel
+// lock, so they exclude each other.
 //
-// Invariant: the kernel releases a lock when its process ends, however that happens. No other process inherits it.
+// Invariant: the kernel releases a lock when its process exits, however that happens. No other process
+// inherits it.
 
 import { closeSync, constants, openSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -11,12 +13,15 @@ import { loadPackage } from '../base/system/load-package.js'
 import { runtime } from '../base/system/node-process.js'
 import { lockBinary } from '../program.js'
 
-/** Locks an open file; true if it was granted. */
+/** Tries to lock an open file. Returns true on success. */
 type TryLock = (file: number) => boolean
 
 let tryLock: TryLock | undefined
 
-/** Creates the file and locks it. Returns the open file, which holds the lock until it is closed. Undefined: it is locked already. */
+/**
+ * Creates the file and locks it. Returns the descriptor, which holds the lock until it is closed, or
+ * undefined if the file is already locked.
+ */
 export function lockFile(path: string): number | undefined {
   tryLock ??= load()
   const file = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600)
@@ -36,7 +41,7 @@ export function unlockFile(file: number): void {
 
 function load(): TryLock {
   try {
-    // On Deno it loads, and its first call ends the process.
+    // On Deno, the package loads, but its first call crashes the process.
     if (runtime === 'deno') throw new Error('fs-native-extensions needs libuv, which Deno does not provide')
     return (loadPackage('fs-native-extensions') as { tryLock: TryLock }).tryLock
   } catch (error) {
@@ -47,12 +52,13 @@ function load(): TryLock {
   }
 }
 
-// Of <fcntl.h>. In `struct flock` the first number is the type of the lock. Zeros in all others mean the whole file.
+// F_OFD_SETLK and F_WRLCK from <fcntl.h>. The first field of `struct flock` is the lock type, and zeros in
+// all other fields select the whole file.
 const lockOpenFile = 37
 const writeLock = 1
 const flockBytes = 32
 
-/** Undefined where the C library cannot be called, or has no such locks. */
+/** Returns undefined where the C library cannot be called, or has no such locks. */
 function lockByLibc(): TryLock | undefined {
   const system = process.platform === 'linux' ? libc() : undefined
   if (system === undefined) return undefined

@@ -1,13 +1,16 @@
-// Notes the last batch that a node has acknowledged, in a small file outside its store. A store that opens with less has lost something
-// (recovery.ts). A note is one write, so it survives kill -9, unless the file is being fsynced: then the note is written afterwards. The
-// file is fsynced once a second, after a batch that is on disk.
+// The high-water file records the last batch that a node has acknowledged, outside its store. A store that
+// opens with an earlier batch has lost data (recovery.ts). Each update is a single write, so it survives kill
+// -9, unless the file is being fsynced, in which case the write is deferred until afterwards. The file is
+// fsynced once per second, after a batch that is on disk.
 //
-// Limit: the kernel may write a note to disk before the batch that it names. If the power fails in that moment, the node takes the
-// lost batch for damage: it compares all of its objects with its peers, and loses nothing.
+// Limitation: the kernel may write an update to disk before the batch that it names. If the power fails at
+// that moment, the node mistakes the lost batch for corruption. It then compares all its objects with its
+// peers, and loses nothing.
 //
-// The file has two slots, written in turn, each with a checksum and in a disk sector of its own.
-// Invariants: the slot with the larger sequence is never overwritten, so a torn write costs one note. The file is empty only while no life of
-// the node has written to its store.
+// The file has two slots that are written alternately, each with a checksum and in its own disk sector.
+//
+// Invariants: the slot with the higher sequence number is never overwritten, so a torn write loses only one
+// update. The file is empty only while no incarnation of the node has written to its store.
 
 import {
   closeSync,
@@ -27,24 +30,24 @@ import type { Incarnation } from '../base/units.js'
 import { stillHasName, syncDirectory } from './directories.js'
 
 export interface HighWaterFile {
-  /** The last valid note of earlier lives, if there is one. */
+  /** The last valid update from earlier incarnations, if there is one. */
   readonly last: { readonly incarnation: Incarnation; readonly sequence: number } | undefined
-  /** The file was made with the cluster, and no life has written to it. */
+  /** True if the file was created with the cluster, and no incarnation has written to it. */
   readonly isUnused: boolean
   /**
-   * Takes microseconds. The note is in the page cache when it returns, or after the current fsync.
-   * `isOnDisk`: the batch and all before it are fsynced.
+   * Records a batch, which takes microseconds. The update is in the page cache when this returns, or after
+   * the current fsync. `isOnDisk` is true if the batch and all earlier ones are fsynced.
    */
   note(incarnation: Incarnation, sequence: number, isOnDisk?: boolean): void
-  /** Fsyncs the file and blocks until that is done: for an orderly end. */
+  /** Fsyncs the file synchronously. Used for graceful shutdown. */
   sync(): void
   /**
-   * Fsyncs the file in the background, right after the next note of a batch that is on disk. So a power cut
-   * never leaves a note of a batch that it took. No effect while an fsync runs. An error is thrown outside
-   * any call, which ends the thread, like an error of the store.
+   * Fsyncs the file in the background, right after the next update for a batch that is on disk. This fsync
+   * therefore never persists the number of a batch that a power failure can still lose. Has no effect while
+   * an fsync is running. An error is thrown asynchronously and terminates the thread, like a store error.
    */
   syncBehind(): void
-  /** False when the file, or a folder above it, was deleted, renamed or replaced. */
+  /** Resolves to false if the file or a parent folder was deleted, renamed or replaced. */
   isInPlace(): Promise<boolean>
   close(): void
 }
@@ -54,16 +57,16 @@ interface Slot {
   readonly sequence: number
 }
 
-/** Its name in the directory of the node. */
+/** The file's name in the node's directory. */
 export const highWaterFile = 'high-water'
 /** Incarnation (f64), sequence (f64), CRC-32 of both (u32); little-endian. */
 const slotBytes = 20
-/** No disk has larger sectors. */
+/** No disk has sectors larger than this. */
 const secondSlotAt = 4096
-/** Creates a missing file, never truncates one. */
+/** These flags create a missing file, but never truncate an existing one. */
 const openFlags = constants.O_RDWR | constants.O_CREAT
 
-/** Makes the file of a node that has never begun. The caller fsyncs the directory. */
+/** Creates the file for a node that has never started. The caller fsyncs the directory. */
 export function createHighWater(path: string): void {
   explained(path, () => closeSync(openSync(path, openFlags, 0o600)))
 }
@@ -92,14 +95,14 @@ function open(path: string): HighWaterFile {
   const slot = Buffer.alloc(slotBytes)
   const body = slot.subarray(0, 16)
   if (isMissing) {
-    // It may have been lost with the store. Later lives must not take it for unused.
+    // The file may have been lost along with the store. Later incarnations must not mistake it for unused.
     slot.writeUInt32LE(crc32(body), 16)
     writeSync(file, slot, 0, slotBytes, secondSlotAt)
     syncDirectory(dirname(path))
   }
   let isSyncWanted = false
   let isSyncing = false
-  /** A note waits for the current fsync, which must not include it. */
+  /** True if an update is waiting for the current fsync, which must not include it. */
   let hasLateNote = false
   let isClosed = false
   const write = () => {

@@ -1,9 +1,11 @@
-// Reads and writes the small files of a data directory: one JSON value each. A file is written beside the old one (FILE.new), fsynced and
-// renamed over it, so a crash leaves the old value or the new one.
+// Reads and writes the small files in a data directory, each of which holds one JSON value. A file is written
+// next to the old one (FILE.new), fsynced, and renamed over it, so a crash leaves either the old value or the
+// new one.
 //
-// Afterwards FILE.new gets a second copy, behind its checksum. Earlier versions make no copies, but write to that place first, too. So
-// they destroy the copy of each file that they replace:
-// a copy that is there always belongs to what was written last, by any version. It needs no fsync, because the checksum tells a torn one.
+// Afterwards, a second copy is written to FILE.new, prefixed with its checksum. Earlier versions keep no
+// copies, but they also write to that path first, which destroys the copy of each file that they replace. An
+// existing copy therefore always matches the last write by any version. It needs no fsync, because the
+// checksum detects a torn copy.
 //
 //     FILE        {"generation": 2}
 //     FILE.new    a5c9e4b3 {"generation": 2}
@@ -18,13 +20,13 @@ import { syncDirectory } from './directories.js'
 
 interface Found {
   readonly bytes: Buffer
-  /** The file is damaged or missing, and `bytes` are those of its copy. */
+  /** True if the file is corrupt or missing, and `bytes` come from its copy. */
   readonly isCorrupt: boolean
-  /** The file has a copy with the same bytes. */
+  /** True if the file has an identical copy. */
   readonly isCopied: boolean
 }
 
-/** Undefined: there is no such file. */
+/** Returns undefined if there is no such file. */
 function find(path: string): Found | undefined {
   const bytes = readIfThere(path)
   const copy = readIfThere(copyOf(path))
@@ -46,13 +48,13 @@ function readIfThere(path: string): Buffer | undefined {
   return existsSync(path) ? readFileSync(path) : undefined
 }
 
-/** Undefined if the file is missing. Throws the reason when it is damaged and no copy can replace it. */
+/** Returns undefined if the file is missing. Throws if it is corrupt and no copy can replace it. */
 export function readJson(path: string): unknown {
   const found = find(path)
   return found && (JSON.parse(found.bytes.toString('utf8')) as unknown)
 }
 
-/** Makes the file and its copy whole. True: the file was damaged or missing. */
+/** Restores the file and its copy. Returns true if the file was corrupt or missing. */
 export function repairJson(path: string): boolean {
   const found = find(path)
   if (found === undefined || found.isCopied) return false
@@ -61,7 +63,7 @@ export function repairJson(path: string): boolean {
   return found.isCorrupt
 }
 
-/** On disk when it returns. */
+/** Writes the file, which is on disk when this returns. */
 export function writeJson(path: string, value: unknown, hasCopy: boolean): void {
   const bytes = Buffer.from(textOf(value))
   replace(path, bytes)
@@ -90,7 +92,7 @@ function writeCopy(path: string, bytes: Buffer): void {
   try {
     writeFileSync(copyOf(path), Buffer.concat([Buffer.from(sumOf(bytes)), bytes]), { mode: 0o600 })
   } catch {
-    // The disk is full. The next opening makes the copy.
+    // The disk is full. The copy is created the next time that the directory is opened.
     discard(copyOf(path))
   }
 }
@@ -113,17 +115,18 @@ export function notWritten(path: string, error: unknown): RingspunError {
 }
 
 /**
- * Replaces a file without blocking this thread, and makes no copy: for a file that is written about once a second. `isWanted` is false when a
- * later value is on disk already, or another process may have the directory.
+ * Replaces a file without blocking this thread, and keeps no copy. Used for a file that is written about once
+ * per second. `isWanted` returns false if a later value is already on disk, or if another process may own the
+ * directory.
  */
 export async function replaceJson(path: string, value: unknown, isWanted: () => boolean): Promise<void> {
   const fresh = `${path}.next`
   try {
     await synced(await open(fresh, 'w', 0o600), (file) => file.writeFile(textOf(value)))
     if (!isWanted()) return await rm(fresh, { force: true })
-    // In the same turn: no other value can come between.
+    // Rename synchronously after the check, so that no other write can come in between.
     renamePatiently(fresh, path)
-    // Windows cannot fsync a directory. Its journal keeps names in order.
+    // Windows cannot fsync a directory. Its file system journal keeps names consistent.
     if (process.platform !== 'win32') await synced(await open(dirname(path), 'r'))
   } catch (error) {
     await rm(fresh, { force: true }).catch(() => {})

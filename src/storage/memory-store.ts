@@ -1,8 +1,9 @@
-// A store in memory: for clusters without a directory, and as the disk of the simulated world, which can crash it. It distinguishes what
-// was applied, what the log holds and what is fsynced. State changes at once; callbacks run through `schedule`. Callers must not write
-// into values that they have read.
+// An in-memory store, used for clusters without a directory and as the simulator's disk, which can be
+// crashed. It distinguishes between what was applied, what is in the log, and what is fsynced. State changes
+// immediately, and callbacks run through `schedule`. Callers must not modify values that they have read.
 //
-// Invariant: `rows` with `before` put back is what a power cut leaves at least; `unsynced`, applied to that in order, gives `rows` again.
+// Invariant: `rows` with the values from `before` restored is the minimum that survives a power failure.
+// Applying `unsynced` to that in order yields `rows` again.
 
 import { RingspunError } from '../base/errors.js'
 import { OrderedRows } from './ordered-rows.js'
@@ -10,30 +11,30 @@ import type { CommitLevel, Done, Row, RowKey, Store, Write } from './store.js'
 
 export interface MemoryStore extends Store {
   /**
-   * Crashes the store: pending callbacks get an error. Returns the surviving rows as a new store. The death
-   * of a process loses no commit. A power cut loses what was not fsynced, except for the oldest batches that
-   * had reached the disk by themselves: `keep` (0 <= keep < 1) chooses how many, all numbers being equally
-   * likely.
+   * Crashes the store, so that pending callbacks get an error, and returns the surviving rows as a new store.
+   * A process crash loses no commit. A power failure loses everything that was not fsynced, except for the
+   * oldest batches that happened to reach the disk anyway. `keep` (0 <= keep < 1) chooses how many of those
+   * survive, with a uniform distribution.
    */
   crash(kind: 'process' | 'power', keep?: number): MemoryStore
-  /** A backup: a store of its own with the same rows, all fsynced. */
+  /** Returns a backup: an independent store with the same rows, all fsynced. */
   copy(): MemoryStore
-  /** Number of rows. */
+  /** The number of rows. */
   readonly size: number
-  /** The current value of a row, without a callback: for tests and checkers. */
+  /** Returns a row's current value synchronously. For tests and checkers. */
   peek(row: RowKey): Uint8Array | undefined
-  /** All rows between the two, in order. */
+  /** Returns all rows between the two bounds, in order. */
   rowsWithin(after: RowKey, before: RowKey): readonly Row[]
 }
 
-/** `schedule` runs tasks later, never before it returns, and in their order. */
+/** `schedule` must run tasks in order, and never synchronously. */
 export function createMemoryStore(schedule: (task: () => void) => void): MemoryStore {
   return new SortedStore(schedule)
 }
 
-/** A kernel writes back within seconds. Here the size of what is not fsynced has a limit instead. */
+/** A kernel writes dirty pages back within seconds. This store limits the size of unsynced data instead. */
 const unsyncedBytesMax = 16 * 1024 * 1024
-/** Added to the bytes of each row. */
+/** The overhead charged per row. */
 const rowOverheadBytes = 64
 
 class SortedStore implements MemoryStore {
@@ -41,10 +42,10 @@ class SortedStore implements MemoryStore {
   /** All rows that were committed. */
   private readonly rows = new Map<RowKey, Uint8Array>()
   private readonly order = new OrderedRows()
-  /** Batches since the last fsync, oldest first. */
+  /** The batches since the last fsync, oldest first. */
   private unsynced: (readonly Write[])[] = []
   private unsyncedBytes = 0
-  /** Values that the rows of `unsynced` had at the last fsync. */
+  /** The values that the rows in `unsynced` had at the last fsync. */
   private readonly before = new Map<RowKey, Uint8Array | undefined>()
   private closed = false
   private crashed = false
@@ -115,7 +116,7 @@ class SortedStore implements MemoryStore {
   }
 
   rowsWithin(after: RowKey, before: RowKey, limit = Number.POSITIVE_INFINITY, backwards = false): Row[] {
-    // The name that follows `after`.
+    // The first name after `after`.
     const from = `${after}\0`
     const { order } = this
     const names = backwards ? order.last(from, before, limit) : order.range(from, before, limit)
@@ -143,7 +144,7 @@ class SortedStore implements MemoryStore {
       if (!this.before.has(row)) next.apply(row, value)
     }
     for (const [row, value] of this.before) next.apply(row, value)
-    // The log of a dead process is in the page cache: a later power cut may still take it.
+    // A dead process's log is still in the page cache, so a later power failure can still lose it.
     const kept = kind === 'process' ? this.unsynced.length : Math.floor(keep * (this.unsynced.length + 1))
     for (const batch of this.unsynced.slice(0, kept)) next.applyUnsynced(batch)
     if (kind === 'power') next.sync()
@@ -158,7 +159,10 @@ class SortedStore implements MemoryStore {
     return copy
   }
 
-  /** A call before `close` gets its result; after a crash every call gets an error. */
+  /**
+   * Schedules a callback. A call made before `close` gets its result. After a crash, every call gets an
+   * error.
+   */
   private answer(refused: boolean, done: Done): void {
     this.schedule(() => {
       if (this.crashed) done(new RingspunError('storage-failed', 'the store has crashed'))

@@ -1,5 +1,5 @@
-// The meta row of a node's store, written with every batch. The next life reads from it which life wrote last, how many batches there
-// were, and from when on writes may be missing (recovery.ts).
+// The meta row of a node's store, which is written with every batch. It tells the next incarnation which
+// incarnation wrote last, how many batches there were, and from when writes may be missing (recovery.ts).
 
 import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../base/bytes.js'
@@ -9,29 +9,32 @@ import type { RowKey } from './store.js'
 
 export interface Meta {
   readonly incarnation: Incarnation
-  /** Batches committed so far, in all lives. */
+  /** The number of batches committed so far, across all incarnations. */
   readonly sequence: number
   /** Everything received before this wall clock time was in the store. */
   readonly storedUntil: Millis
-  /** The next life gives only later stamps: the latest wall clock time seen, or the latest stamp written. */
+  /**
+   * The next incarnation issues only later timestamps. This is the latest wall-clock time seen or the latest
+   * timestamp written, whichever is higher.
+   */
   readonly stampFloor: Timestamp
-  /** `stampFloor` covers the wall clock only: an older version wrote the row. */
+  /** Set if an older version wrote the row, so `stampFloor` covers only the wall clock. */
   readonly isClockOnly?: true
-  /** The node was closed in order, with nothing unflushed. */
+  /** True if the node shut down gracefully, with nothing unflushed. */
   readonly clean: boolean
-  /** Set while the node catches up: it may lack writes from this stamp on. */
+  /** Set while the node is catching up. It may be missing writes from this timestamp on. */
   readonly lacksSince: Timestamp | undefined
-  /** By node number: the last batch that each other node has reported as fsynced. */
+  /** The last batch that each other node has reported as fsynced, indexed by node number. */
   readonly peers: readonly number[]
 }
 
 /** Sorts before every object. */
 export const metaRow: RowKey = 'm:node'
 
-/** The history of members that this node knows (core/membership/history.ts). */
+/** The membership history that this node knows (core/membership/history.ts). */
 export const membershipRow: RowKey = 'm:membership'
 
-/** Format 1 differs in `isClockOnly` alone, and is read as well. */
+/** Format 1 differs only in `isClockOnly`, and can still be read. */
 const format = 2
 const writer = new Writer(64)
 
@@ -50,7 +53,7 @@ export function encodeMeta(meta: Meta): Uint8Array {
   return writer.copy()
 }
 
-/** Throws `Malformed` if the bytes are damaged. */
+/** Throws `Malformed` if the bytes are corrupt. */
 export function decodeMeta(bytes: Uint8Array): Meta {
   const reader = new Reader(bytes)
   const found = reader.u8()

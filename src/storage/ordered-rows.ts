@@ -1,7 +1,9 @@
-// Names of rows in byte order, for the walks of a store in memory: a sorted list in chunks, so that a new name moves at most one chunk.
-// Good for some 10^5 names; far beyond that a balanced tree is faster.
+// Row names in byte order, for walks over the in-memory store. It is a sorted list split into chunks, so that
+// an insertion shifts at most one chunk. This works well for a few hundred thousand names. Far beyond that, a
+// balanced tree is faster.
 //
-// Invariants: no chunk is empty; all names of a chunk sort before those of the next; each name is in once.
+// Invariants: no chunk is empty, all names in a chunk sort before those in the next, and each name appears
+// once.
 
 import type { RowKey } from './store.js'
 
@@ -10,7 +12,7 @@ const chunkKeysMax = 512
 export class OrderedRows {
   private readonly chunks: RowKey[][] = []
 
-  /** The name must not be in yet. */
+  /** The name must not be present yet. */
   add(row: RowKey): void {
     const { chunks } = this
     if (chunks.length === 0) {
@@ -23,7 +25,7 @@ export class OrderedRows {
     if (chunk.length > chunkKeysMax) chunks.splice(at + 1, 0, chunk.splice(chunkKeysMax >>> 1))
   }
 
-  /** The name must be in. */
+  /** The name must be present. */
   remove(row: RowKey): void {
     const at = this.chunkOf(row)
     const chunk = this.chunks[at] as RowKey[]
@@ -31,7 +33,7 @@ export class OrderedRows {
     if (chunk.length === 0) this.chunks.splice(at, 1)
   }
 
-  /** Names with `from <= name < before`, `limit` at most. */
+  /** Returns up to `limit` names with `from <= name < before`. */
   range(from: RowKey, before: RowKey, limit: number): RowKey[] {
     const found: RowKey[] = []
     const { chunks } = this
@@ -49,7 +51,7 @@ export class OrderedRows {
     return found
   }
 
-  /** The last ones of that range, in reverse order. */
+  /** Returns the last `limit` names with `from <= name < before`, in reverse order. */
   last(from: RowKey, before: RowKey, limit: number): RowKey[] {
     const found: RowKey[] = []
     const { chunks } = this
@@ -68,7 +70,7 @@ export class OrderedRows {
     return found
   }
 
-  /** The last chunk whose first name is not after `row`; otherwise the first chunk. */
+  /** Returns the last chunk whose first name is not after `row`, or else the first chunk. */
   private chunkOf(row: RowKey): number {
     const { chunks } = this
     let low = 0
@@ -82,7 +84,7 @@ export class OrderedRows {
   }
 }
 
-/** Index of the first name that does not sort before `row`. */
+/** Returns the index of the first name that does not sort before `row`. */
 export function firstNotBefore(chunk: readonly RowKey[], row: RowKey): number {
   let low = 0
   let high = chunk.length

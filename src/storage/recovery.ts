@@ -1,8 +1,10 @@
-// What a new life of a node finds, and whether the node may lack something that it has acknowledged. An error-free opening is no proof:
-// RocksDB was seen to open after a flipped bit in its write-ahead log had cost half of the keys. So three witnesses are compared: the meta
-// row in the store, the high-water file beside it, and what the other nodes remember of this one.
+// Assesses the state that a node's new incarnation finds, and decides whether the node may be missing writes
+// that it has acknowledged. Opening without an error proves nothing: RocksDB has been seen to open after a
+// flipped bit in its write-ahead log had lost half of the keys. Three witnesses are therefore compared: the
+// meta row in the store, the high-water file next to it, and what the other nodes remember about this one.
 //
-// A node that may lack something answers reads as incomplete until it has caught up with the other replicas.
+// A node that may be missing writes marks its read responses as incomplete until it has caught up with the
+// other replicas.
 
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
@@ -10,49 +12,58 @@ import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { Meta } from './meta.js'
 
 export interface Findings {
-  /** The cluster is being created, or its first opening was cut short: nothing was ever acknowledged. */
+  /**
+   * True if the cluster is being created, or its first open was interrupted, so nothing was ever
+   * acknowledged.
+   */
   readonly newborn: boolean
   readonly meta: Meta | undefined
-  /** Last batch in the high-water file; undefined if the file is missing or damaged. */
+  /** The last batch in the high-water file, or undefined if the file is missing or corrupt. */
   readonly highWater: number | undefined
-  /** Last batch that another node remembers of this one. */
+  /** The last batch of this node that another node remembers. */
   readonly peersSaw: number
-  /** Damage that the store reported when it was opened. */
+  /** The corruption that the store reported when it was opened. */
   readonly damage?: string | undefined
-  /** Objects in memory from an earlier life in this process; undefined if there was none. */
+  /** The objects in memory from an earlier incarnation in this process, or undefined if there was none. */
   readonly adopted: Adopted | undefined
 }
 
 export interface Adopted {
-  /** Objects that failed their check. */
+  /** The number of objects that failed their check. */
   readonly dropped: number
-  /** The earlier life had all that the node had acknowledged. */
+  /** True if the earlier incarnation had every write that the node had acknowledged. */
   readonly wasComplete: boolean
-  /** Latest stamp of these objects. */
+  /** The latest timestamp among the adopted objects. */
   readonly latestStamp: Timestamp
 }
 
 export interface Verdict {
   /**
-   * Undefined: the node has all that it has acknowledged. Otherwise it may lack writes from this stamp on.
+   * The timestamp from which the node may be missing writes, or undefined if it has every write that it has
+   * acknowledged.
    */
   readonly lacksSince: Timestamp | undefined
-  /** The store has lost writes that it had on disk, as opposed to writes that were never logged. */
+  /** True if the store has lost writes that it had on disk, as opposed to writes that were never logged. */
   readonly amnesia: boolean
   readonly reason: string
 }
 
 /**
- * A write may wait in a mailbox until its deadline before it is stored, so its stamp may be that much older.
+ * A write may wait in a mailbox until its deadline before it is stored, so its timestamp may be this much
+ * older.
  */
 export const stampMarginMs: Millis = 60_000
 
-/** More stamps than a life can give while the clock is behind them: a million a second for half an hour. */
+/**
+ * More timestamps than an incarnation can issue while the clock is behind them: a million per second for half
+ * an hour.
+ */
 const countedMax: Timestamp = 2 ** 31
 
 /**
- * The new life gives only stamps above this: above the wall clock, and above all stamps given here or known
- * from other nodes (`others`). So a new write is later than stored ones even if the clock was set back.
+ * Returns the floor above which the new incarnation issues timestamps. It covers the wall clock, and all
+ * timestamps issued here or known from other nodes (`others`). A new write is therefore later than the stored
+ * ones, even if the clock has moved backwards.
  */
 export function stampFloorOf(
   meta: Meta | undefined,
@@ -64,7 +75,7 @@ export function stampFloorOf(
   let { stampFloor = 0 } = meta ?? {}
   if (meta?.isClockOnly === true) {
     stampFloor = Math.min(stampFloor, clockTimestamp(Number.POSITIVE_INFINITY))
-    // While the clock was behind, the node counted stamps up from the floor.
+    // While the clock was behind, the node counted timestamps up from the floor.
     if (stampFloor > clock) stampFloor += countedMax
   }
   return Math.max(stampFloor, adopted?.latestStamp ?? 0, others, clock)
@@ -84,7 +95,8 @@ export function assess(findings: Findings): Verdict {
     const reason = `the store ends at batch ${meta.sequence}, batch ${known} was acknowledged`
     return { lacksSince: 0, amnesia: true, reason }
   }
-  // Stamps of writes that may have waited for their batch when the last life ended.
+  // The earliest timestamp of a write that may have been waiting for its batch when the previous incarnation
+  // ended.
   const recent = Math.max(0, (meta.storedUntil - stampMarginMs) * 2048)
   const unlogged = Math.min(recent, meta.lacksSince ?? recent)
   if (adopted !== undefined) {

@@ -1,14 +1,14 @@
-// Names of the rows in a node's store. All objects of a partition are one range, and so are those of a bucket within it: a handoff, a
-// rebuild, a listing or a removal walks over one range.
+// The names of the rows in a node's store. A partition's objects form one range, as do a bucket's objects
+// within it, so a handoff, rebuild, listing or removal walks a single range.
 //
-//     'm' name                                    what a node knows of itself and of the cluster
-//     'h' owner (1 byte) partition (2) key        a hint: a write that this node keeps for its owner
+//     'm' name                                    the node's metadata about itself and the cluster
+//     'h' owner (1 byte) partition (2) key        a hint: a write that this node stores for its owner
 //     'o' partition (2 bytes, big-endian) key     an object; the key is bucket, NUL, key
-//     'r' sequence (7 bytes)                      a record of the redo log (redo-log/redo-record.ts)
+//     'r' sequence (7 bytes)                      a redo log record (redo-log/redo-record.ts)
 //     't' ...                                     hash trees (tree-rows.ts)
 //     'x' ...                                     indexes and key orders (list-rows.ts)
 //
-// Bounds are for Store.walk, which leaves out both ends. No row equals a bound, because no key is empty.
+// Bounds are for Store.walk, which excludes both ends. No row equals a bound, because no key is empty.
 
 import type { Key, NodeId, Partition } from '../base/units.js'
 import { hintKey, isHintKey, keyOfHint, ownerOfHint } from '../core/protocol/hint.js'
@@ -19,7 +19,7 @@ export interface Bounds {
   readonly before: RowKey
 }
 
-/** Offset of the key in the name of an object's row. */
+/** The offset of the key in an object row's name. */
 const keyAt = 3
 
 /** The row of an object, or of a hint. */
@@ -46,12 +46,12 @@ export function partitionBounds(partition: Partition): Bounds {
   return { after: objectRow(partition, '' as Key), before: endOfPartition(partition) }
 }
 
-/** First name behind the partition. Behind the last partition that is the letter after 'o'. */
+/** Returns the first name after the partition. After the last partition, that is the letter after 'o'. */
 function endOfPartition(partition: Partition): RowKey {
   return partition === 0xffff ? 'p' : objectRow(partition + 1, '' as Key)
 }
 
-/** Offset of the object's key in the name of a hint's row. */
+/** The offset of the object's key in a hint row's name. */
 const hintKeyAt = 4
 
 /** All hints for one owner. */
@@ -64,7 +64,7 @@ export function hintKeyOfRow(row: RowKey): Key {
   return hintKey(row.charCodeAt(1), row.slice(hintKeyAt) as Key)
 }
 
-/** Seven bytes, big-endian, so that rows sort by their batches. */
+/** Encodes a sequence number as seven big-endian bytes, so that rows sort by batch. */
 export function sequenceName(sequence: number): string {
   let name = ''
   for (let scale = 2 ** 48; scale >= 1; scale /= 256)

@@ -1,15 +1,20 @@
-// The port behind which a node keeps its objects: bytes under ordered names, written in batches. RocksDB, memory and the faulty store
-// implement it and pass the same contract suite (test/storage/store-contract.ts).
+// The interface to a node's storage: byte values under ordered names, written in batches. RocksDB, the
+// in-memory store and the faulty store implement it, and pass the same contract suite
+// (test/storage/store-contract.ts).
 //
-// Callbacks instead of promises: the simulated world decides when a disk answers, and no microtask may interrupt a turn. A callback runs
-// exactly once, and never before its call has returned.
-// Records of the redo log ('r') are written once, in the order of their names, only walked before the first write of a life, and deleted
-// from the first on. So a store may keep them apart (redo-log/logged-store.ts).
+// It uses callbacks instead of promises, because the simulator decides when a disk responds, and no microtask
+// may interrupt a turn. A callback runs exactly once, and never before its call has returned.
+//
+// Redo log records ('r') are written once, in name order, are walked only before an incarnation's first
+// write, and are deleted oldest first. A store may therefore keep them separately (redo-log/logged-store.ts).
 
-/** `os`: in the log, survives kill -9. `disk`: fsynced, survives a power cut. */
+/**
+ * At level `os`, a commit is in the log and survives kill -9. At level `disk`, it is fsynced and survives a
+ * power failure.
+ */
 export type CommitLevel = 'os' | 'disk'
 
-/** Name of a row: a string with one character for each byte, ordered by its bytes. See row-keys.ts. */
+/** The name of a row: a string with one character per byte, ordered by its bytes. See row-keys.ts. */
 export type RowKey = string
 
 export interface Write {
@@ -26,19 +31,19 @@ export interface Row {
 export type Done = (error: Error | undefined) => void
 
 export interface Store {
-  /** Applies all writes in order, or none. Reaches `level` before `done`. */
+  /** Applies all writes in order, or none of them. The commit reaches `level` before `done` is called. */
   commit(writes: readonly Write[], level: CommitLevel, done: Done): void
   /**
-   * `values[i]` belongs to `rows[i]`: undefined if the row does not exist, an Error if it cannot be read.
-   * `error` is set if the whole call failed.
+   * `values[i]` is the value of `rows[i]`: undefined if the row does not exist, or an Error if it cannot be
+   * read. `error` is set if the whole call failed.
    */
   read(
     rows: readonly RowKey[],
     done: (error: Error | undefined, values: readonly (Uint8Array | Error | undefined)[]) => void,
   ): void
   /**
-   * Rows with `after < row < before` in byte order, or in reverse, `limit` at most. Fewer than `limit` mean
-   * that the range has ended. Values of records of the redo log are valid until the next walk.
+   * Returns up to `limit` rows with `after < row < before`, in byte order or in reverse. Fewer than `limit`
+   * rows mean that the range has ended. The values of redo log records are valid until the next walk.
    */
   walk(
     after: RowKey,
@@ -49,23 +54,23 @@ export interface Store {
   ): void
   /** Deletes `from <= row < to`. */
   deleteRange(from: RowKey, to: RowKey, done: Done): void
-  /** Closes when all earlier calls have ended. Later calls get an error. */
+  /** Closes the store once all earlier calls have finished. Later calls get an error. */
   close(done: Done): void
 }
 
-// Tells from the message of a store's error whether files are damaged or the disk is full.
+// Classifies a store's error by its message, as corrupt files or a full disk.
 
-/** A record, a block or a file is missing, or does not fit its checksum or its length. */
+/** True if a record, block or file is missing, or does not match its checksum or length. */
 export function isCorruption(error: Error): boolean {
   return damages.test(withoutPaths(error))
 }
 
-/** The disk is full, or the user's quota is. */
+/** True if the disk is full or the user's quota is exhausted. */
 export function isDiskFull(error: Error): boolean {
   return noRoom.test(withoutPaths(error))
 }
 
-/** Paths are chosen by the user, and may contain any word. */
+/** Removes paths from the message, because the user chooses them and they may contain any word. */
 function withoutPaths(error: Error): string {
   return error.message.replace(/\S*[/\\]/g, '')
 }

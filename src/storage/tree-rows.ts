@@ -1,11 +1,11 @@
-// The hash trees of a node in its store, so that a restart need not read every object: the leaves of each partition at a checkpoint, and
-// the changes of each batch since then. A batch and its changes are written together, so they always agree.
-// A slot is (copies - 1) * 2^16 + partition.
+// The rows that persist a node's hash trees, so that a restart need not read every object. They hold each
+// partition's leaves at a checkpoint, and the changes of each batch since then. A batch and its changes are
+// written together, so they always agree. A slot is (copies - 1) * 2^16 + partition.
 //
-//     't' 'v'                            format, number of partitions, leaves a tree: exists while the rows below are complete
-//     't' 'p' slot (3 bytes)             leaves at the checkpoint, two words each, crc32
-//     't' 'd' sequence (7 bytes)         changes of one batch: u32 slot, u16 leaf, u32, u32 each, crc32
-//     't' 'u' partition (2 bytes)        the tree rows of this partition are not to be trusted: read its objects again
+//     't' 'v'                       format, partitions, leaves per tree; present while the rest is complete
+//     't' 'p' slot (3 bytes)        the leaves at the checkpoint, two words each, crc32
+//     't' 'd' sequence (7 bytes)    the changes of one batch: u32 slot, u16 leaf, u32, u32 each, crc32
+//     't' 'u' partition (2 bytes)   this partition's tree rows are unsound: reread its objects
 
 import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../base/bytes.js'
@@ -43,7 +43,7 @@ export function kindOfTreeRow(row: RowKey): string {
   return row.charAt(1)
 }
 
-/** The slot in the name of a 'p' row, the partition in that of a 'u' row. */
+/** Returns the slot in the name of a 'p' row, or the partition in the name of a 'u' row. */
 export function numberOfTreeRow(row: RowKey): number {
   let number = 0
   for (let at = 2; at < row.length; at++) number = number * 256 + row.charCodeAt(at)
@@ -76,10 +76,10 @@ export function decodeLeaves(bytes: Uint8Array, leaves: number): Uint32Array {
   return words
 }
 
-/** Collects the changes of a batch as plain numbers, because there is one for each write. */
+/** Collects a batch's changes as plain numbers, because there is one per write. */
 export class LeafChanges {
   count = 0
-  /** Slot, leaf, high, low for each change. */
+  /** Four words per change: slot, leaf, high and low. */
   private words = new Uint32Array(4 * 256)
 
   add(slot: number, leaf: number, high: number, low: number): void {

@@ -1,5 +1,5 @@
-// The part of a node's host that tells clients what they follow: changes of buckets, and messages of channels (core/protocol/watch.ts).
-// Without such clients it costs a turn one look at a field.
+// The part of a node's dispatcher that notifies clients of what they follow: changes to buckets, and messages
+// on channels (core/protocol/watch.ts). Without such clients, it costs each turn a single field check.
 
 import { globMatches } from '../../base/glob.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -14,7 +14,7 @@ import type { CountSubscribers, Follow, Publish, SubscribersCounted } from '../.
 import type { DispatcherTurn } from '../turn.js'
 import { ChangeLog } from './change-log.js'
 
-/** Pause before a client with a full mailbox is told that it has lost changes. */
+/** The delay before a client with a full mailbox is notified that it has lost changes. */
 const tellLossesAfterMs: Millis = 50
 
 export class WatchService {
@@ -23,14 +23,14 @@ export class WatchService {
   private readonly noteChanges: (log: ChangeLog | undefined) => void
   private readonly log: ChangeLog
   private readonly subscribers = new SubscriberTable()
-  /** The number of each client's last `follow`. */
+  /** The sequence number of each client's last `follow` message. */
   private readonly numbers = new Map<NodeId, number>()
-  /** A timer will make another turn. */
+  /** True if a timer for another turn is pending. */
   private isDue = false
 
   /**
-   * `oldAfterMs`: as for `ChangeLog`. `noteChanges` hands the log to the parts that store objects and see them expire; undefined: no
-   * client watches.
+   * `oldAfterMs` is passed to `ChangeLog`. `noteChanges` passes the log to the components that store objects
+   * and detect their expiry, or passes undefined if no client is watching.
    */
   constructor(
     node: NodeId,
@@ -64,7 +64,7 @@ export class WatchService {
     }
   }
 
-  /** Sends what this turn has changed, and earlier ones. */
+  /** Sends the changes that are due, from this turn and earlier ones. */
   flush(): void {
     const { now } = this.turn
     const next = this.log.flush(now, (client, changes) => this.send(client, changes))
@@ -83,7 +83,7 @@ export class WatchService {
 
   private follow({ from }: Envelope, message: Follow): void {
     const { number, isWhole } = message
-    // An earlier one was lost. Without an answer the client sends all that it follows.
+    // An earlier message was lost. When it gets no response, the client resends everything that it follows.
     if (!isWhole && this.numbers.get(from.node) !== number - 1) return
     this.numbers.set(from.node, number)
     this.log.follow(from.node, message.watched)
@@ -92,7 +92,7 @@ export class WatchService {
     this.send(from.node, { type: 'following', number })
   }
 
-  /** The client's thread has ended. */
+  /** Removes a client whose thread has exited. */
   private forget(client: NodeId): void {
     this.numbers.delete(client)
     this.log.forget(client)
@@ -100,7 +100,7 @@ export class WatchService {
     this.noteChanges(this.log.isWatched ? this.log : undefined)
   }
 
-  /** The client's mailbox is full. */
+  /** Called when the client's mailbox is full. */
   private changesRefused(client: NodeId): void {
     this.log.refused(client)
     this.turnAfter(tellLossesAfterMs)
@@ -120,8 +120,8 @@ export class WatchService {
   }
 }
 
-// How many subscribers each client has for each channel and pattern. Every node has the whole table, so that any node can handle any
-// channel. Names are binary strings.
+// How many subscribers each client has for each channel and pattern. Every node has the whole table, so that
+// any node can handle any channel. Names are binary strings.
 
 interface Subscriptions {
   readonly channel: Map<string, number>
@@ -153,7 +153,10 @@ class SubscriberTable {
     this.clients.delete(client)
   }
 
-  /** The clients to which a message of this channel goes. A subscriber with two matching patterns receives it twice, as in Redis. */
+  /**
+   * Returns the clients that receive this channel's messages. A subscriber with two matching patterns
+   * receives each message twice, as in Redis.
+   */
   receiversOf(channel: string): Receiver[] {
     const receivers: Receiver[] = []
     let bytes: Buffer | undefined

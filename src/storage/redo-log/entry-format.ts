@@ -1,10 +1,12 @@
-// What the body of a log entry holds, and the row with the marks: what RocksDB knows of the log. From both, the next opening tells
-// whether the log or RocksDB has lost something that was on disk.
+// The format of a log entry's body, and of the marks row, in which RocksDB records the state of the log. From
+// the two, the next open determines whether the log or RocksDB has lost something that was on disk.
 //
-//     entry:  batches in the rows (8); length of the meta row, or 0; meta row; if the batch has a record: length of its name, name, record
+//     entry:  batches in RocksDB (8); length of the meta row, or 0; meta row;
+//             if the batch has a record: length of its name, name, record
 //     marks:  the five numbers of `Marks`, 8 bytes each
 //
-// The marks have the empty name. No walk meets them, since walks leave out their bounds and no name sorts before the empty one.
+// The marks row has the empty name. No walk returns it, because walks exclude their bounds and no name sorts
+// before the empty one.
 
 import { copyBytes, Reader, viewOf, Writer } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
@@ -16,13 +18,13 @@ import type { LogFiles } from './log-files.js'
 import { redoBounds } from './redo-record.js'
 
 export const marksRow: RowKey = ''
-/** The first field of an entry. */
+/** The size of an entry's first field. */
 const rowBatchesBytes = 8
 
 export interface Marks extends Expected {
-  /** Last entry whose meta row is older than the one in RocksDB. */
+  /** The last entry whose meta row is older than the one in RocksDB. */
   readonly metaTo: number
-  /** Batches written to RocksDB so far. */
+  /** The number of batches written to RocksDB so far. */
   readonly rowBatches: number
 }
 
@@ -39,7 +41,7 @@ export function writeMarks({ neededFrom, syncedTo, reportedTo, metaTo, rowBatche
   return marksWriter.copy()
 }
 
-/** Undefined: the store is new, or was last written by a version without log files. */
+/** `value` is undefined if the store is new, or was last written by a version without log files. */
 export function readMarks(value: Uint8Array | undefined): Marks {
   if (value === undefined) return { neededFrom: 1, syncedTo: 0, reportedTo: 0, metaTo: 0, rowBatches: 0 }
   const reader = new Reader(value)
@@ -51,8 +53,8 @@ export function readMarks(value: Uint8Array | undefined): Marks {
 }
 
 /**
- * The entry for a batch. Undefined if it holds more than the meta row and one record whose name follows
- * `last`: such a batch goes to RocksDB.
+ * Returns the log entry for a batch. Returns undefined if the batch holds more than the meta row and one
+ * record whose name follows `last`. Such a batch goes to RocksDB.
  */
 export function entryOf(writes: readonly Write[], last: RowKey): LoggedEntry | undefined {
   let meta: Uint8Array | undefined
@@ -76,12 +78,12 @@ export function writeEntry(writer: Writer, rowBatches: number, { meta, record }:
   writer.raw(record.value)
 }
 
-/** What an opening keeps of an entry. */
+/** The parts of an entry that are kept in memory when the store is opened. */
 export interface EntryNote {
-  /** Batches in RocksDB when the entry was written. */
+  /** The number of batches in RocksDB when the entry was written. */
   readonly rowBatches: number
   readonly meta: Uint8Array | undefined
-  /** Name of the record, if there is one. The record is the last `valueBytes` bytes of the entry. */
+  /** The name of the record, if there is one. The record is the last `valueBytes` bytes of the entry. */
   readonly row: RowKey | undefined
   readonly valueBytes: number
 }
@@ -96,18 +98,18 @@ export function readEntryNote(body: Buffer): EntryNote {
   return { rowBatches, meta, row, valueBytes: reader.rest }
 }
 
-// Records that earlier lives left in the files of the redo log. Memory holds only their names and positions, since the log may have
-// hundreds of megabytes. A walk over them reads their bytes.
+// The records that earlier incarnations left in the redo log's files. Only their names and positions are held
+// in memory, because the log may be hundreds of megabytes. A walk over them reads their bytes.
 
 export interface LoggedRecord {
   readonly row: RowKey
-  /** Position of the record in the file. */
+  /** The record's position: the file's number and the byte range. */
   readonly file: number
   readonly from: number
   readonly to: number
 }
 
-/** Records with no more bytes between them are read in one go. */
+/** Records that are at most this many bytes apart are read with one call. */
 const gapMax = 4096
 
 export class EarlierRecords {
@@ -115,7 +117,7 @@ export class EarlierRecords {
   /** Sorted by name. */
   private readonly records: readonly LoggedRecord[]
   private readonly names: readonly RowKey[]
-  /** Holds the last page. New memory would take longer than the reading. */
+  /** A reused buffer that holds the last page. Allocating a new one would take longer than the read. */
   private room = Buffer.alloc(0)
 
   constructor(files: LogFiles, records: readonly LoggedRecord[]) {
@@ -124,10 +126,10 @@ export class EarlierRecords {
     this.names = records.map(({ row }) => row)
   }
 
-  /** Records with `after < name < before`: the first `limit` of them, or the last ones in reverse. */
+  /** Returns the first `limit` records with `after < name < before`, or the last ones in reverse order. */
   between(after: RowKey, before: RowKey, limit: number, backwards: boolean): LoggedRecord[] {
     const { records, names } = this
-    // The name that follows `after`.
+    // The first name after `after`.
     const first = firstNotBefore(names, `${after}\0`)
     const end = firstNotBefore(names, before)
     if (backwards) return records.slice(Math.max(first, end - limit), end).reverse()
@@ -135,7 +137,8 @@ export class EarlierRecords {
   }
 
   /**
-   * Replaces each LoggedRecord by a row with its bytes, valid until the next call. Throws the disk's error.
+   * Replaces each LoggedRecord with a row that holds its bytes, which are valid until the next call. Throws
+   * on a disk error.
    */
   read(rows: readonly (Row | LoggedRecord)[]): readonly Row[] {
     const records: LoggedRecord[] = []
@@ -164,8 +167,8 @@ export class EarlierRecords {
 }
 
 /**
- * Joins the positions of neighbouring records to runs. Notes in `places` where each record lies when the runs
- * are read one after the other.
+ * Coalesces neighboring records into runs. Records in `places` the offset at which each record lands when the
+ * runs are read back to back.
  */
 function runsOf(records: readonly LoggedRecord[], places: Map<LoggedRecord, number>) {
   const runs: { readonly file: number; readonly from: number; to: number }[] = []

@@ -1,30 +1,34 @@
-// A log of numbered entries in files that are reused. logged-store.ts decides what goes into it; entry-format.ts writes the bodies.
+// A log of numbered entries in files that are reused. logged-store.ts decides what goes into it, and
+// entry-format.ts encodes the bodies.
 //
-//     entry:  length with this head (4), crc32 of all that follows (4), generation (4), number (8), synced (8), body
+//     entry:  length including this header (4), crc32 of the rest (4), generation (4), number (8),
+//             synced (8), body
 //
-// A file gets a new generation whenever it is filled anew; entries of an older one may follow its last entry. `synced` is the last entry
-// that was on disk when this one was written. A gap up to there means that the log was damaged. A gap beyond it is taken for the torn
-// end of a crash, and the log ends there. So damage to the very last entry on disk does not show here: only the high-water file and the
-// other nodes can know of it (storage/recovery.ts).
+// A file gets a new generation each time it is reused, and entries of an older generation may follow its last
+// entry. `synced` is the last entry that was on disk when this one was written. A gap up to that entry means
+// that the log is corrupt. A later gap is treated as the torn tail of a crash, and the log ends there.
+// Corruption of the very last entry on disk is therefore not detected here. Only the high-water file and the
+// other nodes can reveal it (storage/recovery.ts).
 //
-// Invariants: a file is filled anew only after `release`. A life never appends to files of an earlier life. It only erases
-// what they hold beyond the end of the log, so no number and no generation occurs twice.
+// Invariants: a file is reused only after `release`. An incarnation never appends to an earlier incarnation's
+// files. It only erases whatever they hold beyond the end of the log, so no number or generation occurs
+// twice.
 
 import { crc32 } from 'node:zlib'
 import { viewOf, Writer } from '../../base/bytes.js'
 import type { Done } from '../store.js'
 import type { LogFile, LogFiles } from './log-files.js'
 
-/** Size of a file. A larger entry has a file of its own. */
+/** The size of a file. A larger entry gets a file to itself. */
 const fileBytesDefault = 8 * 1024 * 1024
 const headBytes = 28
 /** A writer that has grown beyond this is shrunk after its entry. */
 const bytesKept = 4 * 1024 * 1024
-/** Free files that are kept for reuse, at least. More while more files are in use. */
+/** The minimum number of free files kept for reuse. More are kept while more files are in use. */
 const freeMin = 2
 /**
- * An fsync of a file that grows is slow, because it must write the file's size too. The log therefore moves
- * on to a prepared file after one fsync for this many bytes of a file's size: 1,024 fsyncs by default.
+ * An fsync of a growing file is slow, because it must also write the file's size. The log therefore switches
+ * to a preallocated file after one fsync per this many bytes of file size, which is 1,024 fsyncs by default.
  */
 const preparedBytesPerSync = 8 * 1024
 const growingSyncsMin = 4
@@ -36,14 +40,14 @@ interface Head {
 }
 
 export interface Entry<Note = unknown> extends Head {
-  /** What `readBody` returned for its body. */
+  /** The result of `readBody` for the entry's body. */
   readonly note: Note
-  /** Number of the file, and the entry's end in it. */
+  /** The file's number, and the offset at which the entry ends. */
   readonly file: number
   readonly end: number
 }
 
-/** What RocksDB knows of the log, see `Marks`. */
+/** The state of the log as recorded in RocksDB. See `Marks`. */
 export interface Expected {
   /** The first entry that is needed. */
   readonly neededFrom: number
@@ -58,15 +62,15 @@ export interface FoundLog<Note = unknown> {
   readonly entries: readonly Entry<Note>[]
   /** All entries in the files, including those beyond a torn one. */
   readonly found: readonly Entry<Note>[]
-  /** The last entry that is known to be on disk, by marks and entries. */
+  /** The last entry that is known to be on disk, according to the marks and the entries. */
   readonly syncedTo: number
-  /** Entries are missing that were on disk, and this has not been reported. */
+  /** True if entries that were on disk are missing, and this has not been reported yet. */
   readonly isCorrupt: boolean
 }
 
 /**
- * Reads the log and changes nothing. `readBody` returns what is to be kept of an entry: its body is a view
- * that the next file overwrites.
+ * Reads the log without changing it. `readBody` returns the parts of an entry to keep, because the body is a
+ * view that the next file overwrites.
  */
 export function findLog<Note>(
   files: LogFiles,
@@ -94,7 +98,7 @@ function readAll(files: LogFiles, number: number, into: Buffer): number {
   }
 }
 
-/** Opens the log for writing. Erases all that the files hold beyond its end. */
+/** Opens the log for writing, and erases whatever the files hold beyond its end. */
 export async function openLog(
   files: LogFiles,
   { found, entries }: FoundLog,
@@ -111,12 +115,15 @@ export async function openLog(
   return log
 }
 
-/** The log as it is, for a store that is only read. */
+/** Returns the log unchanged, for a read-only store. */
 export function viewLog(files: LogFiles, { found, entries }: FoundLog, since: number): EntryLog {
   return new EntryLog(files, fileBytesDefault, since - 1, found, entries)
 }
 
-/** Entries of one file. One with a wrong checksum is skipped if the next one begins where its length says. */
+/**
+ * Reads the entries in one file. An entry with a wrong checksum is skipped, provided that the next one starts
+ * where its length says.
+ */
 function readEntries<Note>(file: number, bytes: Buffer, readBody: (body: Buffer) => Note): Entry<Note>[] {
   const entries: Entry<Note>[] = []
   for (let at = 0, end = 0; at + headBytes <= bytes.length; at = end) {
@@ -135,8 +142,8 @@ function readEntries<Note>(file: number, bytes: Buffer, readBody: (body: Buffer)
 }
 
 /**
- * The log from `neededFrom` on. It ends at the first gap, unless the missing entries were on disk: then it
- * goes on behind the gap.
+ * Selects the log from `neededFrom` on. It ends at the first gap, unless the missing entries were on disk, in
+ * which case it continues after the gap.
  */
 function selectEntries<Note>(found: readonly Entry<Note>[], { neededFrom, syncedTo, reportedTo }: Expected) {
   let lastSynced = syncedTo
@@ -160,21 +167,21 @@ function selectEntries<Note>(found: readonly Entry<Note>[], { neededFrom, synced
 interface Segment {
   readonly file: LogFile
   readonly generation: number
-  /** Number of the file's last entry. */
+  /** The number of the file's last entry. */
   last: number
   end: number
 }
 
 export class EntryLog {
-  /** Number of the last entry. */
+  /** The number of the last entry. */
   last: number
-  /** Number of the last entry that is known to be on disk. */
+  /** The number of the last entry that is known to be on disk. */
   private syncedTo: number
   private readonly files: LogFiles
   private readonly fileBytes: number
   /** Oldest first. */
   private segments: Segment[] = []
-  /** The file that entries are appended to; undefined until this life writes one. */
+  /** The file that entries are appended to. Undefined until this incarnation writes one. */
   private current: Segment | undefined
   private free: LogFile[] = []
   /** The segment during which the next file was last prepared. */
@@ -184,7 +191,7 @@ export class EntryLog {
   private growingSyncs: number | undefined
   private closing: (() => void) | undefined
   private generation = 0
-  /** The last generation of earlier lives. */
+  /** The last file generation that earlier incarnations used. */
   private readonly inheritedGeneration: number
   private nextFile = 1
   private readonly unsynced = new Set<LogFile>()
@@ -207,8 +214,8 @@ export class EntryLog {
   }
 
   /**
-   * Adds an entry of an earlier life. It counts as not synced: that life may have ended with the entry in the
-   * page cache.
+   * Adds an entry from an earlier incarnation. It counts as unsynced, because that incarnation may have ended
+   * while the entry was only in the page cache.
    */
   private inherit({ file: number, generation, number: last, end }: Entry): void {
     this.last = last
@@ -224,7 +231,9 @@ export class EntryLog {
     this.unsynced.add(file)
   }
 
-  /** Overwrites the head behind the file's last entry, so that no older entry is taken for the next one. */
+  /**
+   * Overwrites the header after the file's last entry, so that no older entry is mistaken for the next one.
+   */
   eraseTail(file: number): Promise<void> {
     const segment = this.segments.find((each) => each.file.number === file) as Segment
     return new Promise((resolve, reject) => {
@@ -238,7 +247,7 @@ export class EntryLog {
     return this.unsynced.size === 0
   }
 
-  /** Returns the writer for the body of the next entry. Then call `append`. */
+  /** Returns the writer for the next entry's body. Call `append` afterwards. */
   beginEntry(): Writer {
     this.writer.shrink(bytesKept)
     this.writer.reserve(headBytes)
@@ -246,7 +255,10 @@ export class EntryLog {
     return this.writer
   }
 
-  /** Writes the entry of `beginEntry`, one at a time. `syncsAll`: fsyncs it and all before it. */
+  /**
+   * Writes the entry that `beginEntry` started. Only one call may be in flight. If `syncsAll` is true, fsyncs
+   * this entry and all earlier ones.
+   */
   append(syncsAll: boolean, done: Done): void {
     const { bytes, length } = this.writer
     let segment: Segment
@@ -294,7 +306,7 @@ export class EntryLog {
     return this.current
   }
 
-  /** Makes the next file while this one fills up. */
+  /** Preallocates the next file while this one fills up. */
   private prepare(current: Segment): void {
     if (this.isPreparing || this.free.length > 0 || this.preparedFor === current) return
     this.preparedFor = current
@@ -336,7 +348,7 @@ export class EntryLog {
       }
       this.unsynced.delete(segment.file)
       segment.file.close()
-      // A file of an earlier life may hold entries beyond the end of its log, so it is not reused.
+      // An earlier incarnation's file may hold entries beyond the end of its log, so it is not reused.
       const isGood = segment.generation > this.inheritedGeneration && segment.end <= this.fileBytes
       if (isGood) this.free.push(segment.file)
       else useless.push(segment.file)
@@ -347,11 +359,11 @@ export class EntryLog {
     try {
       this.files.remove(useless.map(({ number }) => number))
     } catch {
-      // Windows refuses while another process reads the file. The next opening removes it.
+      // Windows refuses while another process is reading the file. The next open removes it.
     }
   }
 
-  /** Call it when no write is under way. */
+  /** Call this only while no write is in flight. */
   close(done: () => void): void {
     this.closing = done
     if (this.isPreparing) return

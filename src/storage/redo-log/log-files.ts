@@ -1,8 +1,8 @@
-// The files of the redo log. Entries overwrite space that a prepared file already has: such a write is fsynced in one trip to the disk,
-// while a growing file, as the first of each life, needs the file system's journal too. On Linux durable writes use a second descriptor
-// with O_DSYNC, which saves a call.
+// The files of the redo log. Entries overwrite space in a preallocated file, so an fsync takes one round trip
+// to the disk. A growing file, such as each incarnation's first, also needs the file system's journal. On
+// Linux, durable writes use a second descriptor with O_DSYNC, which saves a system call.
 //
-// Invariant: the name of a file is on disk before `open` or `prepare` returns it.
+// Invariant: a file's name is on disk before `open` or `prepare` returns it.
 
 import {
   closeSync,
@@ -23,28 +23,31 @@ import type { Done } from '../store.js'
 export interface LogFile {
   readonly number: number
   /**
-   * Writes all of `bytes`, which must not change until `done`. `through`: these bytes are on disk then,
-   * others perhaps not.
+   * Writes all of `bytes`, which must not change until `done` is called. If `through` is true, these bytes
+   * are then on disk, although other writes may not be.
    */
   write(bytes: Uint8Array, at: number, through: boolean, done: Done): void
-  /** Fsyncs all that was written before the call. */
+  /** Fsyncs everything that was written before the call. */
   sync(done: Done): void
-  /** Closes its descriptors, once no call is under way. The next call opens them again. */
+  /** Closes the file's descriptors once no call is in flight. The next call reopens them. */
   close(): void
 }
 
 export interface LogFiles {
-  /** Numbers of the files, in no order. */
+  /** Returns the numbers of the files, in no particular order. */
   numbers(): readonly number[]
-  /** Size of a file. */
+  /** Returns a file's size. */
   length(number: number): number
-  /** Reads from offset `at` into `into`. Returns the bytes read. Blocks the thread, so it is for openings. */
+  /**
+   * Reads from offset `at` into `into`, and returns the number of bytes read. It blocks the thread, so it is
+   * used only at startup.
+   */
   read(number: number, at: number, into: Uint8Array): number
   /** Creates the file if it is missing. Throws if it cannot. */
   open(number: number): LogFile
-  /** Creates a file of zeros and fsyncs it in the background. Undefined: it failed. */
+  /** Creates a zero-filled file and fsyncs it in the background. Calls back with undefined on failure. */
   prepare(number: number, length: number, done: (file: LogFile | undefined) => void): void
-  /** Removes files for good before it returns. Close them first. */
+  /** Removes the files durably before returning. Close them first. */
   remove(numbers: readonly number[]): void
 }
 
@@ -112,7 +115,7 @@ function succeeds(task: () => void): boolean {
   }
 }
 
-/** In parts, so that other writes to the disk wait less. */
+/** Zero-fills a file in parts, so that other writes to the disk wait less. */
 function zero(file: LogFile, length: number, done: Done): void {
   const zeros = Buffer.alloc(Math.min(length, zerosBytes))
   const next = (at: number): void => {
@@ -127,7 +130,7 @@ class NodeLogFile implements LogFile {
   readonly number: number
   private readonly path: string
   private file: number | undefined
-  /** Descriptor of the same file with O_DSYNC. */
+  /** A second descriptor for the same file, opened with O_DSYNC. */
   private syncing: number | undefined
   private underWay = 0
   private isClosing = false
@@ -178,7 +181,9 @@ class NodeLogFile implements LogFile {
   }
 }
 
-/** On a disk that is nearly full, a write may take a part of the bytes. The next one returns the error. */
+/**
+ * On a nearly full disk, a write may accept only some of the bytes. The next write then returns the error.
+ */
 function writeAll(file: number, bytes: Uint8Array, from: number, at: number, done: Done): void {
   write(file, bytes, from, bytes.length - from, at + from, (error, count) => {
     if (error !== null) done(error)

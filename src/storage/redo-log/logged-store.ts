@@ -1,13 +1,15 @@
-// The store of a node: RocksDB with the redo log's files in front of it. Nearly every batch is one record and the meta row. Such a batch
-// is appended to the log and never reaches RocksDB (docs/internals/durability.md). Every other batch goes to RocksDB.
+// A node's store: RocksDB with the redo log's files in front of it. Nearly every batch consists of one record
+// and the meta row. Such a batch is appended to the log and never reaches RocksDB
+// (docs/internals/durability.md). Every other batch goes to RocksDB.
 //
-//     commit --> only a record and the meta row?   yes: append an entry to the log;  first fsync RocksDB, if it has unsynced batches
-//                                                  no:  write to RocksDB;            first fsync the log, if it has unsynced entries
+//     commit --> only a record and the meta row?
+//                  yes: fsync RocksDB if it has unsynced batches, then append an entry to the log
+//                  no:  fsync the log if it has unsynced entries, then write to RocksDB
 //
-// Invariants: an entry of the log is freed only after the rows that replace it are fsynced (`rowsSynced`). Commits and range deletes run
-// one at a time, in the order of their calls. At most one of the two has unsynced writes. So a power cut leaves a state that the store
-// once had, and a 'disk' commit makes all before it durable. After a failed write or fsync the store accepts no more writes until it is
-// opened again.
+// Invariants: a log entry is freed only after the rows that replace it are fsynced (`rowsSynced`). Commits
+// and range deletes run one at a time, in call order. At most one of the log and RocksDB has unsynced writes.
+// A power failure therefore leaves a state that the store once had, and a 'disk' commit makes all earlier
+// ones durable. After a failed write or fsync, the store accepts no more writes until it is reopened.
 
 import { copyBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
@@ -38,11 +40,11 @@ export interface Range {
 type ReadDone = Parameters<Store['read']>[1]
 type WalkDone = Parameters<Store['walk']>[3]
 
-/** RocksDB, as this store uses it. It gets one write at a time, and none after `close`. */
+/** The interface to RocksDB that this store uses. It receives one write at a time, and none after `close`. */
 export interface Rows extends Pick<Store, 'read' | 'walk'> {
   /** Deletes the range and applies all writes, atomically. */
   write(writes: readonly Write[], range: Range | undefined, level: CommitLevel): Promise<void>
-  /** Fsyncs all that was written before. */
+  /** Fsyncs everything that was written before the call. */
   sync(): Promise<void>
   close(): Promise<void>
 }
@@ -50,14 +52,15 @@ export interface Rows extends Pick<Store, 'read' | 'walk'> {
 export interface OpenedStore {
   readonly store: Store
   /**
-   * RocksDB or the log has lost something that was on disk; the store holds the rest. Every opening reports
-   * it until a batch with the meta row is written, because that row notes what the node may lack.
+   * Set if RocksDB or the log has lost something that was on disk. The store holds the rest. Every open
+   * reports the loss until a batch with the meta row is written, because that row records what the node may
+   * be missing.
    */
   readonly damage: Error | undefined
 }
 
 export async function openLoggedStore(rows: Rows, files: LogFiles, fileBytes?: number): Promise<OpenedStore> {
-  // The marks may be in the page cache alone, and files are removed on their word.
+  // The marks may exist only in the page cache, and files are about to be removed based on them.
   await rows.sync()
   let marks = readMarks(await readRow(rows, marksRow))
   const found = findLog(files, marks, readEntryNote)
@@ -68,7 +71,7 @@ export async function openLoggedStore(rows: Rows, files: LogFiles, fileBytes?: n
   else if (rowBatches > marks.rowBatches)
     reason = `RocksDB ends at batch ${marks.rowBatches}, but had batch ${rowBatches}`
   if (reason !== undefined && found.syncedTo > marks.syncedTo) {
-    // The entries that prove the loss may be removed now. The next opening must still notice it.
+    // The entries that prove the loss may be removed now, but the next open must still detect it.
     marks = { ...marks, syncedTo: found.syncedTo }
     await rows.write([{ row: marksRow, value: writeMarks(marks) }], undefined, 'disk')
   }
@@ -81,8 +84,8 @@ export async function openLoggedStore(rows: Rows, files: LogFiles, fileBytes?: n
 }
 
 /**
- * Opens the store of a full disk and changes nothing: every commit fails with the error `full`. So does the opening when something is lost,
- * because that must be noted on disk.
+ * Opens a store on a full disk without changing anything. Every commit fails with the error `full`. Opening
+ * fails with the same error if data was lost, because a loss must be recorded on disk.
  */
 export async function openToRead(rows: Rows, files: LogFiles, full: Error): Promise<Store> {
   const marks = readMarks(await readRow(rows, marksRow))
@@ -103,7 +106,7 @@ function contentsOf(files: LogFiles, { entries }: FoundLog<EntryNote>, marks: Ma
   const logged: LogContents = { records: [], earlier: undefined, meta: undefined }
   for (const { number, file, end, note } of entries) {
     const { row, meta, valueBytes } = note
-    // Batches in RocksDB carry the newest meta row, so those of earlier entries are older.
+    // Batches in RocksDB carry the newest meta row, so the meta rows in earlier entries are older.
     if (meta !== undefined && number > marks.metaTo) logged.meta = meta
     if (row === undefined) continue
     logged.records.push({ row, number })
@@ -123,11 +126,14 @@ function readRow(rows: Rows, row: RowKey): Promise<Uint8Array | undefined> {
   })
 }
 
-/** What the log holds and RocksDB does not. */
+/** The data that is in the log but not in RocksDB. */
 interface LogContents {
-  /** Names of the records in their order, with the numbers of their entries. */
+  /** The names of the records in order, with the numbers of their entries. */
   records: { readonly row: RowKey; readonly number: number }[]
-  /** Bytes of the records that earlier lives left. Only read before the first write of this life. */
+  /**
+   * The bytes of the records that earlier incarnations left. They are read only before this incarnation's
+   * first write.
+   */
   earlier: EarlierRecords | undefined
   meta: Uint8Array | undefined
 }
@@ -145,12 +151,13 @@ class LoggedStore implements Store {
   private readonly logged: LogContents
   private marks: Marks
   /**
-   * Set while each opening reports a loss: the marks that end this, written with the next meta row, which notes the loss.
+   * Set while every open would report a loss. These marks end the reporting, and are written with the next
+   * meta row, which records the loss.
    */
   private marksAfterReport: Marks | undefined
-  /** RocksDB has batches that may not be on disk. */
+  /** True if RocksDB has batches that may not be on disk. */
   private isUnsynced = false
-  /** Jobs behind the current one, in the order of their calls. */
+  /** The jobs queued behind the current one, in call order. */
   private readonly waiting: Job[] = []
   private busy = false
   private failed: Error | undefined
@@ -259,8 +266,8 @@ class LoggedStore implements Store {
   }
 
   /**
-   * Only here files of the log are freed. The marks are on disk now, and with them the rows that replace the earlier entries. So no
-   * crash can bring back a state that needs those entries.
+   * This is the only place that frees log files. The marks are now on disk, and with them the rows that
+   * replace the earlier entries, so no crash can restore a state that needs those entries.
    */
   private rowsSynced(): void {
     this.isUnsynced = false

@@ -1,14 +1,14 @@
-// A record of the redo log: what one batch changed. An object is durable once its record is. It gets a row of its own later, when the
-// object buffer is flushed (Dynamo 6.1, the writer thread), because most objects are overwritten before they need one. A new life reads
-// the records first (runtime/restart/recover.ts).
+// A redo log record holds the changes of one batch. An object is durable once its record is. It gets its own
+// row only later, when the object buffer is flushed (Dynamo 6.1, the writer thread), because most objects are
+// overwritten before they need one. A new incarnation replays the records first (runtime/restart/recover.ts).
 //
-//     name of the record:  'r', sequence of the batch (7 bytes)
-//     record:              changes, in their order; crc32
-//     change:              kind (1), length of the key, key; for an object also: hash (4), length of the object, object
+//     name of the record:  'r', sequence number of the batch (7 bytes)
+//     record:              changes, in order; crc32
+//     change:              kind (1), key length, key; for an object also: hash (4), object length, object
 //
-//     runtime/commit/journal.ts writes it --> logged-store.ts --> entry-format.ts --> entry-log.ts --> log-files.ts
+//     runtime/commit/journal.ts --> logged-store.ts --> entry-format.ts --> entry-log.ts --> log-files.ts
 //
-// Invariant: the last change of a key in the log is at least as new as the key's row.
+// Invariant: a key's last change in the log is at least as new as the key's row.
 
 import { crc32 } from 'node:zlib'
 import { Malformed, Reader, type Writer } from '../../base/bytes.js'
@@ -17,7 +17,8 @@ import { sequenceName } from '../row-keys.js'
 import type { RowKey } from '../store.js'
 
 /**
- * `object`: the key has this object now. `deleted`: it has none. `row`: its row is written in the same batch.
+ * `object` means that the key now has this object, and `deleted` that it has none. `row` means that its row
+ * is written in the same batch.
  */
 export const redoKind = { object: 1, deleted: 2, row: 3 } as const
 
@@ -25,7 +26,7 @@ export const redoBounds = { after: 'r', before: 's' } as const
 
 export interface RedoVisitor {
   object(key: Key, hash: number, value: Uint8Array): void
-  /** The key was deleted, or its row is newer than all earlier changes: ignore those. */
+  /** The key was deleted, or its row is newer than all its earlier changes, which must be ignored. */
   settled(key: Key): void
 }
 
@@ -48,15 +49,15 @@ export function writeSettled(writer: Writer, kind: 2 | 3, key: Key): void {
   writer.latin1(key)
 }
 
-/** Ends a record with its checksum. A view, valid until the writer is used again. */
+/** Appends the checksum to a record. Returns a view that is valid until the writer is used again. */
 export function seal(writer: Writer): Uint8Array {
   writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
   return writer.bytes.subarray(0, writer.length)
 }
 
 /**
- * Visits the changes of a record, newest first. Values are views of the record. Throws `Malformed` before the
- * first visit.
+ * Visits a record's changes, newest first. The values are views of the record. If the record is corrupt,
+ * throws `Malformed` before the first visit.
  */
 export function readRedo(row: Uint8Array, visitor: RedoVisitor): void {
   const end = row.length - 4
@@ -70,7 +71,7 @@ export function readRedo(row: Uint8Array, visitor: RedoVisitor): void {
   }
 }
 
-/** Offsets of the changes. */
+/** Returns the offsets of the changes. */
 function startsOf(reader: Reader): number[] {
   const starts: number[] = []
   while (reader.rest > 0) {

@@ -1,5 +1,6 @@
-// The part of the native binding that is used here, with types; the package brings none. It is rocksdb-native under the name `rocksdb`
-// (docs/internals/dependencies.md). A thread loads it when it opens its first store.
+// Types for the part of the native binding that ringspun uses, since the package has none. The package is
+// rocksdb-native, installed under the name `rocksdb` (docs/internals/dependencies.md). A thread loads it when
+// it opens its first store.
 
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -18,7 +19,7 @@ export interface WriteBatch {
 }
 
 export interface ReadBatch {
-  /** null if the row does not exist. */
+  /** Resolves to null if the row does not exist. */
   get(key: Uint8Array): Promise<Buffer | null>
   tryFlush(): void
   flush(): Promise<void>
@@ -26,7 +27,9 @@ export interface ReadBatch {
 }
 
 export interface WalFile {
-  /** Number in the name of the file. `path` is not used: the binding reads it after it was freed. */
+  /**
+   * The number in the file's name. `path` is not used, because the binding reads it after it has been freed.
+   */
   readonly number: number
 }
 
@@ -36,14 +39,14 @@ export interface IteratorOptions {
   readonly lt?: Uint8Array
   readonly limit?: number
   readonly reverse?: boolean
-  /** Rows fetched in one native call. */
+  /** The number of rows fetched in one native call. */
   readonly capacity?: number
 }
 
 export interface RowStream {
   on(event: 'data', listener: (row: { readonly key: Buffer; readonly value: Buffer }) => void): this
   on(event: 'error', listener: (error: Error) => void): this
-  /** Comes exactly once, after the last row or an error. */
+  /** Emitted exactly once, after the last row or an error. */
   on(event: 'close', listener: () => void): this
 }
 
@@ -82,7 +85,7 @@ interface Binding {
 
 let binding: Binding | undefined
 
-/** Fails with `storage-unavailable` where the package does not load, and says what to install. */
+/** Loads the binding. If it does not load, fails with `storage-unavailable` and says what to install. */
 export function rocksDB(): Binding {
   binding ??= loadBinding()
   return binding
@@ -90,7 +93,7 @@ export function rocksDB(): Binding {
 
 function loadBinding(): Binding {
   if (runtime !== 'node') {
-    // The binding loads there, and its first call ends the process.
+    // On those runtimes, the binding loads, but its first call crashes the process.
     const reason = `RocksDB needs libuv, which ${runtime} does not provide. Run on Node.js, or set durability: 'memory'`
     throw new RingspunError('storage-unavailable', reason)
   }
@@ -107,18 +110,21 @@ function loadBinding(): Binding {
   }
 }
 
-/** Lets a thread be terminated outside native calls only (runtime/threads/native-gate.ts). */
+/** Ensures that a thread is terminated only outside native calls (runtime/threads/native-gate.ts). */
 export interface NativeGuard {
   enter(): void
   leave(): void
-  /** False if the thread is about to be terminated. */
+  /** Returns false if the thread is about to be terminated. */
   beginWalk(): boolean
   endWalk(): void
 }
 
 let guard: NativeGuard | undefined
 
-/** Every native call of this thread runs between `enter` and `leave`. Call it before the thread opens a store. */
+/**
+ * Makes every native call on this thread run between `enter` and `leave`. Call it before the thread opens a
+ * store.
+ */
 export function guardNativeCalls(given: NativeGuard): void {
   guard = given
 }
@@ -139,15 +145,19 @@ function guardCalls(given: NativeGuard, load: NodeJS.Require): void {
   }
 }
 
-/** A stream of rows. Undefined if the thread is about to be terminated: then no callback must follow. */
+/**
+ * Returns a stream of rows, or undefined if the thread is about to be terminated. In that case, the caller
+ * must not invoke its callback.
+ */
 export function iterate(database: Database, options: IteratorOptions): RowStream | undefined {
   if (guard?.beginWalk() === false) return undefined
   return database.iterator(options).on('close', () => guard?.endWalk())
 }
 
-// Says why the native binding does not load on this system, and what to install. Its own errors name files of the package, or nothing.
+// Explains why the native binding does not load on this system, and what to install. The binding's own errors
+// name only the package's files, or nothing at all.
 
-/** By the message of the loader, what to say. `name`: what the message names first. */
+/** Maps the loader's error message to a remedy. `name` is the pattern's first capture group. */
 const remedies: readonly (readonly [pattern: RegExp, remedy: (name: string) => string])[] = [
   [
     /(lib[\w+-]+\.so[.\d]*): cannot open shared object file/,
@@ -173,7 +183,7 @@ const remedies: readonly (readonly [pattern: RegExp, remedy: (name: string) => s
 const muslRemedy =
   'it has no build for musl, the C library of Alpine. Take an image with glibc in its place, such as node:26-slim'
 
-/** `error`: of `require('rocksdb')`. */
+/** `error` is the error thrown by `require('rocksdb')`. */
 export function whyNotLoaded(error: Error, isMusl: boolean = usesMusl()): string {
   const { message } = (error.cause as Error | undefined) ?? error
   const reason = isMusl ? muslRemedy : (remedyFor(message) ?? message)
@@ -188,12 +198,12 @@ function remedyFor(message: string): string | undefined {
   return undefined
 }
 
-/** The C library of this process is mapped into its memory. */
+/** Detects musl among the libraries that are mapped into this process. */
 function usesMusl(): boolean {
   try {
     return /\/ld-musl-/.test(readFileSync('/proc/self/maps', 'latin1'))
   } catch {
-    // Another system.
+    // This is not Linux.
     return false
   }
 }

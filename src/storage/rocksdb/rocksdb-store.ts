@@ -1,6 +1,7 @@
-// Opens RocksDB as the store of a node (Dynamo 4.9, a local persistence engine behind an interface), with the redo log in front of it
-// (redo-log/logged-store.ts). A commit is one batch, the reads of a turn are another. The binding cannot fsync, so a durable batch is the
-// batch and then WalSync. logged-store.ts sends one write at a time, because the binding's thread pool would reorder them.
+// Opens RocksDB as a node's store (Dynamo 4.9, a local persistence engine behind an interface), with the redo
+// log in front of it (redo-log/logged-store.ts). A commit is one batch, and a turn's reads are another. The
+// binding cannot fsync, so a durable batch is a normal batch followed by WalSync. logged-store.ts sends one
+// write at a time, because the binding's thread pool would reorder them.
 
 import { close, fdatasync, fstatSync, openSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,35 +24,37 @@ import { trimManifest, trimWal } from './preallocation.js'
 
 export interface RocksOptions {
   /**
-   * Size of a memtable. A larger one needs fewer flushes and compactions, and a longer replay: about 2
-   * microseconds a record.
+   * The size of a memtable. A larger one needs fewer flushes and compactions, but a longer replay, at about 2
+   * microseconds per record.
    */
   readonly writeBufferBytes?: number
   /**
-   * Flushes and compactions at a time: a quarter are flushes, and at least one of each. All stores of a
-   * process share these threads.
+   * The number of concurrent flushes and compactions. A quarter are flushes, and there is at least one of
+   * each. All stores in a process share these threads.
    */
   readonly backgroundJobs?: number
-  /** Size of a file of the redo log. */
+  /** The size of a redo log file. */
   readonly logFileBytes?: number
 }
 
-/** Inside the folder of RocksDB, so that a copy of that folder has both. RocksDB ignores it. */
+/**
+ * The redo log is inside RocksDB's folder, so that a copy of that folder contains both. RocksDB ignores it.
+ */
 const logFolder = 'redo'
 
-/** Info logs of earlier openings that are kept for diagnosis. */
+/** The number of info logs from earlier opens that are kept for diagnosis. */
 const oldLogsMax = 2
 
 /**
- * Rows that an iterator fetches in one native call, at most. The default of 8 costs a trip to the thread pool
- * every 8 rows.
+ * The most rows that an iterator fetches in one native call. The default of 8 costs a round trip to the
+ * thread pool every 8 rows.
  */
 const iteratorCapacityMax = 512
 
 /**
- * Opens the store in `dir`, and creates it if it is missing. Errors: `data-dir-locked`,
- * `storage-unavailable`. `damage`: a log was damaged in its middle, and the store holds what came before the
- * damage.
+ * Opens the store in `dir`, creating it if it is missing. Fails with `data-dir-locked` or
+ * `storage-unavailable`. `damage` is set if a log was corrupt in the middle, and the store then holds what
+ * preceded the corruption.
  */
 export function openRocksStore(
   dir: string,
@@ -64,7 +67,7 @@ export function openRocksStore(
   )
 }
 
-/** Opens an existing store and writes nothing, because the disk is full. Every commit fails with the error `full`. */
+/** Opens an existing store read-only, because the disk is full. Every commit fails with the error `full`. */
 export async function openRocksStoreToRead(dir: string, options: RocksOptions, full: Error): Promise<Store> {
   const RocksDB = rocksDB()
   checkHead(dir)
@@ -118,10 +121,10 @@ function checkHead(dir: string): void {
   throw new Error('the CURRENT file is missing')
 }
 
-/** RocksDB starts an info log at each opening, and keeps the last thousand. */
+/** RocksDB starts a new info log on each open, and keeps the last thousand. */
 function removeOldLogs(dir: string): void {
   const old = readdirSync(dir).filter((name) => name.startsWith('LOG.old.'))
-  // The names end in the time of the renaming, so they sort by age.
+  // The names end in the time at which they were renamed, so they sort by age.
   for (const name of old.sort().slice(0, -oldLogsMax)) rmSync(join(dir, name), { force: true })
 }
 
@@ -136,13 +139,14 @@ function settings(options: RocksOptions, walRecoveryMode: number): DatabaseOptio
     maxWriteBufferNumber: 3,
     // Objects are read one at a time. Small blocks waste less of each read, and need a larger index.
     tableBlockSize: 4096,
-    // 10 bits a key: 1 % of the reads of missing keys read a block. The first put of a key is such a read.
+    // With 10 bits per key, 1 % of the reads of missing keys load a block. The first put of a key is such a
+    // read.
     filterPolicy: new BloomFilterPolicy(10),
-    // First the mode that accepts only a torn tail, as kill -9 and power cuts leave it. If that refuses the
-    // log, the mode that keeps all before the damage. "Absolute" would refuse a torn tail, "skip" would leave
-    // gaps.
+    // The first attempt uses the mode that accepts only a torn tail, which is what kill -9 and power failures
+    // leave. If that rejects the log, the second uses the mode that keeps everything before the corruption.
+    // "Absolute" would reject a torn tail, and "skip" would leave gaps.
     walRecoveryMode,
-    // The next opening replays the log, so closing need not flush.
+    // The next open replays the log, so closing does not need to flush.
     avoidFlushDuringShutdown: true,
   }
 }
@@ -157,13 +161,13 @@ function explain(dir: string, error: Error): RingspunError {
 }
 
 type Wal = Pick<WalSync, 'size' | 'sync' | 'trim' | 'close'>
-/** Of a store that is only read. */
+/** The WAL of a read-only store, which does nothing. */
 const noWal: Wal = { size: () => 0, sync: async () => {}, trim: () => {}, close: async () => {} }
 
 class RocksRows implements Rows {
   private readonly database: Database
   private readonly wal: Wal
-  /** Walks that are open. */
+  /** The number of open walks. */
   private walks = 0
   private walked: () => void = () => {}
 
@@ -220,7 +224,7 @@ class RocksRows implements Rows {
     const found: Row[] = []
     let failure: Error | undefined
     const rows = iterate(this.database, {
-      // The binding ignores an empty `gt`, and the walk would meet the marks of the redo log.
+      // The binding ignores an empty `gt`, and the walk would then return the redo log's marks row.
       ...(after === '' ? { gte: bytesOf('\0') } : { gt: bytesOf(after) }),
       lt: bytesOf(before),
       reverse: backwards,
@@ -249,7 +253,10 @@ class RocksRows implements Rows {
       })
   }
 
-  /** The binding closes a database with an open iterator twice, which ends the process. */
+  /**
+   * Waits for open walks first, because the binding closes a database with an open iterator twice, which
+   * crashes the process.
+   */
   async close(): Promise<void> {
     if (this.walks > 0) await new Promise<void>((resolve) => (this.walked = resolve))
     return this.wal.close().finally(() => this.database.close())
@@ -262,17 +269,18 @@ function bytesOf(row: RowKey): Buffer {
   return bytes
 }
 
-// Fsyncs the write-ahead log (WAL) of RocksDB, which the binding cannot do.
+// Fsyncs RocksDB's write-ahead log (WAL), which the binding cannot do. After a batch is written:
 //
-//     batch written --> the open WAL has grown by it --> fdatasync of that file: done
-//                   \-> it has not --> fdatasync of it ---------------+--> same WAL as before: done
-//                                  \-> ask for the current WAL -------+--> rotated: fdatasync of every newer WAL too,
-//                                                                          then fsync of the directory
+//     the open WAL has grown:  fdatasync it
+//     it has not:              fdatasync it, and ask RocksDB for the current WAL
+//                                the same WAL: done
+//                                rotated:      also fdatasync every newer WAL, then fsync the directory
 //
-// Invariant: after `sync`, every batch that was written before the call is on disk. Such batches lie in the WAL that is open here, in the
-// one that RocksDB names after the batch, or in one between them, so all of those are synced. Only one call may run at a time.
+// Invariant: after `sync`, every batch that was written before the call is on disk. Such a batch is in the
+// WAL that is open here, in the one that RocksDB reports after the batch, or in one between them, so all of
+// those are synced. Only one call may run at a time.
 
-// In the thread pool, so that the node's thread goes on.
+// These run in the thread pool, so that the node's thread is not blocked.
 const syncData = promisify(fdatasync)
 const closeFile = promisify(close)
 
@@ -284,7 +292,7 @@ interface OpenWal {
 class WalSync {
   private readonly database: Database
   private readonly dir: string
-  /** Kept open between commits: opening it would cost as much as a small fsync. */
+  /** Kept open between commits, because opening it would cost as much as a small fsync. */
   private wal: OpenWal
   private isTrimmed = false
 
@@ -294,17 +302,17 @@ class WalSync {
     this.wal = wal
   }
 
-  /** Call it right after the database was opened, before the first batch. */
+  /** Call this right after opening the database, before the first batch. */
   static async open(database: Database, dir: string): Promise<WalSync> {
     const { number } = await database.currentWalFile()
     const file = openWal(dir, number)
     if (file === undefined) throw new Error(`the write-ahead log ${nameOf(number)} is missing`)
-    // Without the name of the WAL on disk, a power cut would lose its contents too.
+    // Unless the WAL's name is on disk, a power failure would lose its contents too.
     syncDirectory(dir)
     return new WalSync(database, dir, { number, file })
   }
 
-  /** Bytes written to the open WAL. Space that RocksDB has reserved does not count. */
+  /** Returns the bytes written to the open WAL. Space that RocksDB has preallocated does not count. */
   size(): number {
     return fstatSync(this.wal.file).size
   }
@@ -315,12 +323,12 @@ class WalSync {
     this.isTrimmed = true
   }
 
-  /** `isHere`: the last batch is in the open WAL, so no newer one has anything. */
+  /** `isHere` is true if the last batch is in the open WAL, so no newer WAL holds anything. */
   async sync(isHere = false): Promise<void> {
     if (isHere) return syncData(this.wal.file)
     for (;;) {
       const { wal } = this
-      // In parallel, to save time. Both begin after the batch was written, which is all that matters.
+      // Run both in parallel to save time. All that matters is that both start after the batch was written.
       const [current] = await Promise.all([this.database.currentWalFile(), syncData(wal.file)])
       if (current.number === wal.number) return
       if (await this.catchUp(wal, current.number)) return
@@ -328,12 +336,13 @@ class WalSync {
   }
 
   /**
-   * Fsyncs the WALs after `from` up to `to`, and keeps `to` open. False if `to` no longer exists: try again.
+   * Fsyncs the WALs after `from` up to `to`, and keeps `to` open. Returns false if `to` no longer exists, in
+   * which case the caller retries.
    */
   private async catchUp(from: OpenWal, to: number): Promise<boolean> {
     for (const number of walsIn(this.dir)) {
       if (number <= from.number || number > to) continue
-      // RocksDB has flushed a missing WAL to a table, and synced that itself.
+      // A missing WAL has been flushed to a table, which RocksDB fsynced itself.
       const file = openWal(this.dir, number)
       if (file === undefined) continue
       try {
@@ -354,7 +363,7 @@ class WalSync {
   }
 }
 
-/** Numbers of the existing WALs, oldest first. */
+/** Returns the numbers of the existing WALs, oldest first. */
 function walsIn(dir: string): number[] {
   const numbers: number[] = []
   for (const name of readdirSync(dir)) {
@@ -367,7 +376,10 @@ function nameOf(number: number): string {
   return `${String(number).padStart(6, '0')}.log`
 }
 
-/** Undefined if it does not exist. Opened for writing too, because Windows syncs no other. */
+/**
+ * Returns undefined if the WAL does not exist. It is opened for writing too, because Windows cannot fsync a
+ * read-only descriptor.
+ */
 function openWal(dir: string, number: number): number | undefined {
   try {
     return openSync(join(dir, nameOf(number)), 'r+')
