@@ -45,8 +45,8 @@ export async function bullmq(
   warnOfDefaultRedis()
   return markAsGuarded<BackendFactory<RingspunBackend, NoConnection>>(
     (name, options, { blocking = false, withBlockingConnection = false } = {}) => {
-      const hears = withBlockingConnection ? 'work' : blocking ? 'events' : 'nothing'
-      const backend = new RingspunBackend(name, options, queues, hears)
+      const subscription = withBlockingConnection ? 'work' : blocking ? 'events' : 'nothing'
+      const backend = new RingspunBackend(name, options, queues, subscription)
       const { name: worker } = options as { readonly name?: string }
       if (withBlockingConnection) backend.setName(backend.clientName(worker ? `:w:${worker}` : ''))
       return backend

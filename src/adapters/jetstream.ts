@@ -15,7 +15,7 @@ import type { HomeSettings } from '../replication/replicator.js'
 import { now, setTimeout } from '../runtime/threads/clock.js'
 import { type Headers, headersFrom, Link, type Session } from './jetstream-home/link.js'
 import {
-  isOvertaken,
+  isRevisionConflict,
   type NatsConnection,
   notEnabled,
   prepareStream,
@@ -68,7 +68,7 @@ export function jetstream(options: JetstreamOptions): HomeSettings {
   return { ...settings, home: new JetstreamHome(options.name, options.host, connect, replicas) }
 }
 
-const answerMsMax: Millis = 5_000
+const responseMsMax: Millis = 5_000
 /** An allowance for the headers of `put`, which NATS counts toward the message size. */
 const headerBytesMax = 512
 /**
@@ -76,7 +76,7 @@ const headerBytesMax = 512
  * written it.
  */
 const joinTriesMax = 5
-const joinLookMs: Millis = 100
+const joinPollMs: Millis = 100
 
 class JetstreamHome implements Home {
   entryBytesMax = 0
@@ -89,7 +89,7 @@ class JetstreamHome implements Home {
   /** The headers for puts. Undefined until a message has been read, which `join` usually does. */
   private headers: Headers | undefined
   /** When the stream was created, according to its server. */
-  private madeAt: string | undefined
+  private createdAt: string | undefined
   private readonly link: Link
   private readonly watches = new Set<StreamWatch>()
 
@@ -106,8 +106,8 @@ class JetstreamHome implements Home {
       const subjects = `${this.prefix}>`
       const { config, created } = await prepareStream(session.manager, this.stream, subjects, replicas)
       this.learnLimits(session.connection, config)
-      if (this.madeAt !== undefined && this.madeAt !== created) this.link.changes++
-      this.madeAt = created
+      if (this.createdAt !== undefined && this.createdAt !== created) this.link.changes++
+      this.createdAt = created
       // Restore the descriptor in case the stream was deleted, before a new host turns it into a different
       // home.
       if (this.text !== undefined) await this.store(session, `${this.prefix}m`, Buffer.from(this.text), 0)
@@ -174,7 +174,7 @@ class JetstreamHome implements Home {
     return this.call(async (session) => {
       const answer = await this.store(session, `${this.prefix}h.${this.host}`, Buffer.from(text), expected)
       // The stream may have been deleted, and recreated by another host.
-      if (answer === 'changed') this.link.doubt(session)
+      if (answer === 'changed') this.link.recheck(session)
       return answer
     })
   }
@@ -203,9 +203,9 @@ class JetstreamHome implements Home {
   ): Promise<Revision | 'changed'> {
     const expect = { streamName: this.stream, lastSubjectSequence: expected }
     try {
-      return (await client.publish(subject, bytes, { expect, timeout: answerMsMax })).seq
+      return (await client.publish(subject, bytes, { expect, timeout: responseMsMax })).seq
     } catch (error) {
-      if (isOvertaken(error)) return 'changed'
+      if (isRevisionConflict(error)) return 'changed'
       throw error
     }
   }
@@ -214,7 +214,7 @@ class JetstreamHome implements Home {
   private async lastWithin(ms: Millis, subject: string): Promise<HomeEntry | undefined> {
     let found = await this.last(subject)
     for (const until = now() + ms; found === undefined && now() < until; found = await this.last(subject))
-      await new Promise((resolve) => setTimeout(resolve, joinLookMs))
+      await new Promise((resolve) => setTimeout(resolve, joinPollMs))
     return found
   }
 
@@ -232,9 +232,9 @@ class JetstreamHome implements Home {
       return await work(session)
     } catch (error) {
       // This recreates the stream if it was deleted.
-      this.link.doubt(session)
+      this.link.recheck(session)
       if ((error as Error).message !== notEnabled) throw error
-      const reason = `no server answers for the stream ${this.stream}: it has no leader, or JetStream is not enabled`
+      const reason = `no server responds for the stream ${this.stream}: it has no leader, or JetStream is not enabled`
       throw new Error(reason, { cause: error })
     }
   }

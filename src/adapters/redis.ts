@@ -12,11 +12,11 @@ import type { Tier, TierChange, TierEntry, TierSetOptions } from '../client/cach
 import { checkInteger, invalidOption } from '../client/option-checks.js'
 import { encodeValue } from '../client/values/codec.js'
 import { now } from '../runtime/threads/clock.js'
-import { answerOf } from './redis-tier/answer-of.js'
 import { commandsOf, type RedisClient, type RedisCommands } from './redis-tier/client.js'
 import { InvalidationLog } from './redis-tier/invalidation-log.js'
 import { decodeRecord, encodeRecord, versionBytes } from './redis-tier/record.js'
 import { Watcher } from './redis-tier/watcher.js'
+import { withTimeout } from './redis-tier/with-timeout.js'
 
 export type { RedisClient }
 
@@ -174,23 +174,27 @@ class RedisTier<T> implements Tier<T> {
    */
   private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
     if (now() < this.pausedUntil) throw new RingspunError('tier-failed', 'Redis timed out a moment ago')
-    return this.ask(signal, work, () => {
+    return this.request(signal, work, () => {
       this.pausedUntil = now() + pauseMs
     })
   }
 
   /** Runs a request for a change by the application, which fails if the tier does. */
   private change(work: () => Promise<unknown>): Promise<unknown> {
-    return this.ask(undefined, work)
+    return this.request(undefined, work)
   }
 
   /** Runs `work` once the watcher is receiving changes. The timeout includes that wait. */
-  private ask<R>(signal: AbortSignal | undefined, work: () => Promise<R>, onLate?: () => void): Promise<R> {
+  private request<R>(
+    signal: AbortSignal | undefined,
+    work: () => Promise<R>,
+    onLate?: () => void,
+  ): Promise<R> {
     const whenReady = async () => {
       await this.watcher?.ready()
       return work()
     }
-    return answerOf(this.timeout, signal, whenReady, onLate)
+    return withTimeout(this.timeout, signal, whenReady, onLate)
   }
 }
 

@@ -103,7 +103,7 @@ class StoredSession {
   reload(callback: (error?: Any) => void): this {
     const { req } = this
     req.sessionStore.get(this.id, (error: Any, session: Any) => {
-      if (error || !session) return callback(error || new Error('the session has ended'))
+      if (error || !session) return callback(error || new Error('the session no longer exists'))
       req.sessionStore.createSession(req, session)
       callback()
     })
@@ -147,9 +147,9 @@ const browserSessionMs: Millis = 86_400_000
  * Returns the session's expiry on the bucket's clock. The cookie uses `Date`, and the two differ when a test
  * moves one of them.
  */
-function expiryOf({ cookie }: Any, unusedMs: Millis): Millis {
-  const ttl = cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : unusedMs
-  return Math.min(threadWall() + (Number.isNaN(ttl) ? unusedMs : ttl), expiresMax)
+function expiryOf({ cookie }: Any, idleMs: Millis): Millis {
+  const ttl = cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : idleMs
+  return Math.min(threadWall() + (Number.isNaN(ttl) ? idleMs : ttl), expiresMax)
 }
 
 /**
@@ -159,21 +159,21 @@ function expiryOf({ cookie }: Any, unusedMs: Millis): Millis {
  */
 export function sessionStore(of: BucketSource): SessionStore {
   const bucket = checkedBucket<string>(of, 'sessionStore')
-  const withUnusedMs = <R>(use: (unusedMs: Millis) => Promise<R>) =>
+  const withIdleMs = <R>(use: (idleMs: Millis) => Promise<R>) =>
     bucket.withTtl((ttl) => use(ttl || browserSessionMs))
   const write = (id: string, session: Any, put: (expiry: { expiresAt: Millis }) => Promise<unknown>) =>
-    withUnusedMs((unusedMs) => {
-      const expiresAt = expiryOf(session, unusedMs)
+    withIdleMs((idleMs) => {
+      const expiresAt = expiryOf(session, idleMs)
       return expiresAt > threadWall() ? put({ expiresAt }) : bucket.delete(id)
     })
-  const read = async (id: string, unusedMs: Millis) => {
+  const read = async (id: string, idleMs: Millis) => {
     const { value, expiresAt } = await bucket.get(id)
     if (value === undefined) return null
     const session = JSON.parse(value)
     // @fastify/session does not call `touch`, so a read renews the session. Waiting until half the timeout
     // has passed avoids most of these writes. If one fails, the next read retries.
-    if (!session.cookie?.expires && expiresAt - threadWall() < unusedMs / 2)
-      await bucket.expire(id, expiryOf(session, unusedMs)).catch(() => {})
+    if (!session.cookie?.expires && expiresAt - threadWall() < idleMs / 2)
+      await bucket.expire(id, expiryOf(session, idleMs)).catch(() => {})
     return session
   }
   const readAll = async () => {
@@ -184,12 +184,12 @@ export function sessionStore(of: BucketSource): SessionStore {
   }
   const methods: Omit<SessionStore, keyof EventEmitter> & ThisType<SessionStore> = {
     get: (id, callback) =>
-      answer(
-        withUnusedMs((unusedMs) => read(id, unusedMs)),
+      callBack(
+        withIdleMs((idleMs) => read(id, idleMs)),
         callback,
       ),
     set: (id, session, callback) =>
-      answer(
+      callBack(
         write(id, session, (expiry) => bucket.put(id, JSON.stringify(session), expiry)),
         callback,
       ),
@@ -197,15 +197,15 @@ export function sessionStore(of: BucketSource): SessionStore {
     touch: (id, session, callback) => {
       const { cookie } = session
       const renewed = (text?: string) => text && JSON.stringify({ ...JSON.parse(text), cookie })
-      answer(
+      callBack(
         write(id, session, (expiry) => bucket.update(id, renewed, expiry)),
         callback,
       )
     },
-    destroy: (id, callback) => answer(bucket.delete(id), callback),
-    all: (callback) => answer(readAll(), callback),
-    length: (callback) => answer(bucket.count(), callback),
-    clear: (callback) => answer(bucket.clear(), callback),
+    destroy: (id, callback) => callBack(bucket.delete(id), callback),
+    all: (callback) => callBack(readAll(), callback),
+    length: (callback) => callBack(bucket.count(), callback),
+    clear: (callback) => callBack(bucket.clear(), callback),
     createSession(request, session) {
       request.session = new StoredSession(request, session)
       return request.session
@@ -231,7 +231,7 @@ export function sessionStore(of: BucketSource): SessionStore {
  * Calls back outside the promise chain, so that an exception from the application is not mistaken for a store
  * failure.
  */
-function answer<T>(promise: Promise<T>, callback: ((error: Any, result?: Any) => void) | undefined): void {
+function callBack<T>(promise: Promise<T>, callback: ((error: Any, result?: Any) => void) | undefined): void {
   promise.then(
     (result) => callback && process.nextTick(callback, null, result),
     (error: unknown) => callback && process.nextTick(callback, error),

@@ -50,7 +50,7 @@ export interface UndiciStore {
 
 type Variant = UndiciCacheValue & { readonly method: string; readonly body: Uint8Array }
 type Found = readonly (Variant | undefined)[]
-type Answer = object | undefined
+type CachedResponse = object | undefined
 type RequestHeaders = Readonly<Record<string, string | string[] | null>>
 
 /** The value stored under a URL's key. */
@@ -125,17 +125,17 @@ class Responses {
   }
 
   /** Looks up a response, synchronously if it is in memory. */
-  find(request: UndiciCacheKey): Answer | Promise<Answer> {
+  find(request: UndiciCacheKey): CachedResponse | Promise<CachedResponse> {
     const key = keyOf(request)
     const own = this.unacknowledged.get(key)
     const written = own && [...own.written].reverse().filter((variant) => isFor(variant, request))
-    if (own?.removal !== undefined || written?.some(isOfUse)) return newest(written ?? [])
+    if (own?.removal !== undefined || written?.some(isUnexpired)) return newest(written ?? [])
     try {
       const address = this.addresses.getSync(key) ?? this.addresses.get(key)
       const found = whenKnown(address, ({ value }) => whenKnown(this.variantsOf(value, request), newest))
-      return found instanceof Promise ? found.catch(goOn) : found
+      return found instanceof Promise ? found.catch(warnAndContinue) : found
     } catch (error) {
-      return goOn(error)
+      return warnAndContinue(error)
     }
   }
 
@@ -168,7 +168,7 @@ class Responses {
       await this.variants.put(variantKey(address, method, varies, vary), variant, { expiresAt })
     } catch (error) {
       // It is normal for the cluster to close right after the last responses, so that needs no warning.
-      if ((error as Partial<RingspunError>).code !== 'closed') goOn(error)
+      if ((error as Partial<RingspunError>).code !== 'closed') warnAndContinue(error)
     } finally {
       own.written.delete(variant)
       this.forget(key, own)
@@ -203,7 +203,7 @@ class Responses {
     const key = keyOf(request)
     const own = this.ownOf(key)
     own.written.clear()
-    const removal = this.addresses.delete(key).then(() => {}, goOn)
+    const removal = this.addresses.delete(key).then(() => {}, warnAndContinue)
     own.removal = removal
     await removal
     if (own.removal === removal) own.removal = undefined
@@ -221,7 +221,7 @@ class Responses {
   }
 }
 
-function goOn(error: unknown): undefined {
+function warnAndContinue(error: unknown): undefined {
   return warnOnce('undiciStore', error)
 }
 
@@ -246,13 +246,13 @@ function timeLeft({ deleteAt }: Variant): Millis {
   return deleteAt - Date.now()
 }
 
-function isOfUse(variant: Variant | undefined): variant is Variant {
+function isUnexpired(variant: Variant | undefined): variant is Variant {
   return variant !== undefined && timeLeft(variant) > 0
 }
 
 /** Returns the newest unexpired variant. On a tie, the first one wins. */
-function newest(variants: Found): Answer {
-  const [first, ...others] = variants.filter(isOfUse)
+function newest(variants: Found): CachedResponse {
+  const [first, ...others] = variants.filter(isUnexpired)
   if (first === undefined) return undefined
   const found = others.reduce((last, each) => (each.cachedAt > last.cachedAt ? each : last), first)
   const { method: _, body, ...value } = found

@@ -4,7 +4,7 @@
 // and it never appears in an error message.
 
 import { errorTable, isErrorCode, RingspunError } from '../base/errors.js'
-import { type ClientTls, type Destination, dial, failureOf, placeOf } from '../server/dial.js'
+import { type ClientTls, type Destination, describeDestination, dial, failureOf } from '../server/dial.js'
 import { ReplyError, ReplyReader } from '../server/resp/reply-reader.js'
 import { type Arguments, integerOption, type Option, UsageError } from './arguments.js'
 import { parseReport, unexpectedReply } from './reply-shapes.js'
@@ -88,7 +88,10 @@ async function send(
   read: (reply: unknown) => unknown,
 ): Promise<unknown> {
   const unreachable = (reason: string) =>
-    new RingspunError('server-unreachable', `cannot get ${nameOf(words)} from ${placeOf(server)}: ${reason}`)
+    new RingspunError(
+      'server-unreachable',
+      `cannot get ${nameOf(words)} from ${describeDestination(server)}: ${reason}`,
+    )
   const socket = await dial(server).catch((error: Error) => {
     throw error instanceof RingspunError ? error : unreachable(failureOf(error))
   })

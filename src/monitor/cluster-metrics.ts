@@ -41,7 +41,7 @@ function single(
   return { type, name, help, labels: [], read }
 }
 
-function ofNodes(
+function nodeMetric(
   type: Plain,
   name: string,
   help: string,
@@ -53,15 +53,15 @@ function ofNodes(
 }
 
 const counted = (type: Plain, name: string, help: string, counter: CounterName) =>
-  ofNodes(type, name, help, ({ node }, { counters }) => counters.get(node, counter))
+  nodeMetric(type, name, help, ({ node }, { counters }) => counters.get(node, counter))
 
-const ofDisk = (name: string, help: string, value: (disk: Disk) => number) =>
+const diskMetric = (name: string, help: string, value: (disk: Disk) => number) =>
   single('gauge', name, help, ({ disk }) => disk && value(disk))
 
-const ofHome = (name: string, help: string, value: (home: HomeStatus) => number) =>
+const homeMetric = (name: string, help: string, value: (home: HomeStatus) => number) =>
   single('gauge', name, help, ({ status: { home } }) => home && value(home))
 
-const ofServer = (type: Plain, name: string, help: string, value: (server: ServerCounts) => number) =>
+const serverMetric = (type: Plain, name: string, help: string, value: (server: ServerCounts) => number) =>
   single(type, name, help, ({ server }) => server && value(server))
 
 const states: readonly NodeStatus['state'][] = [
@@ -204,67 +204,72 @@ const nodes: readonly Metric[] = [
         states.map((state) => ({ labels: { node, state }, value: state === present ? 1 : 0 })),
       ),
   },
-  ofNodes('counter', 'ringspun_node_restarts_total', 'Restarts of the node.', (node) =>
+  nodeMetric('counter', 'ringspun_node_restarts_total', 'Restarts of the node.', (node) =>
     Math.max(0, node.generation - 1),
   ),
-  ofNodes(
+  nodeMetric(
     'gauge',
     'ringspun_node_complete',
     '0 while the node is catching up on lost data, otherwise 1.',
     (node) => Number(node.complete),
   ),
-  ofNodes(
+  nodeMetric(
     'gauge',
     'ringspun_node_partitions',
     'Partitions of which the node is a primary.',
     (node) => node.partitions,
   ),
-  ofNodes('gauge', 'ringspun_node_queued_messages', 'Messages queued in the node.', (node) => node.queued),
-  ofNodes(
+  nodeMetric('gauge', 'ringspun_node_queued_messages', 'Messages queued in the node.', (node) => node.queued),
+  nodeMetric(
     'gauge',
     'ringspun_node_delay_seconds',
     'The longest event loop delay of the node in the last second.',
     (node) => node.loopDelayMs / 1000,
   ),
-  ofNodes(
+  nodeMetric(
     'counter',
     'ringspun_node_copies_stored_total',
     'Replica writes that the node has stored.',
     (node) => node.replications,
   ),
-  ofNodes('gauge', 'ringspun_node_objects', 'Objects in the memory of the node.', (node) => node.objects),
-  ofNodes('gauge', 'ringspun_node_memory_bytes', 'Bytes of objects in memory.', (node) => node.bufferBytes),
-  ofNodes(
+  nodeMetric('gauge', 'ringspun_node_objects', 'Objects in the memory of the node.', (node) => node.objects),
+  nodeMetric(
+    'gauge',
+    'ringspun_node_memory_bytes',
+    'Bytes of objects in memory.',
+    (node) => node.bufferBytes,
+  ),
+  nodeMetric(
     'gauge',
     'ringspun_node_unflushed_bytes',
     'Bytes in memory that are not flushed to the store yet.',
     (node) => node.dirtyBytes,
   ),
-  ofNodes('gauge', 'ringspun_node_heap_bytes', 'Bytes of the JavaScript heap.', (node) => node.heapBytes),
-  ofNodes(
+  nodeMetric('gauge', 'ringspun_node_heap_bytes', 'Bytes of the JavaScript heap.', (node) => node.heapBytes),
+  nodeMetric(
     'gauge',
     'ringspun_node_list_bytes',
-    'Bytes of the heap that sorted lists take, for ranges.',
+    'Heap bytes used by the sorted lists for range queries.',
     (node) => node.listBytes,
   ),
-  ofNodes(
+  nodeMetric(
     'counter',
     'ringspun_node_evictions_total',
     'Objects evicted from memory to make room.',
     (node) => node.evictions,
   ),
-  ofNodes('counter', 'ringspun_node_batches_total', 'Batches written to disk.', (node) => node.commits),
-  ofNodes('counter', 'ringspun_node_fsyncs_total', 'Calls of fsync.', (node) => node.fsyncs),
+  nodeMetric('counter', 'ringspun_node_batches_total', 'Batches written to disk.', (node) => node.commits),
+  nodeMetric('counter', 'ringspun_node_fsyncs_total', 'Calls to fsync.', (node) => node.fsyncs),
 ]
 
 const repair: readonly Metric[] = [
-  ofNodes(
+  nodeMetric(
     'gauge',
     'ringspun_hints',
     'Hints that the node currently stores for unreachable nodes.',
     (node) => node.hints,
   ),
-  ofNodes(
+  nodeMetric(
     'gauge',
     'ringspun_hint_bytes',
     'Bytes of the hints that the node currently stores.',
@@ -277,7 +282,7 @@ const repair: readonly Metric[] = [
     'Hints delivered to their target node.',
     'hintsDelivered',
   ),
-  ofNodes(
+  nodeMetric(
     'counter',
     'ringspun_hints_lost_total',
     'Hints that were refused for lack of space, corrupt, or dropped. Anti-entropy repairs these writes.',
@@ -289,19 +294,19 @@ const repair: readonly Metric[] = [
     'Stale or corrupt replicas fixed by read repair.',
     ({ status }) => status.readRepairs,
   ),
-  ofNodes(
+  nodeMetric(
     'counter',
     'ringspun_syncs_total',
     'Anti-entropy comparisons of two replicas.',
     (node) => node.compared,
   ),
-  ofNodes(
+  nodeMetric(
     'counter',
     'ringspun_sync_repairs_total',
     'Objects repaired by anti-entropy.',
     (node) => node.mended,
   ),
-  ofNodes(
+  nodeMetric(
     'counter',
     'ringspun_reaped_total',
     'Tombstones and expired values that were removed on all nodes.',
@@ -331,7 +336,7 @@ const repair: readonly Metric[] = [
     'Background tasks waiting to read their next page.',
     'slicesWaiting',
   ),
-  ofNodes(
+  nodeMetric(
     'gauge',
     'ringspun_background_slices_limit',
     'Pages that background work may read per second. The limit drops while requests are slow.',
@@ -353,25 +358,25 @@ const repair: readonly Metric[] = [
 ]
 
 const home: readonly Metric[] = [
-  ofHome('ringspun_home_connected', '1 while the home is reachable, otherwise 0.', ({ connected }) =>
+  homeMetric('ringspun_home_connected', '1 while the home is reachable, otherwise 0.', ({ connected }) =>
     Number(connected),
   ),
-  ofHome(
+  homeMetric(
     'ringspun_home_owed_keys',
     'Keys with local changes that are not replicated to the home yet.',
     ({ owedKeys }) => owedKeys,
   ),
-  ofHome(
+  homeMetric(
     'ringspun_home_oldest_owed_seconds',
     'Age of the oldest change that is not replicated to the home yet.',
     ({ oldestOwedMs }) => oldestOwedMs / 1000,
   ),
-  ofHome(
+  homeMetric(
     'ringspun_home_behind_seconds',
     'Replication lag of this host behind the home.',
     ({ behindMs }) => behindMs / 1000,
   ),
-  ofHome(
+  homeMetric(
     'ringspun_home_clock_skew_seconds',
     "This host's clock minus the home's clock.",
     ({ clockSkewMs }) => clockSkewMs / 1000,
@@ -386,44 +391,49 @@ const machine: readonly Metric[] = [
     labels: ['version', 'cluster'],
     read: ({ status }) => [{ labels: { version: status.version, cluster: status.id }, value: 1 }],
   },
-  ofDisk(
+  diskMetric(
     'ringspun_disk_free_bytes',
     'Free space on the disk of the data directory.',
     (disk) => disk.freeBytes,
   ),
-  ofDisk('ringspun_disk_size_bytes', 'Size of the disk of the data directory.', (disk) => disk.sizeBytes),
-  ofServer(
+  diskMetric('ringspun_disk_size_bytes', 'Size of the disk of the data directory.', (disk) => disk.sizeBytes),
+  serverMetric(
     'gauge',
     'ringspun_connections',
     'Open Redis protocol connections.',
     (server) => server.connections,
   ),
-  ofServer('counter', 'ringspun_connections_total', 'Accepted connections.', (server) => server.accepted),
-  ofServer(
+  serverMetric('counter', 'ringspun_connections_total', 'Accepted connections.', (server) => server.accepted),
+  serverMetric(
     'counter',
     'ringspun_connections_rejected_total',
     'Connections rejected because of the connection limit.',
     (server) => server.rejected,
   ),
-  ofServer(
+  serverMetric(
     'counter',
     'ringspun_commands_total',
     'Redis protocol commands received.',
     (server) => server.commands,
   ),
-  ofServer(
+  serverMetric(
     'counter',
     'ringspun_command_errors_total',
     'Commands that returned an error.',
     (server) => server.errors,
   ),
-  ofServer(
+  serverMetric(
     'counter',
     'ringspun_received_bytes_total',
     'Bytes received from connections.',
     (server) => server.bytesIn,
   ),
-  ofServer('counter', 'ringspun_sent_bytes_total', 'Bytes sent to connections.', (server) => server.bytesOut),
+  serverMetric(
+    'counter',
+    'ringspun_sent_bytes_total',
+    'Bytes sent to connections.',
+    (server) => server.bytesOut,
+  ),
   single('counter', 'process_cpu_seconds_total', 'CPU time of the process.', () => {
     const { user, system } = process.cpuUsage()
     return (user + system) / 1e6

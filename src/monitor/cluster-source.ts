@@ -100,7 +100,7 @@ const stateTexts: Readonly<Partial<Record<NodeStatus['state'], string>>> = {
   draining: 'is shutting down.',
 }
 
-interface Before {
+interface PreviousSample {
   readonly at: number
   readonly totals: Totals
   readonly nodes: readonly NodeStatus[]
@@ -116,7 +116,7 @@ export class ClusterSource implements MonitorSource {
   readonly keys: KeyBrowser | undefined
   private readonly cluster: AttachedCluster & WithCounters
   private readonly reader: ClusterReader
-  private before: Before | undefined
+  private before: PreviousSample | undefined
   private readonly latencies: Record<'get' | 'put', (readonly number[])[]> = { get: [], put: [] }
 
   /** `showsKeys` enables the dashboard's key browser. */
@@ -314,7 +314,7 @@ const reasons = {
   'no-tasks': 'idle',
 } as const
 
-function nodeTable({ status, counters }: Reading, before: Before, seconds: number): Table {
+function nodeTable({ status, counters }: Reading, before: PreviousSample, seconds: number): Table {
   const rows = status.nodes.map((node): Row => {
     const last = before.nodes.find((each) => each.node === node.node)
     const stored = Math.max(0, node.replications - (last?.replications ?? 0)) / seconds

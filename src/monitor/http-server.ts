@@ -99,7 +99,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   const { source, log, passwords } = options
   // Even on loopback, other users of this machine can connect to the port.
   if (source.keys !== undefined && passwords === undefined)
-    throw new RingspunError('option-invalid', 'a page that shows keys and values needs a password')
+    throw new RingspunError('option-invalid', 'a dashboard that shows keys and values needs a password')
   const files = readFiles()
   const server = createPort(options.tls)
   server.maxConnections = connectionsMax

@@ -48,7 +48,7 @@ export class ClusterReader {
   private readonly cluster: AttachedCluster & WithCounters
   private readonly server: (() => ServerCounts) | undefined
   private disk: Disk | undefined
-  private isDiskAsked = false
+  private isRefreshingDisk = false
   /**
    * The buckets and caches that have been reported by name. They stay named, so that no counter ever
    * decreases.
@@ -61,7 +61,7 @@ export class ClusterReader {
   }
 
   read(): Reading {
-    this.askDisk()
+    this.refreshDisk()
     const { counters } = this.cluster
     return {
       status: this.cluster.status(),
@@ -98,12 +98,12 @@ export class ClusterReader {
   /**
    * Fetches the disk usage in the background for the next reading, because a network file system may be slow.
    */
-  private askDisk(): void {
+  private refreshDisk(): void {
     const { dir } = this.cluster.options
-    if (dir === undefined || this.isDiskAsked) return
-    this.isDiskAsked = true
+    if (dir === undefined || this.isRefreshingDisk) return
+    this.isRefreshingDisk = true
     statfs(dir, (error: Error | null, found: StatsFs) => {
-      this.isDiskAsked = false
+      this.isRefreshingDisk = false
       if (error !== null) return
       this.disk = { freeBytes: found.bavail * found.bsize, sizeBytes: found.blocks * found.bsize }
     })

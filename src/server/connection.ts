@@ -78,8 +78,8 @@ export class Connection {
    * When the first byte of the incomplete request arrived (0 if there is none), and how many bytes have
    * arrived since.
    */
-  private begunAt: Millis = 0
-  private begunBytes = 0
+  private partialSince: Millis = 0
+  private partialBytes = 0
   /** When the connection will be closed unless the client has authenticated. */
   private loginDue: Millis = Number.POSITIVE_INFINITY
   private readonly turn = (): void => this.runTurn()
@@ -154,11 +154,11 @@ export class Connection {
   }
 
   private isTooSlow(now: Millis): boolean {
-    if (this.begunAt === 0 || this.session.closing) return false
+    if (this.partialSince === 0 || this.session.closing) return false
     // While the server has paused reading, the delay is not the client's fault.
-    if (this.socket.isPaused()) this.begunAt = now
+    if (this.socket.isPaused()) this.partialSince = now
     const { requestMsMax, requestBytesPerSecond } = this.limits
-    return now - this.begunAt > requestMsMax + (this.begunBytes / requestBytesPerSecond) * 1_000
+    return now - this.partialSince > requestMsMax + (this.partialBytes / requestBytesPerSecond) * 1_000
   }
 
   /** Counts calls rather than elapsed time, because this process itself may have been stalled. */
@@ -169,7 +169,7 @@ export class Connection {
   }
 
   private refuseLate(reason: string): void {
-    this.begunAt = 0
+    this.partialSince = 0
     this.refuse(new ProtocolError(reason))
     this.inTurn = false
     this.runTurn()
@@ -180,15 +180,15 @@ export class Connection {
    * reset.
    */
   private noteLogin(): void {
-    const isStranger = !this.session.isAuthenticated
-    if (isStranger === this.parser.isStranger) return
-    this.parser.isStranger = isStranger
-    this.loginDue = isStranger ? Date.now() + this.limits.loginMsMax : Number.POSITIVE_INFINITY
+    const isUnauthenticated = !this.session.isAuthenticated
+    if (isUnauthenticated === this.parser.isUnauthenticated) return
+    this.parser.isUnauthenticated = isUnauthenticated
+    this.loginDue = isUnauthenticated ? Date.now() + this.limits.loginMsMax : Number.POSITIVE_INFINITY
   }
 
   private receive(chunk: Buffer): void {
     this.session.server.statistics.bytesIn += chunk.length
-    this.begunBytes += chunk.length
+    this.partialBytes += chunk.length
     this.quietSeconds = 0
     if (this.session.closing) return
     this.session.lastCommandAt = Date.now()
@@ -212,11 +212,11 @@ export class Connection {
         if (this.stalled) break
         const args = this.parser.next()
         if (args === undefined) {
-          if (this.begunAt === 0 && this.parser.isInside) this.begunAt = Date.now()
+          if (this.partialSince === 0 && this.parser.isMidRequest) this.partialSince = Date.now()
           break
         }
-        this.begunAt = 0
-        this.begunBytes = 0
+        this.partialSince = 0
+        this.partialBytes = 0
         this.dispatch(args)
         if (this.ended) return
       }
@@ -238,7 +238,7 @@ export class Connection {
 
   /** Reserves memory for the unfinished request. If this returns false, `room` starts the next turn. */
   private hasRoom(): boolean {
-    const request = Math.max(this.begunBytes, this.parser.announcedBytes) + this.parser.overheadBytes
+    const request = Math.max(this.partialBytes, this.parser.announcedBytes) + this.parser.overheadBytes
     const bytes = request + (this.session.transaction?.bytes ?? 0)
     if (bytes <= smallBytes && this.roomBytes === 0) return true
     this.roomBytes = bytes <= smallBytes ? 0 : bytes
@@ -260,7 +260,7 @@ export class Connection {
     const { server } = session
     server.statistics.commands++
     const command = this.commandOf(args[0] as Buffer)
-    if (command !== undefined && this.answerAtOnce(command, args)) return
+    if (command !== undefined && this.runFastPath(command, args)) return
     const slot = this.queue.push(args)
     this.window.requestBytes += slot.requestBytes
     if (session.replies !== 'on') slot.silent = isSilent(session)
@@ -312,7 +312,7 @@ export class Connection {
    * served from shared memory, whose replies need neither a slot nor a lane. Returns false if the fast path
    * does not apply.
    */
-  private answerAtOnce(command: Command, args: readonly Buffer[]): boolean {
+  private runFastPath(command: Command, args: readonly Buffer[]): boolean {
     const { session, writer, queue } = this
     if (queue.length > 0 || (command.order !== 'read' && command.order !== 'free')) return false
     if (!isPlain(session)) return false

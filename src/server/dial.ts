@@ -28,7 +28,7 @@ export interface Destination {
 }
 
 /** Describes a destination for use in a message. */
-export function placeOf({ host, port, dir }: Destination): string {
+export function describeDestination({ host, port, dir }: Destination): string {
   return dir ?? `${host}:${port}`
 }
 
@@ -65,7 +65,7 @@ function open({ host, port, tls }: Destination, connected: () => void): Socket {
     const socket = connectByTls({ host, port, servername, ...tls }, connected)
     return socket.setNoDelay(true)
   } catch (error) {
-    const reason = `the files for TLS cannot be used: ${(error as Error).message}`
+    const reason = `cannot use the TLS files: ${(error as Error).message}`
     throw new RingspunError('option-invalid', reason, {}, error)
   }
 }

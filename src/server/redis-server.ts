@@ -11,7 +11,7 @@ import type { Cluster, GetResult } from '../client/api.js'
 import type { ValueReads } from '../client/bucket/read-object.js'
 import { openDatabase, readsOfDatabase } from '../client/databases.js'
 import { ClientWarnings } from './client-warnings.js'
-import { endBackup } from './commands/admin.js'
+import { cancelBackup } from './commands/admin.js'
 import type { ByteBucket, CommandTable, ServerState, Session, Statistics } from './commands/command.js'
 import { endSubscriptions } from './commands/pubsub.js'
 import { singleValue } from './commands/strings.js'
@@ -123,7 +123,7 @@ export function takeConnections(
     socket.on('close', () => {
       connection.destroy()
       endSubscriptions(session)
-      endBackup(session)
+      cancelBackup(session)
       state.tracking.stop(session)
       sessions.delete(session.id)
       connections.delete(session.id)

@@ -29,8 +29,8 @@ export function mayRunSubscribed({ protocol }: Session, { name }: Command): bool
 /** Whether the session is in no special mode, so that its commands can simply run and reply. */
 export function isPlain(session: Session): boolean {
   const { isAuthenticated, replies, transaction, subscriptions, tracking } = session
-  const isAside = transaction !== undefined || subscriptions !== undefined || tracking !== undefined
-  return isAuthenticated && replies === 'on' && !isAside
+  const isSpecial = transaction !== undefined || subscriptions !== undefined || tracking !== undefined
+  return isAuthenticated && replies === 'on' && !isSpecial
 }
 
 /**

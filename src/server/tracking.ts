@@ -39,7 +39,7 @@ const readersMin = 16
 class ClientTracking implements SessionTracking {
   readonly options: TrackingOptions
   caching: boolean | undefined
-  private readonly ownStamps = new Set<number>()
+  private readonly ownTimestamps = new Set<number>()
   private readonly openWrites = new Set<Promise<unknown>>()
 
   constructor(options: TrackingOptions) {
@@ -60,7 +60,8 @@ class ClientTracking implements SessionTracking {
   private noteWrite<R>(written: Promise<R>): Promise<R> {
     const noted: Promise<unknown> = written.then(
       (result) => {
-        for (const { stamp } of [result].flat() as unknown as PutResult<Uint8Array>[]) this.noteStamp(stamp)
+        for (const { stamp } of [result].flat() as unknown as PutResult<Uint8Array>[])
+          this.noteTimestamp(stamp)
         this.openWrites.delete(noted)
       },
       () => this.openWrites.delete(noted),
@@ -69,14 +70,14 @@ class ClientTracking implements SessionTracking {
     return written
   }
 
-  private noteStamp(stamp: number): void {
-    if (this.ownStamps.size >= ownWritesMax) this.ownStamps.clear()
-    this.ownStamps.add(stamp)
+  private noteTimestamp(stamp: number): void {
+    if (this.ownTimestamps.size >= ownWritesMax) this.ownTimestamps.clear()
+    this.ownTimestamps.add(stamp)
   }
 
   unlessOwn(stamp: number, tell: () => void): void {
     const decide = () => {
-      if (!this.ownStamps.has(stamp)) tell()
+      if (!this.ownTimestamps.has(stamp)) tell()
     }
     if (this.openWrites.size === 0) decide()
     else void Promise.all(this.openWrites).then(decide)
@@ -97,7 +98,7 @@ export class Tracking implements ServerTracking {
   /** The total size of all sets in `readers`. */
   private readersCount = 0
   private watches: readonly BucketWatch[] = []
-  private begun: Promise<void> | undefined
+  private started: Promise<void> | undefined
 
   constructor(cluster: Cluster, sessions: ReadonlyMap<number, Session>) {
     this.cluster = cluster
@@ -111,7 +112,7 @@ export class Tracking implements ServerTracking {
   }
 
   async start(session: Session, options: TrackingOptions): Promise<void> {
-    if (this.begun === undefined) {
+    if (this.started === undefined) {
       const names = Array.from({ length: databasesMax }, (_, at) =>
         at === 0 ? 'default' : databaseBucket(at),
       )
@@ -120,9 +121,9 @@ export class Tracking implements ServerTracking {
         prefix: '',
         isBegun: false,
         // Every watch reports missed events, so only the first one passes that on.
-        tell: (event) => (event.type !== 'missed' || at === 0) && this.heard(event),
+        tell: (event) => (event.type !== 'missed' || at === 0) && this.onEvent(event),
       }))
-      this.begun = beginWatches(this.cluster, this.watches)
+      this.started = startWatches(this.cluster, this.watches)
     }
     this.tracked.add(session)
     if (options.broadcast === undefined) this.broadcasting.delete(session)
@@ -130,7 +131,7 @@ export class Tracking implements ServerTracking {
     session.tracking = new ClientTracking(options)
     session.select(session.database)
     try {
-      await this.begun
+      await this.started
     } catch (failure) {
       this.stop(session)
       throw failure
@@ -150,7 +151,7 @@ export class Tracking implements ServerTracking {
     if (this.tracked.size > 0) return
     this.forgetAll()
     eventsOf(this.cluster).unwatch(this.watches)
-    this.begun = undefined
+    this.started = undefined
   }
 
   noteRead(session: Session, tracking: SessionTracking, command: Command, args: Arguments): void {
@@ -169,7 +170,7 @@ export class Tracking implements ServerTracking {
       if (readers === undefined) this.remember(name, session.id)
       else {
         readers.add(session.id)
-        if (readers.size > readersMin + 2 * this.tracked.size) this.dropGone(readers)
+        if (readers.size > readersMin + 2 * this.tracked.size) this.pruneReaders(readers)
       }
     }
   }
@@ -178,7 +179,7 @@ export class Tracking implements ServerTracking {
    * Prunes readers that are no longer tracking. Otherwise, a key that is often read but never written would
    * accumulate every connection that ever read it.
    */
-  private dropGone(readers: Set<number>): void {
+  private pruneReaders(readers: Set<number>): void {
     for (const reader of readers) {
       if (this.sessions.get(reader)?.tracking !== undefined) continue
       readers.delete(reader)
@@ -191,12 +192,12 @@ export class Tracking implements ServerTracking {
     if (this.readers.size <= trackedKeysMax) return
     for (const [oldest, readers] of this.readers) {
       this.forget(oldest, readers)
-      this.tellReaders(readers, oldest.slice(oldest.indexOf('\0') + 1), 0)
+      this.notifyReaders(readers, oldest.slice(oldest.indexOf('\0') + 1), 0)
       return
     }
   }
 
-  private heard(event: KeyEvent): void {
+  private onEvent(event: KeyEvent): void {
     if (event.type === 'clear' || event.type === 'missed') {
       if (event.type === 'missed' && event.reason === 'begun') return
       this.forgetAll()
@@ -210,11 +211,11 @@ export class Tracking implements ServerTracking {
     const readers = this.readers.get(name)
     if (readers !== undefined) {
       this.forget(name, readers)
-      this.tellReaders(readers, key, stamp)
+      this.notifyReaders(readers, key, stamp)
     }
     for (const session of this.broadcasting)
       if (session.tracking?.options.broadcast?.some((prefix) => key.startsWith(prefix)))
-        this.tellUnlessOwn(session, key, stamp)
+        this.notifyUnlessOwn(session, key, stamp)
   }
 
   private forget(name: string, readers: ReadonlySet<number>): void {
@@ -227,14 +228,14 @@ export class Tracking implements ServerTracking {
     this.readersCount = 0
   }
 
-  private tellReaders(readers: ReadonlySet<number>, key: string, stamp: number): void {
+  private notifyReaders(readers: ReadonlySet<number>, key: string, stamp: number): void {
     for (const reader of readers) {
       const session = this.sessions.get(reader)
-      if (session?.tracking?.options.broadcast === undefined) this.tellUnlessOwn(session, key, stamp)
+      if (session?.tracking?.options.broadcast === undefined) this.notifyUnlessOwn(session, key, stamp)
     }
   }
 
-  private tellUnlessOwn(session: Session | undefined, key: string, stamp: number): void {
+  private notifyUnlessOwn(session: Session | undefined, key: string, stamp: number): void {
     const tracking = session?.tracking
     if (session === undefined || tracking === undefined) return
     const tell = () => {
@@ -301,7 +302,7 @@ export class KeyspaceNotifications {
       bucket: database === 0 ? 'default' : databaseBucket(database),
       prefix: '',
       isBegun: false,
-      tell: (event) => this.heard(database, event),
+      tell: (event) => this.onEvent(database, event),
     }))
   }
 
@@ -323,7 +324,7 @@ export class KeyspaceNotifications {
     const isWanted = /[KE]/.test(others) && kinds !== ''
     if (isWanted !== this.isWatching) {
       this.isWatching = isWanted
-      if (isWanted) await beginWatches(this.cluster, this.watches).catch((failure) => this.giveUp(failure))
+      if (isWanted) await startWatches(this.cluster, this.watches).catch((failure) => this.giveUp(failure))
       else eventsOf(this.cluster).unwatch(this.watches)
     }
     return true
@@ -334,7 +335,7 @@ export class KeyspaceNotifications {
     throw failure
   }
 
-  private heard(database: number, event: KeyEvent): void {
+  private onEvent(database: number, event: KeyEvent): void {
     if (event.type === 'clear' || event.type === 'missed') return
     const { flag, name } = names[event.type]
     const { flags_: flags } = this
@@ -349,7 +350,7 @@ export class KeyspaceNotifications {
 // Starting watches has a timeout, so that the command gets a reply even while a node is unresponsive.
 
 /** Resolves once all nodes are reporting changes. After a failure, the caller must remove the watches. */
-async function beginWatches(cluster: Cluster, watches: readonly BucketWatch[]): Promise<void> {
+async function startWatches(cluster: Cluster, watches: readonly BucketWatch[]): Promise<void> {
   const reason = 'a node is not responding, so its changes would be missed'
   await within(eventsOf(cluster).watch(watches), {
     ms: timeoutOf({}),

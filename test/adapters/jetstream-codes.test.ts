@@ -2,7 +2,7 @@
 
 import { JetStreamApiError } from '@nats-io/jetstream'
 import { expect, test } from 'vitest'
-import { isOvertaken } from '../../src/adapters/jetstream-home/stream.js'
+import { isRevisionConflict } from '../../src/adapters/jetstream-home/stream.js'
 
 test.each([
   [10_071, 'wrong last sequence: 7', true],
@@ -11,5 +11,5 @@ test.each([
   [10_077, 'maximum bytes exceeded', false],
 ])('the error %i, %s: another message has come first, %s', (err_code, description, expected) => {
   const error = new JetStreamApiError({ code: 400, err_code, description })
-  expect(isOvertaken(error)).toBe(expected)
+  expect(isRevisionConflict(error)).toBe(expected)
 })

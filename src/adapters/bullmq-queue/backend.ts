@@ -43,7 +43,7 @@ import { NextJob, none, type Taken, takeJob, type WorkerSettings, waitForWork } 
 export type Options = Partial<Omit<WorkerOptions, 'connection'>> & { readonly prefix?: string }
 
 /** The notifications to which a backend subscribes before it is ready. */
-export type Hears = 'events' | 'work' | 'nothing'
+export type Subscription = 'events' | 'work' | 'nothing'
 
 interface FinishResult {
   result: Taken | undefined
@@ -81,17 +81,17 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
   private readonly inbox: EventInbox | undefined
 
   /** A backend without a subscription holds no resources, because BullMQ never closes it. */
-  constructor(name: string, options: Options, queues: SharedQueues, hears?: Hears) {
+  constructor(name: string, options: Options, queues: SharedQueues, subscription?: Subscription) {
     super()
     this.setMaxListeners(0)
     this.name = name
     this.options = options
     this.queues = queues
-    this.isWorker = hears === 'work'
+    this.isWorker = subscription === 'work'
     this.qualifiedName = this.qualify(name)
-    if (hears !== undefined) queues.join(this.qualifiedName, this)
-    if (hears === 'events') this.inbox = this.queue.events.listen()
-    this.ready = this.subscribe(hears)
+    if (subscription !== undefined) queues.join(this.qualifiedName, this)
+    if (subscription === 'events') this.inbox = this.queue.events.listen()
+    this.ready = this.subscribe(subscription)
     this.ready.then(() => this.emit('ready'), this.report)
   }
 
@@ -113,9 +113,9 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
 
   // Lifecycle
 
-  private async subscribe(hears: Hears | undefined): Promise<void> {
-    if (hears === 'events') await this.queue.subscribeToEvents()
-    if (hears === 'work') await this.queue.subscribeToWork()
+  private async subscribe(subscription: Subscription | undefined): Promise<void> {
+    if (subscription === 'events') await this.queue.subscribeToEvents()
+    if (subscription === 'work') await this.queue.subscribeToWork()
   }
 
   async waitUntilReady(): Promise<void> {

@@ -17,7 +17,7 @@ import { describe } from '../../client/keys.js'
 import type { Revision } from '../../replication/home.js'
 import { backOff, responseMsMax } from '../../replication/pending-keys.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../runtime/threads/clock.js'
-import { isOvertaken, type Message, type NatsConnection, newInbox, notEnabled } from './stream.js'
+import { isRevisionConflict, type Message, type NatsConnection, newInbox, notEnabled } from './stream.js'
 
 export interface Session {
   readonly connection: NatsConnection
@@ -28,7 +28,7 @@ export interface Session {
 
 const waitMsMax: Millis = 10_000
 const managerMsMax: Millis = 3_000
-const doubtEveryMs: Millis = 1_000
+const recheckEveryMs: Millis = 1_000
 const pauseMsMin: Millis = 50
 const pauseMsMax: Millis = 2_000
 
@@ -52,7 +52,7 @@ export class Link {
   private isLost = false
   private isClosed = false
   private isPrepared = false
-  private isDoubting = false
+  private isRechecking = false
   private current: Promise<Session> | undefined
   private failures = 0
 
@@ -70,18 +70,18 @@ export class Link {
 
   session(): Promise<Session> {
     if (this.current !== undefined) return this.current
-    const begun = atMost(waitMsMax, this.begin())
-    this.current = begun
-    const begunFailed = () => {
+    const opening = withTimeout(waitMsMax, this.begin())
+    this.current = opening
+    const onFailure = () => {
       const retry = () => {
-        if (this.current === begun) this.current = undefined
+        if (this.current === opening) this.current = undefined
       }
       setTimeout(retry, pauseAfter(this.failures++)).unref()
     }
-    begun.then(() => {
+    opening.then(() => {
       this.failures = 0
-    }, begunFailed)
-    return begun
+    }, onFailure)
+    return opening
   }
 
   /**
@@ -89,10 +89,10 @@ export class Link {
    * meantime. They may succeed sooner, because a stream does not respond to management requests during a
    * leader election.
    */
-  doubt(session: Session): void {
+  recheck(session: Session): void {
     // After a lost connection, the next session is rechecked anyway.
-    if (this.isDoubting || this.isLost) return
-    this.isDoubting = true
+    if (this.isRechecking || this.isLost) return
+    this.isRechecking = true
     const refuse = (error: unknown) => {
       if (!(error instanceof RingspunError)) return
       // The next call will prepare first, and thus fail with the same reason.
@@ -101,9 +101,9 @@ export class Link {
     }
     const rest = () => {
       const again = () => {
-        this.isDoubting = false
+        this.isRechecking = false
       }
-      setTimeout(again, doubtEveryMs).unref()
+      setTimeout(again, recheckEveryMs).unref()
     }
     this.prepare(session).catch(refuse).finally(rest)
   }
@@ -139,7 +139,7 @@ export class Link {
     const manager = await jetstreamManager(connection, { checkAPI: false, timeout: managerMsMax })
     this.puts ??= new Puts(connection, newInbox({ connection, manager }))
     const session = { connection, manager, client: manager.jetstream(), puts: this.puts }
-    if (this.isPrepared) this.doubt(session)
+    if (this.isPrepared) this.recheck(session)
     else await this.prepare(session)
     this.isPrepared = true
     return session
@@ -149,7 +149,7 @@ export class Link {
     const connection = await this.connectAsUser()
     if (typeof connection?.request !== 'function' || connection.isClosed()) {
       const what = typeof connection?.request === 'function' ? 'a closed one' : describe(connection)
-      const reason = `connect must open a new connection to NATS at each call, and returned ${what}`
+      const reason = `connect must open a new NATS connection on every call, but returned ${what}`
       throw new RingspunError('option-invalid', reason, { option: 'connect' })
     }
     if (this.isClosed) {
@@ -173,7 +173,7 @@ export class Link {
     } catch (error) {
       // Compare by name, because only the client library's transport packages export this class.
       if ((error as Error | undefined)?.name !== 'AuthorizationError') throw error
-      const reason = 'NATS refuses the credentials with which connect opens its connections'
+      const reason = 'NATS refused the credentials that the connect function uses'
       throw new RingspunError('unavailable', reason, {}, error)
     }
   }
@@ -199,9 +199,9 @@ export class Link {
   }
 }
 
-function atMost<T>(ms: Millis, work: Promise<T>): Promise<T> {
+function withTimeout<T>(ms: Millis, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const late = () => reject(new Error(`NATS did not answer within ${ms} ms`))
+    const late = () => reject(new Error(`NATS did not respond within ${ms} ms`))
     const timer = setTimeout(late, ms).unref()
     work.then(resolve, reject).finally(() => clearTimeout(timer))
   })
@@ -210,12 +210,12 @@ function atMost<T>(ms: Millis, work: Promise<T>): Promise<T> {
 // Publishes puts to a stream, and receives all acknowledgements on one subscription. A request through the
 // client library costs much more, because each has its own inbox, timer and error object.
 //
-// Invariant: every put gets a response, or fails when the connection is lost or after `answerMsMax`.
+// Invariant: every put gets a response, or fails when the connection is lost or after `responseMsMax`.
 
 const expectedStream = 'Nats-Expected-Stream'
 const expectedRevision = 'Nats-Expected-Last-Subject-Sequence'
-const lookEveryMs: Millis = 1_000
-const looksMax = responseMsMax / lookEveryMs
+const tickEveryMs: Millis = 1_000
+const ticksMax = responseMsMax / tickEveryMs
 
 export type Headers = StoredMsg['header']
 
@@ -232,7 +232,7 @@ export function headersFrom(read: Headers, stream: string): Headers {
 interface Put {
   readonly subject: string
   /** The value of the timeout tick counter when the put was sent. */
-  readonly look: number
+  readonly tick: number
   resolve(answer: Revision | 'changed'): void
   reject(error: unknown): void
 }
@@ -243,7 +243,7 @@ class Puts {
   /** The puts in flight by sequence number, oldest first. */
   private readonly open = new Map<number, Put>()
   private lastNumber = 0
-  private looks = 0
+  private ticks = 0
   /** Set if the server does not allow this client to subscribe to the responses. */
   private refusal: Error | undefined
 
@@ -252,12 +252,12 @@ class Puts {
     this.inbox = inbox
     connection.subscribe(`${inbox}.*`, {
       callback: (error, message) => {
-        if (error === null) return this.hear(message)
+        if (error === null) return this.receive(message)
         this.refusal = error
         this.fail(error)
       },
     })
-    const timer = setInterval(() => this.look(), lookEveryMs)
+    const timer = setInterval(() => this.expire(), tickEveryMs)
     timer.unref()
     void connection.closed().then(() => clearInterval(timer))
   }
@@ -278,7 +278,7 @@ class Puts {
       headers.set(expectedRevision, String(expected))
       // `publish` encodes the headers synchronously, so they can be reused.
       this.connection.publish(subject, bytes, { headers, reply: `${this.inbox}.${number}` })
-      this.open.set(number, { subject, look: this.looks, resolve, reject })
+      this.open.set(number, { subject, tick: this.ticks, resolve, reject })
     })
   }
 
@@ -300,38 +300,38 @@ class Puts {
     }
   }
 
-  private look(): void {
-    this.looks++
-    for (const [number, { look, reject }] of this.open) {
-      if (this.looks - look <= looksMax) return
+  private expire(): void {
+    this.ticks++
+    for (const [number, { tick, reject }] of this.open) {
+      if (this.ticks - tick <= ticksMax) return
       this.open.delete(number)
-      reject(new Error(`JetStream did not answer a put within ${responseMsMax} ms`))
+      reject(new Error(`JetStream did not respond to a put within ${responseMsMax} ms`))
     }
   }
 
-  private hear(message: Message): void {
+  private receive(message: Message): void {
     const number = Number(message.subject.slice(this.inbox.length + 1))
     const put = this.open.get(number)
     if (put === undefined) return
     this.open.delete(number)
     try {
-      put.resolve(answerOf(message))
+      put.resolve(parseAck(message))
     } catch (error) {
       put.reject(error)
     }
   }
 }
 
-function answerOf(message: Message): Revision | 'changed' {
+function parseAck(message: Message): Revision | 'changed' {
   if (message.headers?.code === 503) throw new Error(notEnabled)
-  const { seq, error } = message.json<Answer>()
+  const { seq, error } = message.json<PublishAck>()
   if (error === undefined) return seq
   const refusal = new JetStreamApiError(error)
-  if (isOvertaken(refusal)) return 'changed'
+  if (isRevisionConflict(refusal)) return 'changed'
   throw refusal
 }
 
-interface Answer {
+interface PublishAck {
   readonly seq: Revision
   readonly error?: ConstructorParameters<typeof JetStreamApiError>[0]
 }

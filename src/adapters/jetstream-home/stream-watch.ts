@@ -28,18 +28,18 @@ interface Consumer {
   subscription?: Subscription
   /** The name that the server chose for the consumer. */
   name?: string
-  readonly begunAt: Millis
+  readonly createdAt: Millis
   /** The number of messages that the consumer has sent. */
   sent: number
-  heardAt: Millis
+  receivedAt: Millis
 }
 
 /** The interval at which an idle consumer sends heartbeats. */
 const heartbeatMs: Millis = 1_000
 const silentMsMax: Millis = 3_000
-const lookEveryMs: Millis = 200
+const checkEveryMs: Millis = 200
 /** The server removes a consumer that has had no subscriber for this long. */
-const unheardMsMax: Millis = 10_000
+const inactiveMsMax: Millis = 10_000
 
 const nanosecondsOf = (ms: Millis): number => ms * 1_000_000
 
@@ -48,7 +48,7 @@ export class StreamWatch {
   isAtEnd = false
   private readonly link: Link
   private readonly stream: string
-  private readonly tell: (message: StreamMessage) => void | Promise<void>
+  private readonly deliver: (message: StreamMessage) => void | Promise<void>
   private readonly interrupted: () => void
   private after: number
   private consumer: Consumer | undefined
@@ -60,19 +60,19 @@ export class StreamWatch {
   private timer: NodeJS.Timeout | undefined
   private isClosed = false
   /** The result of the last delivery, which is a promise while the receiver applies backpressure. */
-  private told: void | Promise<void> = undefined
+  private lastDelivery: void | Promise<void> = undefined
 
   constructor(
     link: Link,
     stream: string,
     after: number,
-    tell: (message: StreamMessage) => void | Promise<void>,
+    deliver: (message: StreamMessage) => void | Promise<void>,
     interrupted: () => void,
   ) {
     this.link = link
     this.stream = stream
     this.after = after
-    this.tell = tell
+    this.deliver = deliver
     this.interrupted = interrupted
   }
 
@@ -81,7 +81,7 @@ export class StreamWatch {
     this.changes = this.link.changes
     await this.open()
     if (this.isClosed) return
-    this.timer = setInterval(() => this.look(), lookEveryMs)
+    this.timer = setInterval(() => this.check(), checkEveryMs)
     this.timer.unref()
   }
 
@@ -91,15 +91,15 @@ export class StreamWatch {
     this.drop()
   }
 
-  private look(): void {
+  private check(): void {
     const { consumer, link } = this
     if (this.changes !== link.changes) {
       this.changes = link.changes
       this.interrupted()
     }
-    if (consumer?.changes === link.changes && now() - consumer.heardAt < silentMsMax) {
+    if (consumer?.changes === link.changes && now() - consumer.receivedAt < silentMsMax) {
       // Reset the backoff only after a while, because a consumer that keeps skipping messages is not healthy.
-      if (now() - consumer.begunAt > silentMsMax) this.failures = 0
+      if (now() - consumer.createdAt > silentMsMax) this.failures = 0
       return
     }
     if (this.isOpening || now() < this.tryAt) return
@@ -114,7 +114,13 @@ export class StreamWatch {
     try {
       const session = await this.link.session()
       if (this.isClosed) return
-      await this.consume({ session, changes: this.link.changes, begunAt: now(), sent: 0, heardAt: now() })
+      await this.consume({
+        session,
+        changes: this.link.changes,
+        createdAt: now(),
+        sent: 0,
+        receivedAt: now(),
+      })
     } catch (error) {
       this.drop()
       throw error
@@ -131,7 +137,7 @@ export class StreamWatch {
       callback: (error, message) => {
         if (consumer !== this.consumer) return
         if (error) this.drop()
-        else this.hear(consumer, message)
+        else this.receive(consumer, message)
       },
     })
     const { name, num_pending, delivered } = await manager.consumers.add(this.stream, {
@@ -142,7 +148,7 @@ export class StreamWatch {
       replay_policy: 'instant',
       flow_control: true,
       idle_heartbeat: nanosecondsOf(heartbeatMs),
-      inactive_threshold: nanosecondsOf(unheardMsMax),
+      inactive_threshold: nanosecondsOf(inactiveMsMax),
       mem_storage: true,
       num_replicas: 1,
     })
@@ -168,11 +174,11 @@ export class StreamWatch {
     session.manager.consumers.delete(this.stream, name).catch(() => {})
   }
 
-  private hear(consumer: Consumer, message: Message): void {
-    consumer.heardAt = now()
+  private receive(consumer: Consumer, message: Message): void {
+    consumer.receivedAt = now()
     const { reply = '' } = message
     if (!reply.startsWith('$JS.ACK.')) {
-      this.hearStatus(consumer, message)
+      this.receiveStatus(consumer, message)
       return
     }
     const { revision, number, at, pending } = deliveryOf(reply)
@@ -182,10 +188,10 @@ export class StreamWatch {
     }
     consumer.sent = number
     this.after = revision
-    this.told = this.tell({ subject: message.subject, bytes: message.data, revision, at, pending })
+    this.lastDelivery = this.deliver({ subject: message.subject, bytes: message.data, revision, at, pending })
   }
 
-  private hearStatus(consumer: Consumer, { headers, reply }: Message): void {
+  private receiveStatus(consumer: Consumer, { headers, reply }: Message): void {
     if (headers?.code !== 100) {
       // The consumer was deleted, or its server is shutting down.
       this.drop()
@@ -197,14 +203,14 @@ export class StreamWatch {
       return
     }
     // Flow control: the server sends only a limited amount before it needs a reply to this subject.
-    const question = reply || headers.get('Nats-Consumer-Stalled')
-    if (question === '') return
+    const flowControlSubject = reply || headers.get('Nats-Consumer-Stalled')
+    if (flowControlSubject === '') return
     const answer = () => {
       if (consumer === this.consumer && !consumer.session.connection.isClosed())
-        consumer.session.connection.publish(question)
+        consumer.session.connection.publish(flowControlSubject)
     }
-    if (this.told === undefined) answer()
-    else this.told.then(answer, answer)
+    if (this.lastDelivery === undefined) answer()
+    else this.lastDelivery.then(answer, answer)
   }
 }
 

@@ -46,7 +46,7 @@ export async function prepareStream(
   subject: string,
   replicas: number | undefined,
 ): Promise<StreamInfo> {
-  const stream = (await find(manager, name)) ?? (await make(manager, name, subject, replicas))
+  const stream = (await find(manager, name)) ?? (await create(manager, name, subject, replicas))
   check(stream.config, subject)
   return stream
 }
@@ -60,7 +60,7 @@ async function find(manager: JetStreamManager, name: string): Promise<StreamInfo
   }
 }
 
-async function make(
+async function create(
   manager: JetStreamManager,
   name: string,
   subject: string,
@@ -72,7 +72,7 @@ async function make(
     const config = { ...needed, name, subjects: [subject], description, allow_direct: false, num_replicas }
     return await manager.streams.add(config)
   } catch (error) {
-    if (replicas === undefined && codeOf(error) === noCluster) return make(manager, name, subject, 1)
+    if (replicas === undefined && codeOf(error) === noCluster) return create(manager, name, subject, 1)
     // Another host may have created the stream in the meantime.
     const made = await find(manager, name)
     if (made !== undefined) return made
@@ -89,7 +89,7 @@ function check(config: StreamConfig, subject: string): void {
     .map(([name, value]) => `${name} ${String(value)} (it has ${String(found[name])})`)
   if (!config.subjects?.includes(subject)) faults.push(`the subject ${subject}`)
   if (faults.length === 0) return
-  const reason = `the stream ${config.name} would not keep everything: a home needs ${faults.join(', ')}`
+  const reason = `the stream ${config.name} could discard entries: a home needs ${faults.join(', ')}`
   throw new RingspunError('home-invalid', reason, { stream: config.name })
 }
 
@@ -99,7 +99,7 @@ function codeOf(error: unknown): number | undefined {
 }
 
 /** Whether a message was refused because its subject's last revision was not the expected one. */
-export function isOvertaken(error: unknown): boolean {
+export function isRevisionConflict(error: unknown): boolean {
   const code = codeOf(error)
   return code === JetStreamApiCodes.StreamWrongLastSequence || code === wrongLastUnknown
 }
@@ -135,7 +135,7 @@ const warned = new Set<string>()
 export function warnOfOldServer(version: string): void {
   if (warned.has(version) || !isBefore(version, good)) return
   warned.add(version)
-  const text = `nats-server ${version} may lose an acknowledged write in a cluster, until a host of ringspun notices: use ${good.join('.')} or later`
+  const text = `nats-server ${version} may lose an acknowledged write in a cluster, until a ringspun host notices: use ${good.join('.')} or later`
   process.emitWarning(text, { type: 'RingspunWarning', code: 'old-nats-server' })
 }
 

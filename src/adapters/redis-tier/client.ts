@@ -4,7 +4,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { answerOf } from './answer-of.js'
+import { withTimeout } from './with-timeout.js'
 
 /**
  * An ioredis client (`new Redis()`, `new Cluster()`) or a node-redis client (`createClient()`,
@@ -34,7 +34,7 @@ export interface RedisServer {
 /** A RESP2 connection, on which a channel's messages can be lists of keys. */
 export interface RedisConnection {
   send(args: readonly string[]): Promise<unknown>
-  subscribe(channel: string, hear: (message: unknown) => void): Promise<void>
+  subscribe(channel: string, onMessage: (message: unknown) => void): Promise<void>
   ping(): Promise<unknown>
   close(): void
 }
@@ -51,7 +51,7 @@ export function commandsOf(client: RedisClient): RedisCommands {
     }
   }
   const reason =
-    'redisTier takes a client of ioredis (Redis, Cluster) or of node-redis (createClient, createCluster); for sentinels, one of ioredis'
+    'redisTier takes an ioredis client (Redis, Cluster) or a node-redis client (createClient, createCluster); Sentinel requires ioredis'
   throw new RingspunError('option-invalid', reason)
 }
 
@@ -126,8 +126,8 @@ function ioredisServer(client: Ioredis): RedisServer {
       await connected(connection, connectTimeout, () => connection.disconnect())
       return {
         send: ([name = '', ...args]) => connection.callBuffer(name, ...args),
-        async subscribe(channel, hear) {
-          connection.on('messageBuffer', (_: unknown, message: unknown) => hear(message))
+        async subscribe(channel, onMessage) {
+          connection.on('messageBuffer', (_: unknown, message: unknown) => onMessage(message))
           await connection.subscribe(channel)
         },
         ping: () => connection.ping().catch(unlessRefused),
@@ -153,7 +153,7 @@ interface NodeRedisConnection extends NodeRedis {
   readonly isOpen: boolean
   on(event: string, listener: (...args: never[]) => void): unknown
   connect(): Promise<unknown>
-  subscribe(channel: string, hear: (message: unknown) => void, buffers: true): Promise<void>
+  subscribe(channel: string, onMessage: (message: unknown) => void, buffers: true): Promise<void>
   ping(): Promise<unknown>
   destroy?(): void
   disconnect(): Promise<void>
@@ -215,7 +215,7 @@ function nodeRedisServer(address: string, clientOf: () => Promise<NodeRedis> | N
       await connected(connection, connectTimeout, close)
       return {
         send: (args) => connection.sendCommand(args),
-        subscribe: (channel, hear) => connection.subscribe(channel, hear, true),
+        subscribe: (channel, onMessage) => connection.subscribe(channel, onMessage, true),
         ping: () => connection.ping().catch(unlessRefused),
         close,
       }
@@ -230,7 +230,7 @@ async function connected(
   close: () => void,
 ): Promise<void> {
   try {
-    await answerOf(timeout, undefined, () => connection.connect())
+    await withTimeout(timeout, undefined, () => connection.connect())
   } catch (error) {
     close()
     throw error

@@ -28,7 +28,7 @@ export class InvalidationLog {
   private readonly key: Buffer
   private readonly writer: Buffer
   /** Called for each entry from another process, and with undefined if entries may have been missed. */
-  private readonly hear: (invalidation: Invalidation | undefined) => void
+  private readonly onInvalidation: (invalidation: Invalidation | undefined) => void
   /** The ID of the last entry that was read. Undefined before the first read, and 0 if the log was empty. */
   private position: bigint | undefined
   /** The ID of the last entry for each tag. */
@@ -42,12 +42,12 @@ export class InvalidationLog {
     redis: RedisCommands,
     key: Buffer,
     writer: Buffer,
-    hear: (invalidation: Invalidation | undefined) => void,
+    onInvalidation: (invalidation: Invalidation | undefined) => void,
   ) {
     this.redis = redis
     this.key = key
     this.writer = writer
-    this.hear = hear
+    this.onInvalidation = onInvalidation
   }
 
   isVoid({ epoch, tags }: { readonly epoch: bigint; readonly tags: readonly string[] }): boolean {
@@ -64,7 +64,7 @@ export class InvalidationLog {
     const first = entries[0]?.id ?? 0n
     if (position && first !== position) {
       this.position = 0n
-      this.hear(undefined)
+      this.onInvalidation(undefined)
       return this.read()
     }
     if (!position && entries.length >= entriesMax && first > this.floor) this.floor = first
@@ -78,7 +78,7 @@ export class InvalidationLog {
     if (this.position === undefined || entry.id > this.position) this.position = entry.id
     if (entry.id <= this.epoch) return
     // Notify the cache before advancing the epoch, so that it writes no invalidated value with the new epoch.
-    if (!isFirstReading && !entry.writer.equals(this.writer)) this.hear(entry)
+    if (!isFirstReading && !entry.writer.equals(this.writer)) this.onInvalidation(entry)
     this.epoch = entry.id
   }
 

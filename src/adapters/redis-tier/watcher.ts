@@ -8,10 +8,10 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { TierChange } from '../../client/cache/api.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../runtime/threads/clock.js'
-import { answerOf } from './answer-of.js'
 import type { RedisCommands, RedisConnection, RedisServer } from './client.js'
 import type { InvalidationLog } from './invalidation-log.js'
 import { isWrittenBy, versionBytes } from './record.js'
+import { withTimeout } from './with-timeout.js'
 
 export interface Watched {
   readonly redis: RedisCommands
@@ -69,8 +69,11 @@ export class Watcher {
     const isFirst = this.listeners.size === 0
     for (const server of servers) {
       if (this.listeners.has(server.address)) continue
-      const heard = { changed: (keys: readonly Buffer[] | undefined) => this.hear(keys), lost: this.lost }
-      const listener = new Listener(server, prefix.toString(), timeout, heard, !isFirst)
+      const events = {
+        changed: (keys: readonly Buffer[] | undefined) => this.onChanged(keys),
+        lost: this.lost,
+      }
+      const listener = new Listener(server, prefix.toString(), timeout, events, !isFirst)
       this.listeners.set(server.address, listener)
     }
     for (const [address, listener] of this.listeners) {
@@ -81,26 +84,26 @@ export class Watcher {
     }
   }
 
-  private hear(keys: readonly Buffer[] | undefined): void {
+  private onChanged(keys: readonly Buffer[] | undefined): void {
     if (keys === undefined) this.lost()
-    else void this.lookAt(keys)
+    else void this.checkKeys(keys)
   }
 
-  private async lookAt(keys: readonly Buffer[]): Promise<void> {
+  private async checkKeys(keys: readonly Buffer[]): Promise<void> {
     for (let start = 0; start < keys.length; start += keysAtOnce)
-      await Promise.all(keys.slice(start, start + keysAtOnce).map((key) => this.lookAtKey(key)))
+      await Promise.all(keys.slice(start, start + keysAtOnce).map((key) => this.checkKey(key)))
   }
 
-  private async lookAtKey(key: Buffer): Promise<void> {
+  private async checkKey(key: Buffer): Promise<void> {
     const { redis, prefix, timeout, log, logKey, writer } = this.watched
     if (key.equals(logKey)) {
-      await answerOf(timeout, undefined, () => log.read()).catch(() => this.lost())
+      await withTimeout(timeout, undefined, () => log.read()).catch(() => this.lost())
       return
     }
     const text = key.toString('latin1', prefix.length)
     try {
       const range = ['0', String(versionBytes - 1)]
-      const version = (await answerOf(timeout, undefined, () =>
+      const version = (await withTimeout(timeout, undefined, () =>
         redis.send(['GETRANGE'], key, range),
       )) as Buffer
       if (version.length === 0) this.changed({ missing: [text] })
@@ -117,7 +120,7 @@ export class Watcher {
 // Invariant: while the listener is `ready`, it receives every change. `lost` is called after each period in
 // which it was not.
 
-export interface Heard {
+export interface ListenerEvents {
   /** Called with the full names of the changed keys, or with undefined for all keys on the server. */
   changed(keys: readonly Buffer[] | undefined): void
   lost(): void
@@ -133,7 +136,7 @@ class Listener {
   private readonly server: RedisServer
   private readonly prefix: string
   private readonly timeout: Millis
-  private readonly heard: Heard
+  private readonly events: ListenerEvents
   private connection: RedisConnection | undefined
   private timer: NodeJS.Timeout | undefined
   private retryMs = retryMsMin
@@ -143,11 +146,17 @@ class Listener {
   ready: Promise<void>
 
   /** `hasMissed` is true if keys may already have changed on this server unnoticed. */
-  constructor(server: RedisServer, prefix: string, timeout: Millis, heard: Heard, hasMissed: boolean) {
+  constructor(
+    server: RedisServer,
+    prefix: string,
+    timeout: Millis,
+    events: ListenerEvents,
+    hasMissed: boolean,
+  ) {
     this.server = server
     this.prefix = prefix
     this.timeout = timeout
-    this.heard = heard
+    this.events = events
     this.hasMissed = hasMissed
     this.ready = this.open()
     this.ready.catch(() => {})
@@ -167,12 +176,12 @@ class Listener {
       this.ended(connection)
     }
     try {
-      await answerOf(this.timeout, undefined, async () => {
+      await withTimeout(this.timeout, undefined, async () => {
         connection = await this.server.connect(this.timeout, ended)
         if (!isOver) await this.track(connection)
         if (isOver) connection.close()
       })
-      if (isOver || this.isClosed) throw new RingspunError('tier-failed', 'the connection has ended')
+      if (isOver || this.isClosed) throw new RingspunError('tier-failed', 'the connection was closed')
     } catch (error) {
       isOver = true
       connection?.close()
@@ -181,7 +190,7 @@ class Listener {
     }
     this.connection = connection
     this.retryMs = retryMsMin
-    if (this.hasMissed) this.heard.lost()
+    if (this.hasMissed) this.events.lost()
     this.pingLater()
   }
 
@@ -194,11 +203,11 @@ class Listener {
     try {
       await connection.send(['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id, 'BCAST', 'PREFIX', this.prefix])
     } catch (error) {
-      const reason = `the server refuses CLIENT TRACKING, which Redis has since version 6: ${String(error)}`
+      const reason = `the server refuses CLIENT TRACKING, which requires Redis 6 or later: ${String(error)}`
       throw new RingspunError('tier-failed', reason, {}, error)
     }
     await connection.subscribe(channel, (message) => {
-      this.heard.changed(Array.isArray(message) ? message : undefined)
+      this.events.changed(Array.isArray(message) ? message : undefined)
     })
   }
 
@@ -207,7 +216,7 @@ class Listener {
     this.connection = undefined
     clearTimeout(this.timer)
     if (this.isClosed) return
-    this.heard.lost()
+    this.events.lost()
     this.retry(new RingspunError('tier-failed', 'the connection that receives invalidations was closed'))
   }
 
@@ -232,7 +241,7 @@ class Listener {
   private pingLater(): void {
     const { connection } = this
     this.timer = setTimeout(() => {
-      answerOf(this.timeout, undefined, () => connection?.ping()).then(
+      withTimeout(this.timeout, undefined, () => connection?.ping()).then(
         () => {
           if (connection === this.connection && !this.isClosed) this.pingLater()
         },

@@ -13,10 +13,10 @@ const colourOf = (node: number) => `var(--node-${((node - 1) % colours) + 1})`
 
 /** Returns a dot in the node's colour. */
 export function dot(node: number): HTMLElement {
-  const made = document.createElement('span')
-  made.className = 'dot'
-  made.style.background = colourOf(node)
-  return made
+  const created = document.createElement('span')
+  created.className = 'dot'
+  created.style.background = colourOf(node)
+  return created
 }
 
 const svg = (tag: string) => document.createElementNS('http://www.w3.org/2000/svg', tag)
@@ -30,11 +30,11 @@ export function drawCopies(copies: Copies): void {
   const { wanted, fewest, nodes } = copies
   let from = 0
   const arcs = nodes.map(({ node, share, isAway }) => {
-    const made = arc(from, from + share - (nodes.length > 1 ? gap : 0))
+    const created = arc(from, from + share - (nodes.length > 1 ? gap : 0))
     from += share
-    made.style.fill = colourOf(node)
-    if (isAway) made.classList.add('away')
-    return made
+    created.style.fill = colourOf(node)
+    if (isAway) created.classList.add('away')
+    return created
   })
   const text = svg('text')
   text.textContent = `${fewest} of ${wanted}`
@@ -67,7 +67,7 @@ function sentenceOf({ wanted, fewest }: Copies): string {
 }
 
 function arc(from: number, to: number): SVGPathElement {
-  const made = svg('path') as SVGPathElement
+  const created = svg('path') as SVGPathElement
   // SVG cannot draw a full circle as a single arc.
   const end = Math.max(from, Math.min(to, from + 0.9999))
   const point = (share: number, radius: number) => {
@@ -75,10 +75,10 @@ function arc(from: number, to: number): SVGPathElement {
     return `${(radius * Math.sin(angle)).toFixed(2)} ${(-radius * Math.cos(angle)).toFixed(2)}`
   }
   const large = end - from > 0.5 ? 1 : 0
-  made.setAttribute(
+  created.setAttribute(
     'd',
     `M${point(from, outer)}A${outer} ${outer} 0 ${large} 1 ${point(end, outer)}L${point(end, inner)}` +
       `A${inner} ${inner} 0 ${large} 0 ${point(from, inner)}Z`,
   )
-  return made
+  return created
 }

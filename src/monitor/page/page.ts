@@ -32,17 +32,17 @@ const retryMs = 3_000
 const byId = (id: string) => document.getElementById(id) as HTMLElement
 
 function element(tag: string, text = '', className = ''): HTMLElement {
-  const made = document.createElement(tag)
-  made.textContent = text
-  if (className !== '') made.className = className
-  return made
+  const created = document.createElement(tag)
+  created.textContent = text
+  if (className !== '') created.className = className
+  return created
 }
 
 let plots: Plot[] = []
 let history: At<Sample['values']>[] = []
-let heardAt = 0
+let receivedAt = 0
 
-function say(text: string, isLost: boolean): void {
+function showStatus(text: string, isLost: boolean): void {
   const place = byId('connection')
   if (place.textContent !== text) place.textContent = text
   place.className = isLost ? 'lost' : ''
@@ -182,23 +182,23 @@ function connect(): void {
   const events = new EventSource('/events')
   const on = (name: string, handle: (data: never) => void) =>
     events.addEventListener(name, (event) => {
-      heardAt = Date.now()
+      receivedAt = Date.now()
       handle(JSON.parse((event as MessageEvent<string>).data) as never)
     })
   on('start', (start: Start) => {
-    say('live', false)
+    showStatus('live', false)
     begin(start)
   })
   on('sample', (sample: Sample & { readonly at: number }) => {
-    say('live', false)
+    showStatus('live', false)
     history.push([sample.at, sample.values])
     while ((history[0]?.[0] ?? sample.at) < sample.at - historyMsMax) history.shift()
     for (const text of sample.events) showEvent([sample.at, text])
     show(sample)
   })
-  on('end', () => say('The program has exited. This page reconnects when it restarts.', true))
+  on('end', () => showStatus('The program has exited. This page reconnects when it restarts.', true))
   on('full', (pagesMax: number) => {
-    say(
+    showStatus(
       `The limit of ${pagesMax} open dashboards is reached. This page connects when another one is closed.`,
       true,
     )
@@ -207,15 +207,15 @@ function connect(): void {
   })
   events.addEventListener('error', () => {
     if (!byId('connection').textContent?.startsWith('The program has exited'))
-      say('The server is not responding. This page reconnects automatically.', true)
+      showStatus('The server is not responding. This page reconnects automatically.', true)
     if (events.readyState === EventSource.CLOSED) setTimeout(connect, retryMs)
   })
 }
 
 setInterval(() => {
-  const silentMs = Date.now() - heardAt
-  if (byId('connection').className === '' && heardAt > 0 && silentMs > silentMsMax)
-    say(`no update for ${Math.round(silentMs / 1000)} seconds`, false)
+  const silentMs = Date.now() - receivedAt
+  if (byId('connection').className === '' && receivedAt > 0 && silentMs > silentMsMax)
+    showStatus(`no update for ${Math.round(silentMs / 1000)} seconds`, false)
 }, 1_000)
 
 new ResizeObserver(() => {

@@ -28,14 +28,14 @@ async function queues({ server }: Session): Promise<Reply> {
   return JSON.stringify(await queuesStatus(server.cluster))
 }
 
-const figures = new WeakMap<Session, () => object>()
+const metricsSources = new WeakMap<Session, () => object>()
 
 /** RS.FIGURES: the dashboard's current metrics. Rates cover the time since this connection last asked. */
-function showFigures(session: Session): Reply {
-  const present = figures.get(session) ?? session.server.openFigures?.()
-  if (present === undefined) throw new CommandError('ERR this server has no figures')
-  figures.set(session, present)
-  return JSON.stringify(present())
+function showMetrics(session: Session): Reply {
+  const readMetrics = metricsSources.get(session) ?? session.server.openFigures?.()
+  if (readMetrics === undefined) throw new CommandError('ERR this server does not provide metrics')
+  metricsSources.set(session, readMetrics)
+  return JSON.stringify(readMetrics())
 }
 
 /**
@@ -54,11 +54,11 @@ async function explain({ server }: Session, args: Arguments): Promise<Reply> {
   }
   const bucket = server.cluster.bucket(name)
   const subject = args[3] as Buffer
-  const asked: Promise<Explained> =
+  const request: Promise<Explained> =
     what === 'GET'
       ? bucket.get(subject, { explain: true })
       : bucket.range({ ...(fromJson(parseJson(String(subject))) as RangeOptions), explain: true })
-  const { explanation } = await asked.catch(failed)
+  const { explanation } = await request.catch(failed)
   return JSON.stringify({ ...explanation, text: String(explanation) })
 }
 
@@ -165,7 +165,7 @@ interface OpenBackup {
 const backups = new WeakMap<Session, OpenBackup>()
 
 /** Cancels a connection's backup, because the client has disconnected or is starting another one. */
-export function endBackup(session: Session): void {
+export function cancelBackup(session: Session): void {
   const open = backups.get(session)
   backups.delete(session)
   open?.frames.return(undefined).catch(() => {})
@@ -182,12 +182,12 @@ const nothingYet = new Uint8Array(0)
 async function backup(session: Session, args: Arguments): Promise<Reply> {
   const bucket = args.length === 3 && word(args[1]) === 'BUCKET' ? String(args[2]) : undefined
   if (bucket !== undefined || !flag(args, 'NEXT')) {
-    endBackup(session)
+    cancelBackup(session)
     backups.set(session, { frames: backupAside(session.server.cluster, bucket) })
   }
   const open = backups.get(session)
   if (open === undefined)
-    throw new CommandError('ERR no backup has begun on this connection: send RS.BACKUP first')
+    throw new CommandError('ERR no backup is in progress on this connection: send RS.BACKUP first')
   open.next ??= open.frames.next()
   // Avoid an unhandled rejection if the frame fails after the client has disconnected.
   open.next.catch(() => {})
@@ -213,7 +213,7 @@ async function importEntries({ server }: Session, args: Arguments): Promise<Repl
 export const adminCommands: readonly Command[] = [
   { name: 'rs.status', arity: -1, order: 'free', flags: ['admin'], run: status },
   { name: 'rs.queues', arity: 1, order: 'free', flags: ['admin'], run: queues },
-  { name: 'rs.figures', arity: 1, order: 'free', flags: ['admin'], run: showFigures },
+  { name: 'rs.figures', arity: 1, order: 'free', flags: ['admin'], run: showMetrics },
   { name: 'rs.explain', arity: 4, order: 'free', flags: ['admin'], run: explain },
   { name: 'rs.ring', arity: 1, order: 'free', flags: ['admin'], run: ring },
   { name: 'rs.nodes', arity: 1, order: 'free', flags: ['admin'], run: nodes },

@@ -133,7 +133,7 @@ class Batch {
       if (this.replyBytes > replyBytesMax) {
         throw new RingspunError(
           'overloaded',
-          `the replies of this transaction have more than ${replyBytesMax} bytes: use fewer commands`,
+          `the replies of this transaction exceed ${replyBytesMax} bytes: use fewer commands`,
         )
       }
       const { tracking, server } = this.session
@@ -160,7 +160,7 @@ class Batch {
   private fail(running: Running, failure: unknown): void {
     const { queued, at } = running
     const hadNoEffect = !isWrite(queued) || hasNoEffect(failure)
-    if (!this.hasWritten && hadNoEffect && isOfCluster(failure)) {
+    if (!this.hasWritten && hadNoEffect && isClusterError(failure)) {
       if (this.refusal === undefined || at < this.refusal.at) {
         this.refusal = { at, reply: abortedBy(failureText(failure, queued.command)) }
       }
@@ -211,6 +211,6 @@ function hasNoEffect(failure: unknown): boolean {
  * Whether the error comes from the cluster. Argument errors that Redis also has do not abort the batch, and
  * become their command's reply.
  */
-function isOfCluster(failure: unknown): failure is RingspunError {
+function isClusterError(failure: unknown): failure is RingspunError {
   return failure instanceof RingspunError && failure.code !== 'expiry-invalid'
 }

@@ -93,12 +93,12 @@ function setInfo(session: Session, args: Arguments): Reply {
 }
 
 /** The filters of CLIENT KILL. A connection is closed if it matches all of them. */
-interface Chosen {
+interface KillFilter {
   readonly matches: readonly ((session: Session) => boolean)[]
   readonly skipsOwn: boolean
 }
 
-function choose(args: Arguments): Chosen {
+function parseKillFilter(args: Arguments): KillFilter {
   const matches: ((session: Session) => boolean)[] = []
   let skipsOwn = true
   for (let i = 2; i < args.length; i += 2) {
@@ -124,11 +124,11 @@ function choose(args: Arguments): Chosen {
 
 /** CLIENT KILL address:port, or CLIENT KILL with options. */
 function kill(own: Session, args: Arguments): Reply {
-  const isOld = args.length === 3
+  const isOldSyntax = args.length === 3
   const address = args[2]?.toString('latin1')
-  const { matches, skipsOwn } = isOld
+  const { matches, skipsOwn } = isOldSyntax
     ? { matches: [(session: Session) => session.address === address], skipsOwn: false }
-    : choose(args)
+    : parseKillFilter(args)
   let closed = 0
   for (const session of own.server.sessions.values()) {
     if ((session === own && skipsOwn) || !matches.every((match) => match(session))) continue
@@ -137,7 +137,7 @@ function kill(own: Session, args: Arguments): Reply {
     if (session === own) own.closing = true
     else session.disconnect()
   }
-  if (!isOld) return closed
+  if (!isOldSyntax) return closed
   return closed > 0 ? ok : error('ERR No such client')
 }
 

@@ -61,10 +61,10 @@ export function change(
   operation: Operation,
   what: NumberText = 'value',
 ): Promise<Result> {
-  return typesOf(bucket).operate(key, operation).catch(inWordsOfRedis(what))
+  return typesOf(bucket).operate(key, operation).catch(asRedisError(what))
 }
 
-const inWordsOfRedis =
+const asRedisError =
   (what: NumberText) =>
   (failure: unknown): never => {
     if (!(failure instanceof RingspunError)) throw failure
@@ -132,7 +132,7 @@ const repeatedMax = 1_048_576
 const repeatedBytesMax = 256 * 1024 * 1024
 
 /** Parses the count of SRANDMEMBER or HRANDFIELD. A negative count allows repetitions. */
-export function chosenCount(argument: Buffer | undefined): number {
+export function randomCount(argument: Buffer | undefined): number {
   const count = integer(argument)
   if (count < -repeatedMax) throw new CommandError('ERR value is out of range')
   return count
@@ -141,12 +141,12 @@ export function chosenCount(argument: Buffer | undefined): number {
 /**
  * Picks `count` names at random. `valueBytes` is the total size of all values, if the reply includes them.
  */
-export function chosen(names: readonly string[], count: number, valueBytes = 0): string[] {
+export function pickRandom(names: readonly string[], count: number, valueBytes = 0): string[] {
   if (count >= 0) return membersByChance(names, count, Math.random)
   if (names.length === 0) return []
   const bytes = names.reduce((sum, { length }) => sum + length, valueBytes)
   if ((bytes / names.length) * -count > repeatedBytesMax) {
-    throw new CommandError(`ERR OVERLOADED the reply would have more than ${repeatedBytesMax} bytes`)
+    throw new CommandError(`ERR OVERLOADED the reply would exceed ${repeatedBytesMax} bytes`)
   }
   return Array.from({ length: -count }, () => names[Math.floor(Math.random() * names.length)] as string)
 }

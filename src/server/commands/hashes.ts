@@ -15,10 +15,10 @@ import { numberReply, textOf } from './counters.js'
 import {
   change,
   checkDecimal,
-  chosen,
-  chosenCount,
   countOf,
   partScanPattern,
+  pickRandom,
+  randomCount,
   readTyped,
 } from './data-types.js'
 import { CommandError, syntaxError, wrongArity } from './errors.js'
@@ -67,7 +67,7 @@ function fieldReply(field: Field): Buffer {
 /**
  * Builds a command that computes its reply from one field's value, which is undefined if the field is absent.
  */
-function ofField(reply: (value: Buffer | undefined) => Reply): Command['run'] {
+function fieldCommand(reply: (value: Buffer | undefined) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {
       const field = value && fieldOf(value, (args[2] as Buffer).toString('latin1'))
@@ -88,7 +88,7 @@ function getSeveral(session: Session, args: Arguments): Reply | Promise<Reply> {
 type Entries = readonly (readonly [Buffer, Buffer])[]
 
 /** Builds a command that computes its reply from all fields and values. */
-function ofAll(reply: (entries: Entries, args: Arguments) => Reply): Command['run'] {
+function entriesCommand(reply: (entries: Entries, args: Arguments) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {
       const fields = value === undefined ? [] : fieldsOf(value)
@@ -99,7 +99,7 @@ function ofAll(reply: (entries: Entries, args: Arguments) => Reply): Command['ru
     })
 }
 
-function ofNames(reply: (names: readonly string[]) => Reply): Command['run'] {
+function namesCommand(reply: (names: readonly string[]) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.map, (value) =>
       reply(value === undefined ? [] : namesOf(value)),
@@ -121,12 +121,12 @@ function addDecimal({ bucket }: Session, args: Arguments): Promise<Reply> {
 
 /** HRANDFIELD key [count [WITHVALUES]]. */
 function randomFields(session: Session, args: Arguments): Reply | Promise<Reply> {
-  const count = args.length === 2 ? undefined : chosenCount(args[2])
+  const count = args.length === 2 ? undefined : randomCount(args[2])
   const hasValues = args.length === 4 && word(args[3]) === 'WITHVALUES'
   if (args.length > 3 && !hasValues) throw new CommandError(syntaxError)
   return readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {
     const names = value === undefined ? [] : namesOf(value)
-    const fields = chosen(names, count ?? 1, hasValues ? value?.length : 0)
+    const fields = pickRandom(names, count ?? 1, hasValues ? value?.length : 0)
     if (count === undefined) return fields[0] === undefined ? null : bytesOf(fields[0])
     if (!hasValues) return fields.map(bytesOf)
     const known = new Map(value === undefined ? [] : fieldsOf(value))
@@ -135,7 +135,7 @@ function randomFields(session: Session, args: Arguments): Reply | Promise<Reply>
   })
 }
 
-const scanFields = ofAll((entries, args) => {
+const scanFields = entriesCommand((entries, args) => {
   const pattern = partScanPattern(args)
   return ['0', entries.filter(([name]) => pattern === undefined || globMatches(pattern, name)).flat()]
 })
@@ -150,14 +150,14 @@ export const hashCommands: readonly Command[] = [
   { name: 'hdel', arity: -3, ...write, run: deleteFields },
   { name: 'hincrby', arity: 4, ...write, run: add },
   { name: 'hincrbyfloat', arity: 4, ...write, run: addDecimal },
-  { name: 'hget', arity: 3, ...read, run: ofField((value) => value ?? null) },
-  { name: 'hexists', arity: 3, ...read, run: ofField((value) => (value === undefined ? 0 : 1)) },
-  { name: 'hstrlen', arity: 3, ...read, run: ofField((value) => value?.length ?? 0) },
+  { name: 'hget', arity: 3, ...read, run: fieldCommand((value) => value ?? null) },
+  { name: 'hexists', arity: 3, ...read, run: fieldCommand((value) => (value === undefined ? 0 : 1)) },
+  { name: 'hstrlen', arity: 3, ...read, run: fieldCommand((value) => value?.length ?? 0) },
   { name: 'hmget', arity: -3, ...read, run: getSeveral },
-  { name: 'hgetall', arity: 2, ...read, run: ofAll((entries) => map(entries)) },
-  { name: 'hvals', arity: 2, ...read, run: ofAll((entries) => entries.map(([, value]) => value)) },
-  { name: 'hkeys', arity: 2, ...read, run: ofNames((names) => names.map(bytesOf)) },
-  { name: 'hlen', arity: 2, ...read, run: ofNames((names) => names.length) },
+  { name: 'hgetall', arity: 2, ...read, run: entriesCommand((entries) => map(entries)) },
+  { name: 'hvals', arity: 2, ...read, run: entriesCommand((entries) => entries.map(([, value]) => value)) },
+  { name: 'hkeys', arity: 2, ...read, run: namesCommand((names) => names.map(bytesOf)) },
+  { name: 'hlen', arity: 2, ...read, run: namesCommand((names) => names.length) },
   { name: 'hrandfield', arity: -2, ...read, run: randomFields },
   { name: 'hscan', arity: -3, ...read, run: scanFields },
 ]

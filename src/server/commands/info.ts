@@ -11,7 +11,7 @@ import { word } from './arguments.js'
 import { type Arguments, type Command, type Session, trackedKeysMax } from './command.js'
 import { CommandError, printable, wrongArity } from './errors.js'
 import { family } from './family.js'
-import { promises } from './refused.js'
+import { guaranteesOf } from './refused.js'
 
 /** The Redis version whose replies this server imitates. Client libraries check it. */
 export const redisVersion = '7.0.15'
@@ -58,7 +58,7 @@ function memory(session: Session): Lines {
     ['used_memory_rss', rss],
     ['used_memory_heap', heapUsed],
     ['maxmemory', cluster.options.memory * cluster.options.nodes],
-    ['maxmemory_policy', promises(session).eviction],
+    ['maxmemory_policy', guaranteesOf(session).eviction],
   ]
 }
 
@@ -66,7 +66,7 @@ function persistence(session: Session): Lines {
   return [
     // Some clients wait until this is 0.
     ['loading', 0],
-    ['aof_enabled', promises(session).isLogged ? 1 : 0],
+    ['aof_enabled', guaranteesOf(session).isLogged ? 1 : 0],
   ]
 }
 
@@ -94,7 +94,7 @@ function stats(session: Session): Lines {
  * has n of them.
  */
 function evictedKeys(session: Session): number {
-  if (promises(session).eviction === 'noeviction') return 0
+  if (guaranteesOf(session).eviction === 'noeviction') return 0
   const { cluster } = session.server
   const copies = cluster.status().nodes.reduce((sum, { evictions }) => sum + evictions, 0)
   return Math.ceil(copies / propertiesOfDatabase(cluster, session.database).n)
@@ -191,7 +191,7 @@ export const infoCommands: readonly Command[] = [
 function settings(session: Session): readonly (readonly [string, string])[] {
   const { server } = session
   const { cluster } = server
-  const { eviction, isLogged, fsync } = promises(session)
+  const { eviction, isLogged, fsync } = guaranteesOf(session)
   return [
     ['save', ''],
     ['appendonly', isLogged ? 'yes' : 'no'],

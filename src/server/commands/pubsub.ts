@@ -38,13 +38,13 @@ function subscribe(kind: Kind, name: string): Command['run'] {
   return async (session, args) => {
     const events = eventsOf(session.server.cluster)
     const subscriptions = subscriptionsOf(session)
-    const begun: Promise<void>[] = []
+    const subscribed: Promise<void>[] = []
     const replies = args.slice(1).map((each): Reply => {
       subscriptions[kind].add(textOf(each))
-      begun.push(events.subscribe(kind, textOf(each), subscriptions.listener))
+      subscribed.push(events.subscribe(kind, textOf(each), subscriptions.listener))
       return { type: 'push', items: [name, each, sizeOf(subscriptions)] }
     })
-    await Promise.all(begun)
+    await Promise.all(subscribed)
     return { type: 'series', replies }
   }
 }

@@ -12,7 +12,7 @@ import { family, refusedSubcommands } from './family.js'
 
 const groups: readonly (readonly [reason: string, names: string])[] = [
   [
-    'changes bits inside of a value, which this server does not do. Use a counter (INCR), a hash or a set, or read the value, change it and SET it',
+    'changes bits within a value, which this server does not do. Use a counter (INCR), a hash or a set, or read the value, change it and SET it',
     'setbit bitfield bitop pfadd pfmerge',
   ],
   [
@@ -36,11 +36,11 @@ const groups: readonly (readonly [reason: string, names: string])[] = [
     'zadd zrem zscore zmscore zincrby zcard zcount zlexcount zrange zrangestore zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrevrange zrank zrevrank zpopmin zpopmax bzpopmin bzpopmax zmpop bzmpop zremrangebyrank zremrangebyscore zremrangebylex zunion zunionstore zinter zinterstore zintercard zdiff zdiffstore zrandmember zscan geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore',
   ],
   [
-    'works on a stream, whose entries need one order on all replicas. Use a queue that is made for it',
+    'works on a stream, whose entries need the same order on all replicas. Use a dedicated queue instead',
     'xadd xack xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim',
   ],
   [
-    'reads bits inside of a value, which this server does not do. GET the value and read it in the client',
+    'reads bits within a value, which this server does not do. GET the value and read it in the client',
     'getbit bitcount bitpos bitfield_ro pfcount',
   ],
   [
@@ -116,7 +116,7 @@ export const scriptingCommands: readonly Command[] = [
 // The eviction and durability of a connection's database, expressed in Redis terms for INFO and CONFIG.
 // docs/reference/guarantees.md gives the exact guarantees.
 
-interface Promises {
+interface Guarantees {
   /** `maxmemory-policy`. */
   readonly eviction: 'noeviction' | 'allkeys-lru'
   /** `appendonly`: whether values are written to disk. */
@@ -128,7 +128,7 @@ interface Promises {
   readonly fsync: 'always' | 'everysec' | 'no'
 }
 
-export function promises({ server, database }: Session): Promises {
+export function guaranteesOf({ server, database }: Session): Guarantees {
   const { durability, dw } = propertiesOfDatabase(server.cluster, database)
   if (durability === 'memory') return { eviction: 'allkeys-lru', isLogged: false, fsync: 'no' }
   const fsync = durability === 'os' ? 'no' : dw === 0 ? 'everysec' : 'always'

@@ -10,7 +10,7 @@ import { integer, namedOptions, readOptions, word, writeOptions } from './argume
 import type { Arguments, Command, Session } from './command.js'
 import { CommandError, syntaxError } from './errors.js'
 
-const answerContext = (result: WriteResult<Uint8Array>): Reply => result.context
+const contextReply = (result: WriteResult<Uint8Array>): Reply => result.context
 
 async function get({ server }: Session, args: Arguments): Promise<Reply> {
   const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
@@ -27,12 +27,12 @@ async function get({ server }: Session, args: Arguments): Promise<Reply> {
 function put({ server }: Session, args: Arguments): Promise<Reply> {
   const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
   const options = writeOptions(args, 4, ['absent', 'present', 'unchanged'])
-  return bucket.put(args[2] as Buffer, args[3] as Buffer, options).then(answerContext)
+  return bucket.put(args[2] as Buffer, args[3] as Buffer, options).then(contextReply)
 }
 
 function remove({ server }: Session, args: Arguments): Promise<Reply> {
   const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
-  return bucket.delete(args[2] as Buffer, writeOptions(args, 3, ['unchanged'])).then(answerContext)
+  return bucket.delete(args[2] as Buffer, writeOptions(args, 3, ['unchanged'])).then(contextReply)
 }
 
 /**

@@ -8,7 +8,7 @@ import { dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
 import { integer, word } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'
-import { change, chosen, chosenCount, countOf, partScanPattern, readTyped } from './data-types.js'
+import { change, countOf, partScanPattern, pickRandom, randomCount, readTyped } from './data-types.js'
 import { CommandError, syntaxError } from './errors.js'
 
 const bytesOf = (member: string): Buffer => Buffer.from(member, 'latin1')
@@ -32,7 +32,7 @@ function take({ bucket }: Session, args: Arguments): Reply | Promise<Reply> {
 }
 
 /** Builds a command that computes its reply from all members. */
-function ofAll(reply: (members: readonly string[], args: Arguments) => Reply): Command['run'] {
+function membersCommand(reply: (members: readonly string[], args: Arguments) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.set, (value) =>
       reply(value === undefined ? [] : namesOf(value), args),
@@ -45,19 +45,19 @@ function isMember(session: Session, args: Arguments): Reply | Promise<Reply> {
   )
 }
 
-const areMembers = ofAll((members, args) => {
+const areMembers = membersCommand((members, args) => {
   const known = new Set(members)
   return args.slice(2).map((member) => (known.has(member.toString('latin1')) ? 1 : 0))
 })
 
 /** SRANDMEMBER key [count]. */
-const randomMembers = ofAll((members, args) => {
+const randomMembers = membersCommand((members, args) => {
   if (args.length > 3) return error(syntaxError)
-  if (args.length === 2) return members.length === 0 ? null : bytesOf(chosen(members, 1)[0] as string)
-  return chosen(members, chosenCount(args[2])).map(bytesOf)
+  if (args.length === 2) return members.length === 0 ? null : bytesOf(pickRandom(members, 1)[0] as string)
+  return pickRandom(members, randomCount(args[2])).map(bytesOf)
 })
 
-const scanMembers = ofAll((members, args) => {
+const scanMembers = membersCommand((members, args) => {
   const pattern = partScanPattern(args)
   return ['0', members.map(bytesOf).filter((member) => pattern === undefined || globMatches(pattern, member))]
 })
@@ -124,9 +124,9 @@ export const setCommands: readonly Command[] = [
     name: 'smembers',
     arity: 2,
     ...read,
-    run: ofAll((members) => ({ type: 'set', items: members.map(bytesOf) })),
+    run: membersCommand((members) => ({ type: 'set', items: members.map(bytesOf) })),
   },
-  { name: 'scard', arity: 2, ...read, run: ofAll((members) => members.length) },
+  { name: 'scard', arity: 2, ...read, run: membersCommand((members) => members.length) },
   { name: 'sismember', arity: 3, ...read, run: isMember },
   { name: 'smismember', arity: -3, ...read, run: areMembers },
   { name: 'srandmember', arity: -2, ...read, run: randomMembers },

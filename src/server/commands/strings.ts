@@ -60,8 +60,8 @@ async function ifString({ bucket }: Session, key: Buffer, write: () => Promise<R
 
 const refusedCondition = unlessConditionFailed(null)
 const refusedAsZero = unlessConditionFailed(0)
-const answerOk = (): Reply => ok
-const answerOne = (): Reply => 1
+const okReply = (): Reply => ok
+const oneReply = (): Reply => 1
 
 function get(session: Session, args: Arguments): Reply | Promise<Reply> {
   const { server, bucket } = session
@@ -113,9 +113,9 @@ function set(session: Session, args: Arguments): Promise<Reply> {
   const { bucket } = session
   const key = args[1] as Buffer
   const value = args[2] as Buffer
-  if (args.length === 3) return bucket.put(key, value).then(answerOk)
+  if (args.length === 3) return bucket.put(key, value).then(okReply)
   const { options, wantsPrevious } = setOptions(args)
-  if (!wantsPrevious) return bucket.put(key, value, options).then(answerOk, refusedCondition)
+  if (!wantsPrevious) return bucket.put(key, value, options).then(okReply, refusedCondition)
   return ifString(session, key, () =>
     bucket.put(key, value, options).then(previousValue, async (failure) => {
       refusedCondition(failure)
@@ -129,13 +129,13 @@ function set(session: Session, args: Arguments): Promise<Reply> {
 function setIfAbsent({ bucket }: Session, args: Arguments): Promise<Reply> {
   return bucket
     .put(args[1] as Buffer, args[2] as Buffer, { condition: 'absent' })
-    .then(answerOne, refusedAsZero)
+    .then(oneReply, refusedAsZero)
 }
 
 function setExpiring(unit: 'EX' | 'PX', name: string): Command['run'] {
   return ({ bucket }, args) => {
     const expiresAt = instant(unit, args[2], name)
-    return bucket.put(args[1] as Buffer, args[3] as Buffer, { expiresAt }).then(answerOk)
+    return bucket.put(args[1] as Buffer, args[3] as Buffer, { expiresAt }).then(okReply)
   }
 }
 
@@ -176,7 +176,7 @@ async function getSeveral(session: Session, args: Arguments): Promise<Reply> {
     const bytes = replyBytes(reply)
     total += bytes
     if (total > replyBytesMax) {
-      const reason = `the values have more than ${replyBytesMax} bytes: read fewer keys at a time`
+      const reason = `the values exceed ${replyBytesMax} bytes: read fewer keys at a time`
       throw new CommandError(`ERR OVERLOADED ${reason}`)
     }
     replies.push(reply)
@@ -193,7 +193,7 @@ function setSeveral({ bucket }: Session, args: Arguments): Promise<Reply> {
     const key = args[i] as Buffer
     entries.set(key.toString('latin1'), [key, args[i + 1] as Buffer])
   }
-  return bucket.putMany([...entries.values()]).then(answerOk)
+  return bucket.putMany([...entries.values()]).then(okReply)
 }
 
 async function length({ server, bucket }: Session, args: Arguments): Promise<Reply> {

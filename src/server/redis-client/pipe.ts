@@ -58,7 +58,7 @@ export class Pipe {
   private out: Buffer = Buffer.allocUnsafe(outBytes)
   private outLength = 0
   private readonly spares: Buffer[] = []
-  private heardAt: Millis = 0
+  private receivedAt: Millis = 0
   private watch: NodeJS.Timeout | undefined
   private retry: NodeJS.Timeout | undefined
   private isClosed = false
@@ -92,7 +92,7 @@ export class Pipe {
         setTimeout(() => reject(new ConnectionError('refused')), reconnectMs)
         return
       }
-      if (this.waiting.length === this.answered) this.heardAt = now()
+      if (this.waiting.length === this.answered) this.receivedAt = now()
       this.waiting.push({ resolve, reject })
       this.write(words)
     })
@@ -114,7 +114,7 @@ export class Pipe {
     })
     const reader = new ReplyReader((reply) => this.take(reply), this.itemsMax)
     socket.on('data', (chunk) => {
-      this.heardAt = now()
+      this.receivedAt = now()
       try {
         reader.push(chunk)
       } catch {
@@ -171,7 +171,8 @@ export class Pipe {
    * Drops the connection if the server has stopped replying, since the caller would otherwise wait forever.
    */
   private endIfSilent(): void {
-    if (this.waiting.length > this.answered && now() - this.heardAt > this.silentMsMax) this.socket?.destroy()
+    if (this.waiting.length > this.answered && now() - this.receivedAt > this.silentMsMax)
+      this.socket?.destroy()
   }
 
   private write(words: readonly Word[]): void {

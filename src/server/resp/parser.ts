@@ -42,8 +42,8 @@ const zero = 48
 const tlsHandshake = 22
 
 /** The limits before AUTH, as in Redis. */
-const strangerArgumentsMax = 10
-const strangerBulkBytesMax = 16 * KiB
+const preAuthArgumentsMax = 10
+const preAuthBulkBytesMax = 16 * KiB
 
 /** Command names longer than this are not cached for the next request. */
 const nameBytesMax = 32
@@ -82,7 +82,7 @@ export class RequestParser {
   /** The total size of the current request's bulk strings. */
   private requestBytes = 0
   /** True until the client has authenticated. Only short requests are accepted until then. */
-  isStranger = false
+  isUnauthenticated = false
 
   constructor(options: ParserOptions) {
     this.bulkBytesMax = options.bulkBytesMax
@@ -101,7 +101,7 @@ export class RequestParser {
   }
 
   /** True if a request has been partly received. */
-  get isInside(): boolean {
+  get isMidRequest(): boolean {
     return this.missing > 0 || this.gatheredLength > 0
   }
 
@@ -133,7 +133,7 @@ export class RequestParser {
     for (;;) {
       if (this.at >= this.chunk.length && !this.advance()) return undefined
       if (this.missing === 0) {
-        const request = this.gatheredLength > 0 || this.isStranger ? undefined : this.pipeline()
+        const request = this.gatheredLength > 0 || this.isUnauthenticated ? undefined : this.pipeline()
         if (request !== undefined) return request
         const first = this.gatheredLength > 0 ? this.gathered[0] : this.chunk[this.at]
         if (first === star) this.startRequest()
@@ -241,7 +241,7 @@ export class RequestParser {
     if (count === incomplete) return
     if (Number.isNaN(count) || count > this.argumentsMax) throw new ProtocolError('invalid multibulk length')
     if (count <= 0) return
-    if (this.isStranger && count > strangerArgumentsMax) {
+    if (this.isUnauthenticated && count > preAuthArgumentsMax) {
       throw new ProtocolError('unauthenticated multibulk length')
     }
     this.missing = count
@@ -258,7 +258,7 @@ export class RequestParser {
     if (Number.isNaN(length) || length < 0 || length > this.bulkBytesMax) {
       throw new ProtocolError('invalid bulk length')
     }
-    if (this.isStranger && length > strangerBulkBytesMax) {
+    if (this.isUnauthenticated && length > preAuthBulkBytesMax) {
       throw new ProtocolError('unauthenticated bulk length')
     }
     this.requestBytes += length
@@ -325,15 +325,15 @@ export class RequestParser {
     const length = this.bulkLength
     const chunk = this.chunk
     const start = this.at
-    const there = chunk.length - start
-    if (this.gatheredLength === 0 && there >= length + 2) {
+    const available = chunk.length - start
+    if (this.gatheredLength === 0 && available >= length + 2) {
       this.at = start + length + 2
       this.bulkLength = -1
       expectLineEnd(chunk, start + length)
       return length === 0 ? empty : chunk.subarray(start, start + length)
     }
     const wanted = length + 2
-    const part = Math.min(there, wanted - this.gatheredLength)
+    const part = Math.min(available, wanted - this.gatheredLength)
     this.gather(chunk, start, part, wanted)
     this.at = start + part
     if (this.gatheredLength < wanted) return undefined

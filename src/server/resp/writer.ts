@@ -100,7 +100,7 @@ export class ReplyWriter {
     const length = value.length
     this.header(dollar, length)
     if (length >= referenceBytesMin) {
-      this.handOn(value)
+      this.appendReference(value)
       this.raw('\r\n')
       return
     }
@@ -118,7 +118,7 @@ export class ReplyWriter {
     const bytes = Buffer.byteLength(text)
     this.header(type, bytes)
     if (bytes >= referenceBytesMin) {
-      this.handOn(Buffer.from(text))
+      this.appendReference(Buffer.from(text))
     } else {
       this.reserve(bytes)
       this.slab.write(text, this.at, 'utf8')
@@ -133,7 +133,7 @@ export class ReplyWriter {
     const clean = text.replace(/[\r\n]+/g, ' ')
     const bytes = Buffer.from(`${String.fromCharCode(type)}${clean}\r\n`)
     if (bytes.length >= referenceBytesMin) {
-      this.handOn(bytes)
+      this.appendReference(bytes)
       return
     }
     this.reserve(bytes.length)
@@ -180,7 +180,7 @@ export class ReplyWriter {
     this.bytes += text.length
   }
 
-  private handOn(value: Uint8Array): void {
+  private appendReference(value: Uint8Array): void {
     this.closePiece()
     this.pieces.push(Buffer.from(value.buffer, value.byteOffset, value.byteLength))
     this.bytes += value.length

@@ -98,7 +98,7 @@ test('the command line backs up a server by its port and by its directory, and r
   await redis.say('SET', 'greeting', 'hello')
   await redis.say('SELECT', '5')
   await redis.say('HSET', 'ann', 'age', '33')
-  await expect(redis.say('RS.BACKUP', 'NEXT')).rejects.toThrow('no backup has begun')
+  await expect(redis.say('RS.BACKUP', 'NEXT')).rejects.toThrow('no backup is in progress')
 
   const made = ringspun('backup', at('shop.rsb'), '--port', String(serving.port))
   expect(made).toMatchObject({ status: 0, stderr: '' })

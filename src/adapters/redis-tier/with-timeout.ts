@@ -8,23 +8,23 @@ import { within } from '../../runtime/threads/within.js'
  * Runs `work` with a timeout. Rejects with `tier-failed` if it fails or times out, calling `onLate` first in
  * the latter case. Rejects with the reason of `signal` if that is aborted.
  */
-export async function answerOf<R>(
+export async function withTimeout<R>(
   timeout: Millis,
   signal: AbortSignal | undefined,
   work: () => Promise<R> | undefined,
   onLate?: () => void,
 ): Promise<R> {
   signal?.throwIfAborted()
-  const answer = Promise.resolve()
+  const response = Promise.resolve()
     .then(work)
     .catch((error: unknown) => {
       throw typed(error)
     })
   const late = () => {
     onLate?.()
-    return new RingspunError('tier-failed', `Redis did not answer within ${timeout} ms`, { timeout })
+    return new RingspunError('tier-failed', `Redis did not respond within ${timeout} ms`, { timeout })
   }
-  return (await within(answer, { ms: timeout, late, signal })) as R
+  return (await within(response, { ms: timeout, late, signal })) as R
 }
 
 function typed(error: unknown): RingspunError {
