@@ -74,12 +74,12 @@ export class BucketGenerations {
     this.waiting = []
     try {
       const begun = this.beginGenerations(new Set(waiting.map(({ bucket }) => bucket)))
-      const answer = () => {
+      const resolveAll = () => {
         for (const { bucket, resolve } of waiting) resolve(begun.has(bucket))
       }
       const confirmed = this.confirm()
-      if (confirmed === undefined) answer()
-      else void confirmed.then(answer)
+      if (confirmed === undefined) resolveAll()
+      else void confirmed.then(resolveAll)
     } catch (error) {
       for (const { reject } of waiting) reject(error)
     }

@@ -14,7 +14,7 @@ const shareMax = 0.75
 export function checkMemory(value: unknown): number {
   const min = limits.bucketMemoryMin
   if (value === 0 || (Number.isSafeInteger(value) && (value as number) >= min)) return value as number
-  const reason = `memory must be at least ${min} bytes on all nodes together, or 0 for no limit of its own; got ${describe(value)}`
+  const reason = `memory must be at least ${min} bytes across all nodes, or 0 for no separate budget; got ${describe(value)}`
   throw new RingspunError('option-invalid', reason, { option: 'memory', min })
 }
 

@@ -85,7 +85,7 @@ export class Buckets {
     for (const [name, { generation, ...properties }] of Object.entries(stored)) {
       if (generation !== undefined) {
         if (!Number.isInteger(generation) || generation < 1 || generation > generationMax)
-          throw damaged(directory, `: bucket ${name}`)
+          throw corruptBucketsFile(directory, `: bucket ${name}`)
         this.generations.stored.set(name, generation)
       }
       try {
@@ -94,15 +94,15 @@ export class Buckets {
         // The caller did not pass this option, so the message names the file.
         const how = `bucket ${name}: ${(error as Error).message}`
         if ((error as RingspunError).code !== 'quorum-invalid' || !hasQuorums(properties))
-          throw damaged(directory, `: ${how}`, error)
-        const reason = `${how}; it follows from ${directory.path}/${file} and the options of Cluster.open`
+          throw corruptBucketsFile(directory, `: ${how}`, error)
+        const reason = `${how}; these settings come from ${directory.path}/${file} and the options of Cluster.open`
         throw new RingspunError('quorum-invalid', reason, { bucket: name }, error)
       }
     }
     this.readIndexes(directory)
     const homed = this.homed()
     if (settings.home !== undefined || homed.length === 0) return
-    const reason = `${directory.path} has buckets with a home (${homed[0]}): set the option home, as before`
+    const reason = `${directory.path} has buckets with a home (${homed[0]}): open it with the same home option as before`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 
@@ -252,7 +252,7 @@ export class Buckets {
    */
   set(name: string, properties: Partial<BucketProperties>, isDecided = false): BucketProperties {
     if (!isStoredName(name)) checkBucketName(name)
-    if (!this.isNews(name, properties)) return this.get(name)
+    if (!this.isChange(name, properties)) return this.get(name)
     if (!isDecided) this.checkExact(name, properties)
     if (properties.home === 'all') this.checkHome(name)
     // An exact bucket uses last-write-wins, whatever the default is.
@@ -308,14 +308,14 @@ export class Buckets {
     const homed = this.homed()
     let reason: string | undefined
     if (this.settings.home === undefined)
-      reason = `bucket ${name} can have a home only in a cluster that has one: set the option home of Cluster.open`
+      reason = `bucket ${name} cannot have a home, because the cluster has none: set the home option of Cluster.open`
     else if (homed.length >= limits.homedBucketsMax && !homed.includes(name))
       reason = `bucket ${name} cannot have a home: the limit of ${homed.length} such buckets is reached`
     if (reason !== undefined) throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 
   /** Returns true if any of the properties is new, or differs from its previous value. */
-  isNews(name: string, properties: Partial<BucketProperties>): boolean {
+  isChange(name: string, properties: Partial<BucketProperties>): boolean {
     const before = this.given.get(name) ?? {}
     return Object.entries(withoutNone(properties, before)).some(
       ([key, value]) =>
@@ -396,17 +396,18 @@ function readBuckets(directory: DataDirectory): Readonly<Record<string, StoredBu
     throw new RingspunError('data-dir-invalid', reason, { dir })
   }
   const isRecord = (value: unknown) => typeof value === 'object' && value !== null && !Array.isArray(value)
-  if (!isRecord(stored) || !Object.values(stored as object).every(isRecord)) throw damaged(directory, '')
+  if (!isRecord(stored) || !Object.values(stored as object).every(isRecord))
+    throw corruptBucketsFile(directory, '')
   for (const name of Object.keys(stored as object)) {
     if (isStoredName(name) || name === everyBucket) continue
-    if (!isReservedName(name)) throw damaged(directory, '')
+    if (!isReservedName(name)) throw corruptBucketsFile(directory, '')
     const reason = `${directory.path}/${file} has the bucket ${name}, which a later version of ringspun created`
     throw new RingspunError('data-dir-format', reason, { bucket: name })
   }
   return stored as Readonly<Record<string, StoredBucket>>
 }
 
-function damaged(directory: DataDirectory, how: string, cause?: unknown): RingspunError {
+function corruptBucketsFile(directory: DataDirectory, how: string, cause?: unknown): RingspunError {
   return corruptFile(directory.path, file, how, cause)
 }
 

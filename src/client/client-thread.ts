@@ -138,7 +138,7 @@ export class ClientThread {
       declareTypes: options.declareTypes,
     }
     const failed = (error: Error) => {
-      const text = `the client's host stopped: ${error.stack ?? error.message}`
+      const text = `the client's dispatcher stopped: ${error.stack ?? error.message}`
       settings.log('error', withDecisions(text, this.decisions))
       requests.close()
     }
@@ -147,7 +147,7 @@ export class ClientThread {
       relay.arrived = () => this.loop.wake()
       relay.joined = (wire) => this.transport.connect(wire)
     }
-    this.tellActors({ type: 'ring-changed', ring })
+    this.notifyActors({ type: 'ring-changed', ring })
     if (options.isSupervisor) this.endLog = logDecisions(this.decisions, settings.log)
   }
 
@@ -188,7 +188,7 @@ export class ClientThread {
       antiEntropyEveryMs: 0,
       travelMsMax: travelMsOf(settings.reapAfterMs),
       reapAfterMs: 0,
-      life: new ClientLife(this.status),
+      life: new ClientIncarnation(this.status),
       storage: undefined,
       peers: () => [],
       keepers: new ServingTable(shared.serving, shared.partitions),
@@ -217,7 +217,7 @@ export class ClientThread {
   }
 
   /** Notifies this thread's actors of changed node states or a new ring. */
-  tellActors(message: NodesChanged | RingChanged): void {
+  notifyActors(message: NodesChanged | RingChanged): void {
     const self = singleAddress('host', this.options.thread)
     this.receive({ to: self, from: self, request: 0, deadline: 0, message })
   }
@@ -270,7 +270,7 @@ export class ClientThread {
   }
 
   /** Drains the remaining messages from the mailboxes. */
-  receiveRest(msMax: number): Promise<void> {
+  drainMailboxes(msMax: number): Promise<void> {
     return this.loop.settle(msMax)
   }
 
@@ -282,7 +282,7 @@ export class ClientThread {
 }
 
 /** The incarnation of an application thread, which creates versions but stores nothing. */
-class ClientLife implements Life {
+class ClientIncarnation implements Life {
   readonly incarnation = newIncarnation()
   readonly catchUp = undefined
   private readonly status: StatusTable

@@ -45,7 +45,7 @@ import { checkBucketName } from './keys.js'
 import { LocalAdmin } from './operator/admin.js'
 import { LocalFaults } from './operator/faults.js'
 import { fullText, keptModesText, loggedEvents } from './operator/logged-events.js'
-import { type Kept, Membership } from './operator/membership.js'
+import { Membership, type RingState } from './operator/membership.js'
 import { statusOf } from './operator/status.js'
 import { type ClusterSettings, checkBucketOptions, publicOptions } from './options.js'
 
@@ -82,7 +82,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   constructor(
     settings: ClusterSettings,
     directory: DataDirectory | undefined,
-    kept: Kept,
+    kept: RingState,
     id: string,
     home?: HostHome,
     experiment?: Experiment,
@@ -132,17 +132,20 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       view: () => this.dispatcher.view,
     })
     this.buckets_.generations.confirm = () => this.attached.confirm()
-    home?.serve(this, (news) => this.attached.tellHome(news))
+    home?.serve(this, (news) => this.attached.broadcastHome(news))
     this.buckets_.changed = (name, given) => {
-      this.attached.tellBucket([name, given])
-      if (given.n !== undefined && !name.startsWith(cacheBucketPrefix)) this.tellCopiesWanted()
-      if (given.indexes !== undefined) this.tellIndexes()
-      if (given.memory !== undefined) this.tellMemoryLimits()
+      this.attached.broadcastBucket([name, given])
+      if (given.n !== undefined && !name.startsWith(cacheBucketPrefix)) this.sendReplicaCounts()
+      if (given.indexes !== undefined) this.sendIndexes()
+      if (given.memory !== undefined) this.sendMemoryLimits()
       home?.bucketChanged(name)
     }
     this.buckets_.joinsHome = () => home?.bucketJoins()
     this.buckets_.modeChanged = (name, from, to) => {
-      settings.log('warn', `bucket ${name} changes its conflicts from '${from}' to '${to}'; its values stay`)
+      settings.log(
+        'warn',
+        `bucket ${name} changes conflicts from '${from}' to '${to}'; existing values are kept`,
+      )
     }
     const transfers = () => this.dispatcher.transfers
     this.admin = new LocalAdmin(this.machine, this, this.membership, copiesMax, transfers)
@@ -171,7 +174,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       more: {
         gossip: { ...gossipDefaults, everyMs: settings.gossipEveryMs, fanout: 0, history, seeds: [] },
         membershipHeard: (history) => membership.merge(history),
-        news: (message) => this.attached?.tell(message),
+        news: (message) => this.attached?.broadcast(message),
         isResting: () => machine.status.isResting,
       },
     })
@@ -192,25 +195,25 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       ready: (node, generation, report) => {
         const text = `node ${node} is up (start ${generation}): ${report.reason}`
         settings.log(report.amnesia ? 'error' : 'info', text)
-        this.tellSupervisor({ type: 'node-ready', node, generation })
+        this.notifySupervisor({ type: 'node-ready', node, generation })
         this.admin.nodeStarted(node)
-        this.tellCopiesWanted([node])
-        this.tellMemoryLimits([node])
-        this.tellIndexes([node])
+        this.sendReplicaCounts([node])
+        this.sendMemoryLimits([node])
+        this.sendIndexes([node])
         this.modes.push(...report.modes)
       },
       exited: (node, generation, error) => {
         settings.log('warn', `node ${node} ended: ${error?.message ?? 'no reason given'}`)
         this.core.requests.nodeLost(node)
         const reason = error?.message ?? 'ended'
-        this.tellSupervisor({ type: 'node-exited', node, generation, reason, failure: true })
+        this.notifySupervisor({ type: 'node-exited', node, generation, reason, failure: true })
       },
-      slow: (node, silentMs) => this.tellSupervisor({ type: 'node-slow', node, silentMs }),
+      slow: (node, silentMs) => this.notifySupervisor({ type: 'node-slow', node, silentMs }),
       ...loggedEvents(settings.log),
-      responsive: (node) => this.tellSupervisor({ type: 'node-responsive', node }),
+      responsive: (node) => this.notifySupervisor({ type: 'node-responsive', node }),
       full: (node) => {
         settings.log('error', fullText(node))
-        this.tellSupervisor({ type: 'node-full', node })
+        this.notifySupervisor({ type: 'node-full', node })
       },
     }
     const stores = settings.diskless === undefined ? directory : undefined
@@ -234,35 +237,35 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 
   /** Sends each bucket's n to the nodes, which copy existing values if it was raised. */
-  private tellCopiesWanted(nodes = this.ring.nodes): void {
+  private sendReplicaCounts(nodes = this.ring.nodes): void {
     const wanted = this.buckets_.copiesChanged()
-    this.tellNodes(nodes, (control) => control.wantCopies(wanted))
+    this.callNodes(nodes, (control) => control.wantCopies(wanted))
   }
 
-  private tellIndexes(nodes = this.ring.nodes): void {
+  private sendIndexes(nodes = this.ring.nodes): void {
     const declared = declaredIndexes(this.buckets_.allGiven())
-    this.tellNodes(nodes, (control) => control.declareIndexes(declared))
+    this.callNodes(nodes, (control) => control.declareIndexes(declared))
   }
 
   /** Tells the nodes how much of their memory each bucket may use. */
-  private tellMemoryLimits(nodes = this.ring.nodes): void {
+  private sendMemoryLimits(nodes = this.ring.nodes): void {
     const wanted = this.buckets_.memoryLimits(this.ring.nodes.length)
-    this.tellNodes(nodes, (control) => control.limitMemory(wanted))
+    this.callNodes(nodes, (control) => control.limitMemory(wanted))
   }
 
   /**
    * Makes a control call to each node. Failures are ignored, because a node that is down is updated when it
    * restarts.
    */
-  private tellNodes(nodes: readonly NodeId[], tell: Parameters<RemoteControl['call']>[0]): void {
+  private callNodes(nodes: readonly NodeId[], call: Parameters<RemoteControl['call']>[0]): void {
     for (const node of nodes)
       this.machine
         .control(node)
-        ?.call(tell, controlMsMax)
+        ?.call(call, controlMsMax)
         .catch(() => {})
   }
 
-  private tellSupervisor(message: SupervisorMessage): void {
+  private notifySupervisor(message: SupervisorMessage): void {
     const to = singleAddress('supervisor', supervisorThread)
     const from = singleAddress('machine', supervisorThread)
     this.client.receive({ to, from, request: 0, deadline: 0, message })
@@ -285,8 +288,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 
   private ringStored(ring: Ring, before: Ring): void {
-    if (ring.nodes.length !== before.nodes.length) this.tellMemoryLimits()
-    this.tellClaimant({ type: 'ring-persisted', epoch: ring.epoch })
+    if (ring.nodes.length !== before.nodes.length) this.sendMemoryLimits()
+    this.notifyClaimant({ type: 'ring-persisted', epoch: ring.epoch })
   }
 
   /** The stored ring, including the change in progress if partitions are moving. */
@@ -296,7 +299,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private beginChange(owners: Uint16Array): void {
     const copies = this.buckets_.copiesMax()
-    this.tellClaimant({ type: 'change-owners', owners: Array.from(owners), copies })
+    this.notifyClaimant({ type: 'change-owners', owners: Array.from(owners), copies })
   }
 
   /** Issues a membership change. Any node can do that, and gossip informs the others. */
@@ -307,7 +310,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return this.core.requests.sendTo(to, { type: 'change-membership', changes }, issueMsMax, undefined)
   }
 
-  private tellClaimant(message: ClaimantMessage): void {
+  private notifyClaimant(message: ClaimantMessage): void {
     const to = singleAddress('claimant', supervisorThread)
     const from = singleAddress('machine', supervisorThread)
     this.client.receive({ to, from, request: 0, deadline: 0, message })
@@ -325,11 +328,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       this.settings.log('warn', `node ${node} leaves the cluster with hints that could not be delivered`)
     const generation = this.machine.status.generation(node)
     const reason = 'left the cluster'
-    this.tellSupervisor({ type: 'node-exited', node, generation, reason, failure: false })
+    this.notifySupervisor({ type: 'node-exited', node, generation, reason, failure: false })
     await this.machine.remove(node).catch((error: Error) => {
       this.settings.log('warn', `the data of node ${node} could not be deleted: ${error.message}`)
     })
-    this.tellSupervisor({ type: 'node-removed', node })
+    this.notifySupervisor({ type: 'node-removed', node })
     this.settings.log('info', `node ${node} has left the cluster`)
   }
 

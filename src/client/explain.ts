@@ -26,7 +26,7 @@ import { cacheBucket } from './keys.js'
 /** If a node does not respond within this time, its records are omitted from the explanation. */
 const silentMsMax: Millis = 250
 /** How long to wait for late responses that the request did not need. */
-const restMsMax: Millis = 200
+const lateResponsesMsMax: Millis = 200
 
 /**
  * Explains a call for one key. `run` is called immediately, and must not send anything before `ready`
@@ -40,18 +40,18 @@ export function explainCall<R extends object>(
   run: (ready: Promise<void>) => Promise<R>,
 ): Promise<R> {
   const subject = subjectOf(core, bucket, key)
-  const notes = new Notes(core, bucket, operation, subject)
-  if (operation === 'get') notes.remarks.push(inMemory(core, bucket, subject.words))
-  return withExplanation(notes, () => run(notes.begin()))
+  const trace = new Trace(core, bucket, operation, subject)
+  if (operation === 'get') trace.remarks.push(inMemory(core, bucket, subject.words))
+  return withExplanation(trace, () => run(trace.begin()))
 }
 
-async function withExplanation<R extends object>(notes: Notes, run: () => Promise<R>): Promise<R> {
+async function withExplanation<R extends object>(trace: Trace, run: () => Promise<R>): Promise<R> {
   try {
     const result = await run()
-    return Object.assign(result, { explanation: await notes.explain('answered') })
+    return Object.assign(result, { explanation: await trace.explain('answered') })
   } catch (failure) {
     if (!(failure instanceof RingspunError)) throw failure
-    const explanation = await notes.explain(`${failure.code}: ${failure.message}`)
+    const explanation = await trace.explain(`${failure.code}: ${failure.message}`)
     throw Object.assign(failure, { explanation })
   }
 }
@@ -63,15 +63,15 @@ export function explainPage<R extends { readonly entries: readonly unknown[] }>(
   { explain: _explain, signal: _signal, ...asked }: RangeOptions<keyof KeyTypes>,
   run: (core: ClusterCore) => Promise<R>,
 ): Promise<R> {
-  const notes = new Notes(core, name, 'range', {
+  const trace = new Trace(core, name, 'range', {
     text: inspect(asked, onOneLine),
     key: prefix as Key,
     hash: 0,
   })
-  return withExplanation(notes, async () => {
-    await notes.begin()
+  return withExplanation(trace, async () => {
+    await trace.begin()
     const page = await run(core)
-    notes.remarks.push(
+    trace.remarks.push(
       'the nodes supply candidate keys from their sorted lists, and a get confirms each one',
       `the page has ${page.entries.length} entries: deleted and changed ones are left out`,
     )
@@ -97,8 +97,8 @@ export async function explainLoad<T>(
   const own = copyKey(key)
   const bucket = cacheBucket(cache.name)
   const subject = subjectOf(core, bucket, stored)
-  const notes = new Notes(core, bucket, 'getOrSet', subject, `the cache ${cache.name}`)
-  await notes.begin()
+  const trace = new Trace(core, bucket, 'getOrSet', subject, `the cache ${cache.name}`)
+  await trace.begin()
   const before = cache.peek(own)
   const none =
     'the cache had no value: it was not loaded yet, has expired, or was invalidated, deleted or evicted'
@@ -113,15 +113,15 @@ export async function explainLoad<T>(
       loading = `the loader of this call took ${rounded(now() - since)} ms`
     }
   }
-  const tell = async (outcome: string) => {
-    notes.remarks.push(had ?? none, loading)
-    explain?.(await notes.explain(outcome))
+  const report = async (outcome: string) => {
+    trace.remarks.push(had ?? none, loading)
+    explain?.(await trace.explain(outcome))
   }
   const value = await cache.getOrSet(own, noted, others).catch(async (failure: unknown) => {
-    await tell(failure instanceof Error ? failure.message : String(failure))
+    await report(failure instanceof Error ? failure.message : String(failure))
     throw failure
   })
-  await tell('answered')
+  await report('answered')
   return value
 }
 
@@ -144,7 +144,7 @@ function subjectOf(core: ClusterCore, bucket: string, key: KeyInput): Subject & 
 
 const onOneLine = { breakLength: Number.POSITIVE_INFINITY }
 
-class Notes {
+class Trace {
   private readonly core: ClusterCore
   private readonly bucket: string
   /** The name of the bucket or cache, for display. */
@@ -167,7 +167,7 @@ class Notes {
     this.text = subject.text
     this.wanted = { recording: randomBytes(4).readUInt32LE(0), key: subject.key, hash: subject.hash }
     this.decidedBefore = core.observed.decisions.last
-    this.begun = this.tellAll(this.begunAt + 3_600_000)
+    this.begun = this.recordUntil(this.begunAt + 3_600_000)
   }
 
   async begin(): Promise<void> {
@@ -179,7 +179,7 @@ class Notes {
    * Tells this thread and all nodes to record until the given time, or to stop if it is 0. Returns their
    * records, and the nodes that did not respond.
    */
-  private async tellAll(until: Millis): Promise<{ steps: Step[]; silent: NodeId[] }> {
+  private async recordUntil(until: Millis): Promise<{ steps: Step[]; silent: NodeId[] }> {
     const { core, wanted } = this
     const nodes = core.observed.gateway().nodes.flatMap((view) => view?.node ?? [])
     const steps = [...core.observed.record({ ...wanted, until })]
@@ -200,8 +200,10 @@ class Notes {
     const endedAt = now()
     const { silent: silentAtFirst } = await this.begun
     // Give the responses that the request did not wait for time to arrive.
-    await new Promise((resolve) => setTimeout(resolve, Math.min(restMsMax, 20 + endedAt - this.begunAt)))
-    const { steps, silent } = await this.tellAll(0)
+    await new Promise((resolve) =>
+      setTimeout(resolve, Math.min(lateResponsesMsMax, 20 + endedAt - this.begunAt)),
+    )
+    const { steps, silent } = await this.recordUntil(0)
     const { core, wanted, bucket, operation, text } = this
     const { ring, nodes } = core.observed.gateway()
     const { n, r, w, dw } = core.propertiesOf(bucket)
@@ -219,7 +221,7 @@ class Notes {
       partition: isRange ? undefined : partition,
       nodes: order.map((node, place) => ({
         node,
-        role: isRange ? rangeRole : place < n ? holderRole : fallbackRole,
+        role: isRange ? rangeRole : place < n ? primaryRole : fallbackRole,
         state: nodes[node]?.state ?? 'away',
         isSilent: silent.includes(node) || silentAtFirst.includes(node),
       })),
@@ -228,7 +230,7 @@ class Notes {
       versions: versionsOf(steps),
       decisions: core.observed.decisions.after(this.decidedBefore).map(describeDecision),
     }
-    return Object.defineProperty(explanation, 'toString', { value: () => story(explanation) })
+    return Object.defineProperty(explanation, 'toString', { value: () => formatExplanation(explanation) })
   }
 }
 
@@ -249,7 +251,7 @@ function inMemory(core: ClusterCore, bucket: string, words: KeyWords): string {
   return `an ordinary get also sends messages: fewer than ${r} up-to-date nodes have identical copies in memory`
 }
 
-const holderRole = 'should hold the key'
+const primaryRole = 'should hold the key'
 const fallbackRole = 'is a fallback while a primary is down'
 const rangeRole = 'lists the keys that it holds'
 
@@ -289,7 +291,7 @@ function versionsOf(steps: readonly Step[]): Explanation['versions'] {
     .map((version) => ({ ...version, nodes: [...version.nodes].sort() }))
 }
 
-function story({
+function formatExplanation({
   operation,
   bucket,
   key,

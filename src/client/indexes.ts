@@ -51,7 +51,9 @@ export function checkIndexed(
   conflicts: BucketProperties['conflicts'],
 ): Pick<BucketProperties, 'indexes'> {
   if (conflicts === 'last-write-wins' || Object.keys(indexes).length === 0) return { indexes }
-  return refuse("indexes need conflicts 'last-write-wins': a merge function can make values that no node has")
+  return refuse(
+    "indexes need conflicts 'last-write-wins': a merge function can produce values that no node stores",
+  )
 }
 
 /** Returns the fields of every index of these buckets, for the nodes. */

@@ -15,7 +15,7 @@ import { LocalCluster } from './cluster.js'
 import { HostHome } from './home/host-home.js'
 import { readHomeSettings } from './home/settings.js'
 import { recordOptions } from './last-options.js'
-import { foundingHistory, type Kept, readRing } from './operator/membership.js'
+import { foundingHistory, type RingState, readRing } from './operator/membership.js'
 import { type ClusterSettings, checkClusterOptions } from './options.js'
 
 const partitionsDefault = 256
@@ -75,8 +75,8 @@ export async function openCluster(
         seed: identity?.seed ?? [randomBytes(4).readUInt32LE(0), randomBytes(4).readUInt32LE(0)],
       })
     const founding = found === undefined ? foundingHistory(nodes) : undefined
-    const history = founding ?? (found as Kept).history
-    const kept = { ring, history, settled: founding ?? (found as Kept).settled }
+    const history = founding ?? (found as RingState).history
+    const kept = { ring, history, settled: founding ?? (found as RingState).settled }
     const id = identity?.id ?? randomBytes(8).toString('hex')
     const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
     const cluster = new LocalCluster(settings, directory, kept, id, home, experiment)
@@ -96,23 +96,23 @@ export async function openCluster(
   }
 }
 
-const lookEveryMs: Millis = 500
+const pollEveryMs: Millis = 500
 
 /**
  * Calls `lost` once if the directory is deleted, renamed or replaced, or its disk is removed. Polling stops
  * when the directory is closed.
  */
 function watchDirectory(directory: DataDirectory, lost: (error: RingspunError) => void): void {
-  let isLooking = false
-  const look = async () => {
-    if (isLooking) return
-    isLooking = true
+  let isPolling = false
+  const poll = async () => {
+    if (isPolling) return
+    isPolling = true
     const error = await directory.loss()
-    isLooking = false
+    isPolling = false
     if (error === undefined && directory.isOpen) return
     clearInterval(timer)
     if (error !== undefined && directory.isOpen) lost(error)
   }
-  const timer = setInterval(() => void look(), lookEveryMs)
+  const timer = setInterval(() => void poll(), pollEveryMs)
   timer.unref()
 }

@@ -144,9 +144,9 @@ export const unsupported: Check = (option, value) => {
   throw new RingspunError('option-unknown', reason, { option })
 }
 
-export function such(rule: string, isRight: (value: unknown) => boolean): Check {
+export function satisfying(rule: string, isValid: (value: unknown) => boolean): Check {
   return (name, value) => {
-    if (!isRight(value)) throw invalidOption(name, rule, value)
+    if (!isValid(value)) throw invalidOption(name, rule, value)
   }
 }
 
@@ -155,7 +155,7 @@ export function integer(min: number, max: number): Check {
 }
 
 export function numberIn(min: number, max: number): Check {
-  return such(
+  return satisfying(
     `a number from ${min} to ${max}`,
     (value) => typeof value === 'number' && value >= min && value <= max,
   )
@@ -166,17 +166,17 @@ export function oneOf(...choices: readonly string[]): Check {
 }
 
 /** Checks the name of a host, or of a home in NATS. */
-export const shortName: Check = such(
+export const shortName: Check = satisfying(
   '1 to 32 characters of A-Z a-z 0-9 _ -',
   (value) => typeof value === 'string' && /^[A-Za-z0-9_-]{1,32}$/.test(value),
 )
 
 export function callable(rule = 'a function'): Check {
-  return such(rule, (value) => typeof value === 'function')
+  return satisfying(rule, (value) => typeof value === 'function')
 }
 
-export function someText(rule: string): Check {
-  return such(rule, (value) => typeof value === 'string' && value !== '')
+export function nonEmptyString(rule: string): Check {
+  return satisfying(rule, (value) => typeof value === 'string' && value !== '')
 }
 
 /** Also accepts null, which selects the default. */
@@ -184,7 +184,7 @@ export function orNull(check: Check): Check {
   return (name, value) => value === null || check(name, value)
 }
 
-export const abortSignal = such('an AbortSignal', isSignal)
+export const abortSignal = satisfying('an AbortSignal', isSignal)
 
 // The options that every request accepts.
 

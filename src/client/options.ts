@@ -19,13 +19,13 @@ import {
   checkOneOf,
   checkOptions,
   integer,
+  nonEmptyString,
   noOptions,
   oneOf,
   onUse,
   orNull,
   requestShape,
   type Shape,
-  someText,
   timeoutOf,
   unsupported,
 } from './option-checks.js'
@@ -66,7 +66,7 @@ export function checkPw(value: unknown, w: number): number {
  */
 export function checkExactWrite(w: number, dw: number, properties: BucketProperties): number {
   if (w === properties.w && dw === w) return w
-  const reason = `writes of an exact bucket have its w, and dw = w (${properties.w}), got w ${w} and dw ${dw}`
+  const reason = `a write to an exact bucket must use the bucket's w (${properties.w}) for both w and dw, got w ${w} and dw ${dw}`
   throw new RingspunError('quorum-invalid', reason, { option: w === properties.w ? 'dw' : 'w' })
 }
 
@@ -101,7 +101,8 @@ function isHomed(home: unknown): boolean {
 function checkHomed(properties: BucketProperties): BucketProperties {
   const { exact, durability } = properties
   let reason: string | undefined
-  if (exact) reason = 'an exact bucket can have no home: one node of one host decides about its keys'
+  if (exact)
+    reason = 'an exact bucket cannot have a home, because each key is decided by one node on one host'
   else if (durability === 'memory') reason = "a bucket with a home needs durability 'os' or 'disk'"
   if (reason === undefined) return { ...properties, home: 'all' }
   throw new RingspunError('option-invalid', reason, { option: 'home' })
@@ -207,7 +208,7 @@ export function checkBucketOptions<T>(options: BucketOptions<T>): Partial<Bucket
 }
 
 const clusterShape: Shape<ClusterOptions & { readonly shared: unknown }> = {
-  dir: someText('the path of a directory'),
+  dir: nonEmptyString('the path of a directory'),
   shared: onUse,
   nodes: orNull(integer(1, limits.nodesMax)),
   partitions: integer(1, limits.partitionsMax),

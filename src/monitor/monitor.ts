@@ -5,7 +5,7 @@ import { RingspunError } from '../base/errors.js'
 import type { AttachedCluster, Cluster } from '../client/api.js'
 import { describe } from '../client/keys.js'
 import type { Shape } from '../client/option-checks.js'
-import { checkFlag, checkOptions, integer, onUse, such } from '../client/option-checks.js'
+import { checkFlag, checkOptions, integer, onUse, satisfying } from '../client/option-checks.js'
 import { writeError } from '../client/standard-error.js'
 import { Passwords } from '../server/passwords.js'
 import { TlsIdentity } from '../server/tls-identity.js'
@@ -60,7 +60,7 @@ export interface PageTls {
 const shape: Shape<PageOptions> = {
   port: integer(0, 65_535),
   host: checkHost,
-  names: such(
+  names: satisfying(
     'an array of strings',
     (names) => Array.isArray(names) && names.every((name) => typeof name === 'string'),
   ),

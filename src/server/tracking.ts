@@ -119,9 +119,9 @@ export class Tracking implements ServerTracking {
       this.watches = names.map((bucket, at) => ({
         bucket,
         prefix: '',
-        isBegun: false,
+        isActive: false,
         // Every watch reports missed events, so only the first one passes that on.
-        tell: (event) => (event.type !== 'missed' || at === 0) && this.onEvent(event),
+        emit: (event) => (event.type !== 'missed' || at === 0) && this.onEvent(event),
       }))
       this.started = startWatches(this.cluster, this.watches)
     }
@@ -301,8 +301,8 @@ export class KeyspaceNotifications {
     this.watches = Array.from({ length: databasesMax }, (_, database) => ({
       bucket: database === 0 ? 'default' : databaseBucket(database),
       prefix: '',
-      isBegun: false,
-      tell: (event) => this.onEvent(database, event),
+      isActive: false,
+      emit: (event) => this.onEvent(database, event),
     }))
   }
 

@@ -43,7 +43,7 @@ test('a write that was sent may have happened; everything else goes to the next 
   const waiting = [send(last, put('first')), send(last, get('second'))]
   expect(keysOf(last.sent)).toEqual(['b\0sent', 'b\0read'])
   expect(last.requests.unanswered).toBe(2)
-  last.requests.loseAnswers()
+  last.requests.abandonSent()
   expect(await written).toBe('coordinator-lost')
   last.requests.moveTo(next.requests, (message) => message)
   expect(keysOf(next.sent)).toEqual(['b\0first', 'b\0second', 'b\0read'])

@@ -29,7 +29,7 @@ it('indexes outlive the process, in a file of their own', () => {
   expect(storedIn('buckets.json')).toMatchObject({ orders: { conflicts: 'last-write-wins' } })
   expect(JSON.stringify(storedIn('buckets.json'))).not.toContain('byCustomer')
   expect(use((buckets) => buckets.get('orders').indexes)).toEqual(indexes)
-  expect(use((buckets) => buckets.isNews('orders', checkBucketOptions({ indexes })))).toBe(false)
+  expect(use((buckets) => buckets.isChange('orders', checkBucketOptions({ indexes })))).toBe(false)
 })
 
 it('a bucket to which an earlier version has given siblings is opened without them', () => {

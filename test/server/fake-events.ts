@@ -47,7 +47,7 @@ export function fakeEvents(): FakeEvents {
     },
     wrote(event) {
       for (const watch of watches)
-        if (!('bucket' in event) || watch.bucket === event.bucket) watch.tell(event)
+        if (!('bucket' in event) || watch.bucket === event.bucket) watch.emit(event)
     },
   }
 }

@@ -23,7 +23,7 @@ import type { Admin } from '../api-operator.js'
 import { memoryUse } from '../bucket-memory.js'
 import type { Buckets } from '../buckets.js'
 import type { ClusterCore } from '../core.js'
-import type { HomeNews } from '../home/home-link.js'
+import type { HomeState } from '../home/home-link.js'
 import type { ClusterSettings } from '../options.js'
 import {
   type AttachPort,
@@ -31,8 +31,8 @@ import {
   type FromAttached,
   type GivenBucket,
   makeHandle,
+  type OwnerRequest,
   type ToAttached,
-  type Wanted,
   type Welcome,
 } from './handle.js'
 import type { NotStored } from './unstored-buckets.js'
@@ -116,7 +116,7 @@ export class AttachedThreads {
     port.on('message', (message: FromAttached) => {
       if (isForRelay(message)) client.relay?.receive(message)
       // The port also carries the switchboard's messages (runtime/threads/exchange.ts).
-      else if (message.type === 'ask') void this.answer(port, message.call, message.wanted)
+      else if (message.type === 'ask') void this.respond(port, message.call, message.wanted)
     })
     addClient(shared, thread)
     if (isRelayed) client.relay = this.relayTo(thread, client)
@@ -196,16 +196,16 @@ export class AttachedThreads {
   }
 
   /** Runs a call for an attached thread, and responds once it is complete and on disk. */
-  private async answer(port: AttachPort, call: number, wanted: Wanted): Promise<void> {
+  private async respond(port: AttachPort, call: number, wanted: OwnerRequest): Promise<void> {
     try {
-      send(port, { type: 'answered', call, result: await this.carryOut(wanted) })
+      send(port, { type: 'answered', call, result: await this.execute(wanted) })
     } catch (error) {
       // An error such as a full disk goes to the calling thread.
       send(port, { type: 'answered', call, failure: plainFailure(error) })
     }
   }
 
-  private carryOut(wanted: Wanted): unknown {
+  private execute(wanted: OwnerRequest): unknown {
     const { core, admin } = this.options
     if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket)
     if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
@@ -240,7 +240,7 @@ export class AttachedThreads {
   }
 
   /** Forwards node and ring changes to all attached threads. */
-  tell(message: NodesChanged | RingChanged): void {
+  broadcast(message: NodesChanged | RingChanged): void {
     const { shared } = this.options
     for (const client of this.attached.values()) {
       if (message.type === 'ring-changed') {
@@ -269,11 +269,11 @@ export class AttachedThreads {
     }
   }
 
-  tellBucket(bucket: GivenBucket): void {
+  broadcastBucket(bucket: GivenBucket): void {
     for (const { port } of this.attached.values()) send(port, { type: 'bucket', bucket })
   }
 
-  tellHome(news: HomeNews): void {
+  broadcastHome(news: HomeState): void {
     for (const { port } of this.attached.values()) send(port, { type: 'home-news', news })
   }
 

@@ -18,15 +18,15 @@ import type { SharedState } from '../../runtime/threads/shared-state.js'
 import type { AttachedCluster, BucketProperties } from '../api.js'
 import { Buckets } from '../buckets.js'
 import { ClientThread } from '../client-thread.js'
-import type { HomeLink, HomeNews } from '../home/home-link.js'
+import type { HomeLink, HomeState } from '../home/home-link.js'
 import { type ClusterSettings, publicOptions } from '../options.js'
-import type { AttachPort, FromAttached, ToAttached, Wanted, Welcome } from './handle.js'
+import type { AttachPort, FromAttached, OwnerRequest, ToAttached, Welcome } from './handle.js'
 import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
 
 /** How long `close` waits for requests in flight. */
 const closeMsMax = 10_000
 /** How long to drain the last responses from the mailboxes of nodes that have stopped. */
-const lastAnswersMsMax = 50
+const drainMsMax = 50
 
 /** The behavior that differs between attaching within a process and attaching to another process. */
 export interface AttachmentOptions {
@@ -50,8 +50,8 @@ export interface AttachmentOptions {
 }
 
 /** A call to the owning thread that is waiting for its response. */
-interface OpenCall {
-  readonly wanted: Wanted
+interface PendingCall {
+  readonly wanted: OwnerRequest
   /** Replaces the code of the owning thread's error. */
   readonly code?: ErrorCode | undefined
   readonly details: ErrorDetails
@@ -71,11 +71,11 @@ export class Attachment {
   private readonly port: AttachPort
   private readonly shared: SharedState
   private readonly relay: ClientRelay | undefined
-  private homeNews: HomeNews | undefined
+  private homeNews: HomeState | undefined
   /** The ring at the time of attaching. */
   private readonly firstRing: Ring
   /** The pending calls, by call number. */
-  private readonly calls = new Map<number, OpenCall>()
+  private readonly calls = new Map<number, PendingCall>()
   private lastCall = 0
   private isEnded = false
   private isHeld = false
@@ -125,7 +125,7 @@ export class Attachment {
       intercept: (envelope) => this.unstored.intercept(envelope),
       relay,
     })
-    if (welcome.nodes !== undefined) this.client.tellActors(welcome.nodes)
+    if (welcome.nodes !== undefined) this.client.notifyActors(welcome.nodes)
     this.closed = new Promise((resolve) => port.once('close', resolve))
   }
 
@@ -165,10 +165,10 @@ export class Attachment {
   receive(message: ToAttached): void {
     if (message.type === 'nodes') {
       for (const [node, memory] of message.memories) this.shared.memories[node] = memory
-      this.client.tellActors(message.news)
+      this.client.notifyActors(message.news)
       this.failRequestsOfLostNodes(message.news)
     } else if (message.type === 'ring') {
-      this.client.tellActors({ type: 'ring-changed', ring: ringFromJson(message.ring) })
+      this.client.notifyActors({ type: 'ring-changed', ring: ringFromJson(message.ring) })
     } else if (message.type === 'wire') {
       this.client.transport.connect(message.wire)
     } else if (message.type === 'bucket') this.buckets.set(...message.bucket, true)
@@ -236,8 +236,8 @@ export class Attachment {
    * nodes have stopped.
    */
   async loseNodes(): Promise<void> {
-    await this.client.receiveRest(lastAnswersMsMax)
-    this.client.core.requests.loseAnswers()
+    await this.client.drainMailboxes(drainMsMax)
+    this.client.core.requests.abandonSent()
   }
 
   /**
@@ -294,13 +294,13 @@ export class Attachment {
    * Runs a call on the owning thread. Fails if the call fails there, or if the cluster closes before the
    * response arrives.
    */
-  askOwningThread<R = void>(wanted: Wanted, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
+  askOwningThread<R = void>(wanted: OwnerRequest, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
     return new Promise((resolve, reject) =>
-      this.pass({ wanted, code, details, resolve: resolve as OpenCall['resolve'], reject }),
+      this.pass({ wanted, code, details, resolve: resolve as PendingCall['resolve'], reject }),
     )
   }
 
-  private pass(call: OpenCall): void {
+  private pass(call: PendingCall): void {
     if (this.next !== undefined) return this.next.pass(call)
     if (this.isEnded) return call.reject(new RingspunError('closed', 'the cluster is closed', call.details))
     call.wasSent = !this.isHeld

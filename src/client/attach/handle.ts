@@ -11,7 +11,7 @@ import type { SharedState, Wire } from '../../runtime/threads/shared-state.js'
 import { version } from '../../version.js'
 import type { BucketProperties, ClusterHandle } from '../api.js'
 import type { Secret } from '../bucket/results.js'
-import type { HomeNews } from '../home/home-link.js'
+import type { HomeState } from '../home/home-link.js'
 import { describe } from '../keys.js'
 import type { ClusterSettings } from '../options.js'
 
@@ -39,7 +39,7 @@ export function makeHandle(thread: number, name: string): ClusterHandle {
 export function checkHandle(handle: unknown): ClusterHandle {
   const found = handle as Partial<ClusterHandle> | null
   if (typeof found !== 'object' || found === null || found.kind !== 'ringspun-cluster') {
-    const reason = `the handle must be what cluster.handle() returned, got ${describe(handle)}`
+    const reason = `the handle must be the result of cluster.handle(), got ${describe(handle)}`
     throw new RingspunError('handle-invalid', reason)
   }
   if (found.format !== format || found.version !== version) {
@@ -51,7 +51,7 @@ export function checkHandle(handle: unknown): ClusterHandle {
     throw new RingspunError('handle-invalid', `${reason}: only threads of one process share a cluster`)
   }
   if (!Number.isInteger(found.thread) || typeof found.name !== 'string') {
-    throw new RingspunError('handle-invalid', 'the handle is damaged')
+    throw new RingspunError('handle-invalid', 'the handle is malformed')
   }
   return found as ClusterHandle
 }
@@ -82,7 +82,7 @@ export interface Welcome {
   readonly wires: readonly Wire[]
   readonly memories: readonly (SharedArrayBuffer | undefined)[]
   readonly shared: Omit<SharedState, 'mailboxes' | 'memories' | 'partitions'> | undefined
-  readonly home: (HomeNews & { readonly secret: Secret }) | undefined
+  readonly home: (HomeState & { readonly secret: Secret }) | undefined
   /** Replaces `wires`, `memories` and `shared` if the thread cannot map the cluster's memory. */
   readonly relay: RelayStart | undefined
 }
@@ -93,7 +93,7 @@ export type AdminCall =
   | { readonly method: 'pauseHints' | 'resumeHints' | 'dropHints'; readonly owner: NodeId }
 
 /** An operation that only the owning thread can perform, and that attached threads ask it for. */
-export type Wanted =
+export type OwnerRequest =
   /** The result is undefined, or a `NotStored`. */
   | { readonly type: 'set-bucket'; readonly bucket: GivenBucket }
   /**
@@ -130,7 +130,7 @@ export type ToAttached =
       readonly failure?: Failure
     }
   /** Sent when the replication status has changed, at most once per second. */
-  | { readonly type: 'home-news'; readonly news: HomeNews }
+  | { readonly type: 'home-news'; readonly news: HomeState }
   /** `lost` is set if the data directory is gone. Requests then fail with this reason. */
   | { readonly type: 'closing'; readonly lost?: string | undefined }
   /** A log line from the owning thread, for an attached process. */
@@ -139,5 +139,5 @@ export type ToAttached =
 
 /** Messages from an attached thread to the owning thread. */
 export type FromAttached =
-  | { readonly type: 'ask'; readonly call: number; readonly wanted: Wanted }
+  | { readonly type: 'ask'; readonly call: number; readonly wanted: OwnerRequest }
   | RelayToHolder

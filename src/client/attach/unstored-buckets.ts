@@ -61,7 +61,7 @@ export class UnstoredBuckets {
     const { buckets } = this.ports
     this.dropRejected(name)
     const last = this.unstored.get(name)?.changes.at(-1)
-    if (buckets.has(name) && !buckets.isNews(name, properties) && last?.caller === undefined) return
+    if (buckets.has(name) && !buckets.isChange(name, properties) && last?.caller === undefined) return
     buckets.set(name, properties)
     this.enqueue(name, { properties })
   }

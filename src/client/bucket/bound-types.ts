@@ -8,8 +8,8 @@ import { RingspunError } from '../../base/errors.js'
 import { type Bounds, end } from '../../core/indexing/pages.js'
 import { firstOrdered, keyAt, type TermType, termsOfType, typeOfTerm } from '../../core/indexing/terms.js'
 import type { ClusterCore } from '../core.js'
+import { isTransient } from './partition-counts.js'
 import type { GivenTerm, Query } from './range-query.js'
-import { isPassing } from './tally.js'
 
 /** Returns the first entry within the bounds. */
 type FirstEntry = (bounds: Bounds) => Promise<string | undefined>
@@ -53,7 +53,7 @@ export function checkBoundTypes(
   }
   // The result is already available, so a check that cannot be completed does not fail the request.
   return check().catch((error: unknown) => {
-    if (!isPassing(error)) throw error
+    if (!isTransient(error)) throw error
   })
 }
 

@@ -9,8 +9,8 @@ import { liveSiblings } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
+import { countPartitions, isTransient, partitionsFrom } from './partition-counts.js'
 import type { Scanned } from './scan.js'
-import { isPassing, partitionsFrom, tally } from './tally.js'
 import { pagesOf, type Walk, walkOf } from './walk.js'
 
 /**
@@ -66,7 +66,7 @@ export async function countReachable(
   try {
     for await (const count of countsOf(bucket, core, options)) keys += count
   } catch (error) {
-    if (!isPassing(error)) throw error
+    if (!isTransient(error)) throw error
   }
   return keys
 }
@@ -108,9 +108,9 @@ async function sumOf({
   if (prefix !== bucket.prefix) return { sum, partitions: undefined }
   let partitions: readonly Partition[] = partitionsFrom(0, core.partitions)
   for (let tries = 0; tries < triesMax && partitions.length > 0; tries++) {
-    const tallied = await tally(bucket, core, partitions, waits)
-    sum.add(tallied)
-    partitions = tallied.unknown
+    const counts = await countPartitions(bucket, core, partitions, waits)
+    sum.add(counts)
+    partitions = counts.unknown
   }
   return { sum, partitions }
 }

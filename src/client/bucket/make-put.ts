@@ -5,17 +5,17 @@ import type { Millis } from '../../base/units.js'
 import { ClientPut, type Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
-import { readSeen } from '../home/homed-requests.js'
+import { readContext } from '../home/homed-requests.js'
 import { noOptions, timeoutOf } from '../option-checks.js'
 import { checkDw, checkExactWrite, checkPw, checkW } from '../options.js'
 import { countedBytes } from '../requests/pace.js'
 import type { EncodedValue } from '../values/codec.js'
 import type { BucketKeys } from './bucket-keys.js'
 
-type Wanted = Pick<Put, 'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious'>
+type PutIntent = Pick<Put, 'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious'>
 
 /** Builds a put. It validates the quorums, the key, the value and the context, in that order. */
-export function makePut<W extends Wanted>(
+export function makePut<W extends PutIntent>(
   core: ClusterCore,
   internalKeys: BucketKeys,
   properties: BucketProperties,
@@ -33,7 +33,7 @@ export function makePut<W extends Wanted>(
   const { hash } = internalKeys.words
   const { encoding, bytes: value } = encode(wanted)
   const checksum = crc32(value, hash)
-  const seen = readSeen(core, internal, hash, options.context)
+  const seen = readContext(core, internal, hash, options.context)
   const needs = { exact, conflicts, n, r, w, dw, pw, level: durability, clockEntriesMax: clockEntries }
   return new ClientPut({ key: internal, hash }, wanted, { value, encoding, checksum }, seen, needs)
 }

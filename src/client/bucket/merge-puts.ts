@@ -45,7 +45,7 @@ function isStep({ change, value }: Put): boolean {
   return change === 'operation' && mayBeStep(value)
 }
 
-function answerLike(
+function responseLike(
   { stored, durable, level, context, existed }: PutAnswered,
   changes: Partial<PutAnswered>,
 ): PutAnswered {
@@ -82,7 +82,7 @@ class Overwrites implements Merger {
     const at = wall()
     let { existed } = outcome
     return puts.map(({ change, expires }, index) => {
-      const answer = answerLike(
+      const answer = responseLike(
         outcome,
         index === puts.length - 1 ? { existed } : { existed, context: superseded },
       )
@@ -134,7 +134,7 @@ class Operations implements Merger {
       return mayDiffer ? undefined : this.puts.map(() => outcome)
     }
     return decodeOutcomes(outcome.result as Uint8Array).map((each): Outcome => {
-      if (!('refused' in each)) return answerLike(outcome, each)
+      if (!('refused' in each)) return responseLike(outcome, each)
       const { refused, count } = each
       return { type: 'put-failed', code: refusalCodes[refused], details: { refused, number: String(count) } }
     })

@@ -87,7 +87,7 @@ export function pageQuery(bucket: Indexed, options: RangeOptions<keyof KeyTypes>
     asked: options.explain ? { ...options } : undefined,
   }
   // `URLSearchParams.get` returns null for the first page.
-  return cursor === undefined || cursor === null ? query : { ...query, ...behind(query, cursor) }
+  return cursor === undefined || cursor === null ? query : { ...query, ...boundsAfterCursor(query, cursor) }
 }
 
 export function queryOf({ name, properties, declared }: Indexed, options: RangeBounds): Query {
@@ -117,7 +117,7 @@ export function queryOf({ name, properties, declared }: Indexed, options: RangeB
   let from = options.from === undefined ? least : bound('from', options.from)
   let to = options.to === undefined ? begin + end : bound('to', options.to)
   if (options.prefix !== undefined) {
-    const first = begin + (isByKey ? keyBound(options.prefix) : textBeginning(options.prefix))
+    const first = begin + (isByKey ? keyBound(options.prefix) : prefixTerm(options.prefix))
     if (!isByKey) bound('prefix', options.prefix)
     if (first > from) from = first
     if (first + end < to) to = first + end
@@ -146,7 +146,7 @@ function termOf(option: string, value: unknown): string {
   throw invalid(option, `${option} of an index must be ${what}, got ${describe(value)}`)
 }
 
-function textBeginning(prefix: unknown): string {
+function prefixTerm(prefix: unknown): string {
   if (typeof prefix !== 'string' && !isBytes(prefix))
     throw invalid('prefix', `prefix of an index must be a string or bytes, got ${describe(prefix)}`)
   termOf('prefix', prefix)
@@ -160,14 +160,14 @@ export function cursorOf(entry: string): string {
 }
 
 /** Returns the bounds of the page after the cursor. */
-export function behind({ from, to, isReverse }: PageQuery, cursor: string): Bounds {
+export function boundsAfterCursor({ from, to, isReverse }: PageQuery, cursor: string): Bounds {
   const [, encoded = ''] = cursorForm.exec(String(cursor)) ?? []
   const last = Buffer.from(encoded, 'base64url').toString('latin1')
   if (last === '' || last < from || last >= to)
     throw new RingspunError('cursor-invalid', 'the cursor was not returned by this range')
-  return boundsBehind({ from, to }, last, isReverse)
+  return boundsAfter({ from, to }, last, isReverse)
 }
 
-export function boundsBehind({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
+export function boundsAfter({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
   return isReverse ? { from, to: last } : { from: `${last}\0`, to }
 }

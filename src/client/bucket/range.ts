@@ -24,9 +24,10 @@ import { groupMax } from '../requests/read-group.js'
 import { checkBoundTypes } from './bound-types.js'
 import { BucketKeys } from './bucket-keys.js'
 import { countKeys } from './count.js'
+import { isTransient } from './partition-counts.js'
 import {
-  behind,
-  boundsBehind,
+  boundsAfter,
+  boundsAfterCursor,
   boundsShape,
   cursorOf,
   type FirstQuery,
@@ -39,11 +40,10 @@ import {
 import { readObject, readShared } from './read-object.js'
 import { listedEntry } from './results.js'
 import type { Scanned } from './scan.js'
-import { isPassing } from './tally.js'
 
 const countMsDefault: Millis = 60_000
 /** The timeout for the nodes to count the entries in their lists. */
-const tallyMsMax: Millis = 5_000
+const listCountMsMax: Millis = 5_000
 
 export interface Ranged<T> extends Indexed {
   valuesOf(object: StoredObject, owned: boolean): readonly T[]
@@ -65,7 +65,7 @@ export function rangeOf<T, K extends keyof KeyTypes>(
       yield* page.entries
       if (page.cursor === undefined) return
       const query = await begun
-      page = await readPage<T, K>(bucket, core, { ...query, ...behind(query, page.cursor) })
+      page = await readPage<T, K>(bucket, core, { ...query, ...boundsAfterCursor(query, page.cursor) })
     }
   }
   return Object.defineProperty(first, Symbol.asyncIterator, { value: entries }) as RangeResult<T, K>
@@ -88,7 +88,7 @@ async function firstPage<T, K extends keyof KeyTypes>(
 
 function checkTypes(bucket: Scanned, core: ClusterCore, query: Query): Promise<void> | undefined {
   return checkBoundTypes(core, bucket.name, query, async (bounds) => {
-    const { proposed } = await ask(bucket, core, { ...query, ...bounds }, 1, false, query.waits)
+    const { proposed } = await fetchEntries(bucket, core, { ...query, ...bounds }, 1, false, query.waits)
     return proposed[0]
   })
 }
@@ -102,11 +102,18 @@ async function skip(bucket: Scanned, core: ClusterCore, query: FirstQuery): Prom
   let bounds: Bounds = query
   for (let left = query.offset; left > 0; ) {
     const most = Math.min(left, limits.listedKeysMax)
-    const { proposed, isCut } = await ask(bucket, core, { ...query, ...bounds }, most, isReverse, waits)
+    const { proposed, isCut } = await fetchEntries(
+      bucket,
+      core,
+      { ...query, ...bounds },
+      most,
+      isReverse,
+      waits,
+    )
     const last = proposed.at(-1)
     if (last === undefined || !isCut) return undefined
     left -= proposed.length
-    bounds = boundsBehind(bounds, last, isReverse)
+    bounds = boundsAfter(bounds, last, isReverse)
   }
   return bounds
 }
@@ -122,30 +129,30 @@ async function untilEntry<T, K extends keyof KeyTypes>(
   read: () => Promise<ScanPage<T, K>>,
 ): Promise<ScanPage<T, K> | undefined> {
   const until = now() + waitMs
-  let hasNews = false
+  let hasChanged = false
   let wake = () => {}
-  const tell = () => {
-    hasNews = true
+  const emit = () => {
+    hasChanged = true
     wake()
   }
-  const watch = { bucket: name, prefix: '', isBegun: false, tell }
-  const forget = core.atClose(tell)
+  const watch = { bucket: name, prefix: '', isActive: false, emit }
+  const unsubscribe = core.atClose(emit)
   // The first event confirms that the watch is active, and triggers a read that covers any earlier change.
   void core.events.watch([watch])
   try {
     for (;;) {
-      const told = new Promise<void>((resolve) => {
+      const changed = new Promise<void>((resolve) => {
         wake = resolve
       })
       const aborted = () => new RingspunError('aborted', 'the signal was aborted while the range was empty')
-      if (!hasNews) await within(told, { ms: Math.max(0, until - now()), signal, aborted })
-      if (!hasNews) return undefined
-      hasNews = false
+      if (!hasChanged) await within(changed, { ms: Math.max(0, until - now()), signal, aborted })
+      if (!hasChanged) return undefined
+      hasChanged = false
       const page = await read()
       if (page.entries.length > 0) return page
     }
   } finally {
-    forget()
+    unsubscribe()
     // Read `core.events` again, because another process may have taken over the nodes.
     core.events.unwatch([watch])
   }
@@ -162,14 +169,21 @@ async function readPage<T, K extends keyof KeyTypes>(
   for (let bounds: Bounds = query; ; ) {
     const left = { ...waits, timeout: Math.max(1, Math.ceil(until - now())) }
     const missing = limit - entries.length
-    const { proposed, isCut } = await ask(bucket, core, { ...query, ...bounds }, missing, isReverse, left)
+    const { proposed, isCut } = await fetchEntries(
+      bucket,
+      core,
+      { ...query, ...bounds },
+      missing,
+      isReverse,
+      left,
+    )
     const last = proposed.at(-1)
     const span = isCut && last !== undefined ? spanTo(bounds, last, isReverse) : bounds
     for (const entry of await confirm<T, K>(bucket, core, query, proposed, span, left)) entries.push(entry)
     if (!isCut || last === undefined) return { entries, cursor: undefined }
     if (entries.length >= limit) return { entries, cursor: cursorOf(last) }
     // The page is not full, because some of the proposed keys were deleted or have changed.
-    bounds = boundsBehind(bounds, last, isReverse)
+    bounds = boundsAfter(bounds, last, isReverse)
   }
 }
 
@@ -179,7 +193,7 @@ function spanTo({ from, to }: Bounds, last: string, isReverse: boolean): Bounds 
 }
 
 /** Fetches the next entries from r replicas. With a limit of 0, it counts them instead. */
-async function ask(
+async function fetchEntries(
   { prefix, properties }: Scanned,
   { requests }: ClusterCore,
   { names, from, to }: Query,
@@ -217,9 +231,9 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
   const { timeout = countMsDefault } = options
   const query = queryOf(bucket, { ...options, timeout })
   const until = now() + timeout
-  const tallied = await tally(bucket, core, query, until - timeout / 2)
+  const counted = await countFromLists(bucket, core, query, until - timeout / 2)
   await checkTypes(bucket, core, query)
-  if (tallied >= 0) return tallied
+  if (counted >= 0) return counted
   let count = 0
   const page = { isReverse: false, limit: limits.listedKeysMax, hasValues: false, isText: false }
   for (let bounds: Bounds = query; ; ) {
@@ -227,18 +241,23 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
     const { entries, cursor } = await readPage(bucket, core, { ...query, ...page, ...bounds, waits })
     count += entries.length
     if (cursor === undefined) return count
-    bounds = behind({ ...query, ...page }, cursor)
+    bounds = boundsAfterCursor({ ...query, ...page }, cursor)
   }
 }
 
 /** Returns the count that the nodes agree on, or -1. */
-async function tally(bucket: Scanned, core: ClusterCore, query: Query, retryUntil: Millis): Promise<number> {
-  const waits = { ...query.waits, timeout: Math.min(timeoutOf(query.waits), tallyMsMax) }
+async function countFromLists(
+  bucket: Scanned,
+  core: ClusterCore,
+  query: Query,
+  retryUntil: Millis,
+): Promise<number> {
+  const waits = { ...query.waits, timeout: Math.min(timeoutOf(query.waits), listCountMsMax) }
   for (;;) {
     try {
-      return (await ask(bucket, core, query, 0, false, waits)).count
+      return (await fetchEntries(bucket, core, query, 0, false, waits)).count
     } catch (error) {
-      if (!isPassing(error)) throw error
+      if (!isTransient(error)) throw error
       // Nodes that are reading a large index from disk keep their progress, so a retry helps. Do not wait for
       // a node that is still building the index.
       const { code, details } = error as RingspunError

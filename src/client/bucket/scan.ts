@@ -32,8 +32,8 @@ import {
   timeoutOf,
 } from '../option-checks.js'
 import type { Timing } from '../watch/event-queue.js'
+import { countPartitions, isTransient, partitionsFrom } from './partition-counts.js'
 import { listedEntry } from './results.js'
-import { isPassing, partitionsFrom, tally } from './tally.js'
 
 export const prefixShape = { ...requestShape, prefix: onUse }
 export const pageShape = { ...prefixShape, cursor: onUse, limit: onUse, keyType: oneOf('bytes', 'text') }
@@ -170,7 +170,12 @@ async function liveFrom(
   first: Partition,
   waits: RequestOptions,
 ): Promise<LivePartitions> {
-  const { live, unknown, keys } = await tally(bucket, core, partitionsFrom(first, core.partitions), waits)
+  const { live, unknown, keys } = await countPartitions(
+    bucket,
+    core,
+    partitionsFrom(first, core.partitions),
+    waits,
+  )
   return {
     partitions: new Set([...live, ...unknown]),
     density: live.length === 0 ? undefined : Math.max(1, keys / live.length),
@@ -230,14 +235,14 @@ export async function readPartition(
 }
 
 /** The timeout for one page. A node that is busy with other requests may take several seconds. */
-const patientMs: Millis = 30_000
+const pageTimeoutMs: Millis = 30_000
 /** How long a page is retried. */
 const triesMsMax: Millis = 60_000
 const pauseMsMin: Millis = 50
 const pauseMsMax: Millis = 2_000
 
 /** Reads a page with retries, for long-running work that must outlast restarting or busy nodes. */
-export async function readPatiently(
+export async function readPageWithRetries(
   core: ClusterCore,
   timing: Timing,
   question: Scan,
@@ -245,22 +250,22 @@ export async function readPatiently(
   const until = timing.now() + triesMsMax
   for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
     try {
-      return (await core.requests.send(question, patientMs, undefined)) as ScanAnswered
+      return (await core.requests.send(question, pageTimeoutMs, undefined)) as ScanAnswered
     } catch (error) {
-      if (!isPassing(error) || timing.now() > until) throw error
+      if (!isTransient(error) || timing.now() > until) throw error
     }
     await new Promise<void>((resolve) => timing.after(pauseMs, resolve))
   }
 }
 
 /** Yields the pages of one partition in order, retrying each as necessary. */
-export async function* patientPages(
+export async function* pagesWithRetries(
   core: ClusterCore,
   timing: Timing,
   question: Omit<Scan, 'type' | 'after' | 'limit'>,
 ): AsyncGenerator<ScanAnswered> {
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const page = await readPatiently(core, timing, {
+    const page = await readPageWithRetries(core, timing, {
       type: 'scan',
       ...question,
       after,

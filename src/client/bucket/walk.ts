@@ -13,6 +13,7 @@ import { now } from '../../runtime/threads/clock.js'
 import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, RequestOptions, ScanOptions } from '../api.js'
 import type { ClusterCore, PartitionCursor } from '../core.js'
 import { checkInteger, checkOptions, copyWaitOptions } from '../option-checks.js'
+import { countPartitions, partitionsFrom } from './partition-counts.js'
 import {
   entryMaker,
   internalPrefix,
@@ -23,7 +24,6 @@ import {
   readPartition,
   type Scanned,
 } from './scan.js'
-import { partitionsFrom, tally } from './tally.js'
 
 const listingMsDefault: Millis = 60_000
 
@@ -33,7 +33,7 @@ type Rows = ScanAnswered['rows']
  * The number of keys after which the walk yields to the event loop, so that the thread's other requests make
  * progress.
  */
-const keysInRowMax = 1024
+const keysPerYieldMax = 1024
 
 export interface Walk {
   readonly bucket: Scanned
@@ -51,32 +51,32 @@ export interface Walk {
 export async function* pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
   const { bucket, core, prefix, from, limit, form, waits } = walk
   const partitions = await livePartitions(walk)
-  const underWay: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []
+  const inFlight: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []
   const read = (cursor: PartitionCursor): void => {
     const answer = readPartition(bucket, core, prefix, cursor, limit, form, waits)
     // A failure surfaces when this page is awaited, or never if the application has left the loop.
     answer.catch(() => {})
-    underWay.push({ cursor, answer })
+    inFlight.push({ cursor, answer })
   }
   let at = 0
   let width = 1
-  let inRow = 0
+  let sinceYield = 0
   const readNext = (): void => {
     const partition = partitions[at++] as Partition
     read(partition === from.partition ? from : { partition, after: '', begunAt: from.begunAt })
   }
   if (partitions.length > 0) readNext()
-  for (let first = underWay.shift(); first !== undefined; first = underWay.shift()) {
+  for (let first = inFlight.shift(); first !== undefined; first = inFlight.shift()) {
     const page = await first.answer
     const { rows, count, next } = page
     width = bytesOf(rows) > limits.walkBytesMax ? 1 : Math.min(parallelMax, width * 2)
     if (next !== undefined) read({ ...first.cursor, after: next })
-    while (underWay.length < width && at < partitions.length) readNext()
+    while (inFlight.length < width && at < partitions.length) readNext()
     if (count === 0) continue
     yield page
-    inRow += count
-    if (inRow < keysInRowMax) continue
-    inRow = 0
+    sinceYield += count
+    if (sinceYield < keysPerYieldMax) continue
+    sinceYield = 0
     await core.pace.yield()
   }
 }
@@ -90,7 +90,12 @@ async function livePartitions({
   waits,
 }: Walk): Promise<readonly Partition[]> {
   if (partitions !== undefined) return partitions
-  const { live, unknown } = await tally(bucket, core, partitionsFrom(from.partition, core.partitions), waits)
+  const { live, unknown } = await countPartitions(
+    bucket,
+    core,
+    partitionsFrom(from.partition, core.partitions),
+    waits,
+  )
   return [...live, ...unknown].sort((a, b) => a - b)
 }
 
@@ -244,6 +249,6 @@ export async function clearBucket(
 function partialError(error: unknown, cleared: number): unknown {
   if (!(error instanceof RingspunError) || error.outcome !== 'refused') return error
   const codes: Partial<Record<ErrorCode, ErrorCode>> = { expired: 'deadline', aborted: 'aborted-in-flight' }
-  const reason = `${cleared} keys or more were deleted, then one failed: ${error.message}`
+  const reason = `at least ${cleared} keys were deleted before the clear failed: ${error.message}`
   return new RingspunError(codes[error.code] ?? 'quorum-lost', reason, error.details, error)
 }

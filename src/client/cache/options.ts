@@ -12,11 +12,11 @@ import {
   checkNames,
   checkOptions,
   integer,
+  nonEmptyString,
   noOptions,
   numberIn,
   oneOf,
-  someText,
-  such,
+  satisfying,
   unsupported,
 } from '../option-checks.js'
 import type {
@@ -28,7 +28,7 @@ import type {
   Lifetime,
 } from './api.js'
 
-const time = such(
+const time = satisfying(
   'a number of milliseconds from 0, or Infinity',
   (value) => typeof value === 'number' && value >= 0,
 )
@@ -43,7 +43,7 @@ export const cacheShape: Shape<CacheOptions<never>> = {
   retryAfter: time,
   keep: oneOf('process', 'restart'),
   codec: oneOf('auto', 'bytes'),
-  tier: such(
+  tier: satisfying(
     'an object with a get method',
     (tier) => typeof (tier as CacheOptions<never>['tier'])?.get === 'function',
   ),
@@ -62,7 +62,7 @@ export const getShape: Shape<CacheGetOptions> = {
 const cachedShape: Shape<CachedOptions<never>> = {
   ...getShape,
   explain: unsupported,
-  name: someText('a string that identifies the function within the cache'),
+  name: nonEmptyString('a string that identifies the function within the cache'),
   key: callable('a function that computes a key from the arguments'),
 }
 

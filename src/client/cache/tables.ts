@@ -42,12 +42,12 @@ export class CacheTables {
     shared: Pick<SharedState, 'leases' | 'invalidations' | 'cacheOptions'>,
     status: StatusTable,
     thread: NodeId,
-    life: number,
+    incarnation: number,
     relay?: ClientRelay,
   ) {
     this.relay = relay
-    const isAlive = (other: NodeId, itsLife: number) => status.isAlive(other, itsLife)
-    this.leases = relay?.leases ?? new Leases(shared.leases, thread, life, isAlive)
+    const isAlive = (other: NodeId, otherIncarnation: number) => status.isAlive(other, otherIncarnation)
+    this.leases = relay?.leases ?? new Leases(shared.leases, thread, incarnation, isAlive)
     this.invalidations = relay?.invalidations ?? new Invalidations(shared.invalidations)
     this.options = relay?.cacheOptions ?? new CacheOptionsTable(shared.cacheOptions)
     this.counters = status.counters

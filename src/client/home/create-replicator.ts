@@ -5,14 +5,14 @@ import type { ReplicatorOptions } from '../../replication/parts.js'
 import { Replicator } from '../../replication/replicator.js'
 
 export function createReplicator(options: ReplicatorOptions): Replicator {
-  return new Replicator({ ...options, local: toldCopies(options.local, options.log) })
+  return new Replicator({ ...options, local: withoutDataTypes(options.local, options.log) })
 }
 
 /**
  * Wraps the local copies to hide counters, maps and sets, which other hosts could not accept. A bucket may
  * still have some from before it got its home.
  */
-function toldCopies(copies: LocalCopies, log: ReplicatorOptions['log']): LocalCopies {
+function withoutDataTypes(copies: LocalCopies, log: ReplicatorOptions['log']): LocalCopies {
   const logged = new Set<string>()
   return {
     follow: (wrote, missed) => copies.follow(wrote, missed),

@@ -6,7 +6,7 @@ import type { HomeStatus } from '../api-reports.js'
 import type { Secret } from '../bucket/results.js'
 
 /** The home's state that changes while the cluster is open. */
-export interface HomeNews {
+export interface HomeState {
   readonly status: HomeStatus
   /** The largest entry that the home accepts, in bytes, or 0 if this host has not connected yet. */
   readonly entryBytesMax: number

@@ -67,7 +67,7 @@ export class HomedSource<T> implements ResultSource<T> {
  * Decodes the context of a write. A context that is local to this host is accepted too, because it may date
  * from before the bucket had a home.
  */
-export function readSeen(
+export function readContext(
   { home, secret }: ClusterCore,
   key: Key,
   hash: number,

@@ -21,7 +21,7 @@ import type { DataDirectory } from '../../storage/data-directory.js'
 import type { HomeStatus } from '../api-reports.js'
 import type { Secret } from '../bucket/results.js'
 import type { ClusterSettings } from '../options.js'
-import type { HomeLink, HomeNews } from './home-link.js'
+import type { HomeLink, HomeState } from './home-link.js'
 import { ClusterCopies, type HostCluster } from './local-copies.js'
 import type { CheckedHomeSettings } from './settings.js'
 
@@ -30,7 +30,7 @@ const feature = 'home'
 
 /** How long a closing cluster waits for its remaining writes to reach the home. */
 const closeMsMax: Millis = 5_000
-const newsEveryMs: Millis = 1_000
+const publishEveryMs: Millis = 1_000
 
 const clock = {
   now,
@@ -45,7 +45,7 @@ const clock = {
 interface Served {
   readonly cluster: HostCluster
   readonly copies: ClusterCopies
-  readonly tell: (news: HomeNews) => void
+  readonly publish: (news: HomeState) => void
 }
 
 export class HostHome implements HomeLink {
@@ -61,7 +61,7 @@ export class HostHome implements HomeLink {
   private readonly urgentFailures: unknown[] = []
   private isAdopting = false
   private isClosed = false
-  private telling: NodeJS.Timeout | undefined
+  private statusTimer: NodeJS.Timeout | undefined
 
   constructor(settings: CheckedHomeSettings, directory: DataDirectory, log: ClusterSettings['log']) {
     this.settings = settings
@@ -73,7 +73,7 @@ export class HostHome implements HomeLink {
    * Connects the home to its cluster. Call this before the nodes start, because they must know which buckets
    * have a home. `publish` is called about once per second.
    */
-  serve(cluster: HostCluster, tell: (news: HomeNews) => void): void {
+  serve(cluster: HostCluster, publish: (news: HomeState) => void): void {
     const isHomed = (bucket: string) => cluster.core.propertiesOf(bucket).home === 'all'
     const host: HostCluster = {
       core: cluster.core,
@@ -82,7 +82,7 @@ export class HostHome implements HomeLink {
       storedBucket: (name, options) =>
         this.adopt(() => cluster.storedBucket(name, { ...options, home: 'all' })),
     }
-    this.served = { cluster, tell, copies: new ClusterCopies(host, isHomed) }
+    this.served = { cluster, publish, copies: new ClusterCopies(host, isHomed) }
   }
 
   /**
@@ -101,7 +101,7 @@ export class HostHome implements HomeLink {
   /** Resolves when this host has joined the home. The home only needs to be reachable the first time. */
   async start(travelMsMax: Millis): Promise<void> {
     const { directory, log, settings } = this
-    const { copies, tell } = this.served as Served
+    const { copies, publish } = this.served as Served
     const { name: _name, ...given } = settings
     const found = directory.readJson(file)
     const record = found === undefined ? undefined : parseHostText(JSON.stringify(found))
@@ -122,7 +122,7 @@ export class HostHome implements HomeLink {
     this.replicator = replicator
     const { secret } = await replicator.start()
     this.ownSecret = secret
-    this.telling = setInterval(() => tell(this.news), newsEveryMs).unref()
+    this.statusTimer = setInterval(() => publish(this.news), publishEveryMs).unref()
   }
 
   private keep(record: HostRecord): void | Promise<void> {
@@ -145,7 +145,7 @@ export class HostHome implements HomeLink {
     return this.settings.home.entryBytesMax
   }
 
-  get news(): HomeNews {
+  get news(): HomeState {
     return { status: this.status(), entryBytesMax: this.entryBytesMax }
   }
 
@@ -188,7 +188,7 @@ export class HostHome implements HomeLink {
 
   /** Uploads the pending writes, for up to `closeMsMax`. The rest are uploaded after the next open. */
   async close(): Promise<void> {
-    clearInterval(this.telling)
+    clearInterval(this.statusTimer)
     await this.replicator?.close(closeMsMax).catch((error: Error) => {
       this.log('warn', `the home ${this.settings.name} was not disconnected cleanly: ${error.message}`)
     })

@@ -20,7 +20,7 @@ import type { BucketOptions, BucketProperties } from '../api.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { mergeObject } from '../bucket/make-put.js'
 import { type FoundObject, readObject, readShared } from '../bucket/read-object.js'
-import { patientPages } from '../bucket/scan.js'
+import { pagesWithRetries } from '../bucket/scan.js'
 import type { ClusterCore } from '../core.js'
 import { isCacheBucket } from '../keys.js'
 import { noOptions } from '../option-checks.js'
@@ -204,7 +204,11 @@ async function* keysSince(
   const prefix = bucketPrefix(bucket, core.generations.of(bucket))
   const question = { form: 'keys', prefix, conflicts, n, r, since: Math.max(1, since) } as const
   for (let partition = 0; partition < core.partitions; partition++) {
-    for await (const page of patientPages(core, timing, { ...question, partition, begunAt: timing.now() }))
+    for await (const page of pagesWithRetries(core, timing, {
+      ...question,
+      partition,
+      begunAt: timing.now(),
+    }))
       for (const key of keysIn(page.keys)) yield `${bucket}\0${key.toString('latin1')}`
   }
 }
@@ -217,7 +221,7 @@ export class HomedWatches {
   private readonly wrote: (key: HomedKey, stamp: Timestamp) => void
   private readonly missed: (until?: Promise<void>) => void
   private readonly watches = new Map<string, BucketWatch>()
-  private hasToldMissed = false
+  private hasReportedMissed = false
 
   constructor(
     events: Pick<ClientEvents, 'watch' | 'unwatch'>,
@@ -236,8 +240,8 @@ export class HomedWatches {
   add(buckets: readonly string[]): void {
     if (buckets.length === 0) return
     const added = buckets.map((bucket) => {
-      const tell = (event: KeyEvent) => this.tell(event)
-      const watch = { bucket, prefix: '', isBegun: true, tell, copied: this.wrote }
+      const emit = (event: KeyEvent) => this.emit(event)
+      const watch = { bucket, prefix: '', isActive: true, emit, copied: this.wrote }
       this.watches.set(bucket, watch)
       return watch
     })
@@ -250,18 +254,18 @@ export class HomedWatches {
     if (watch !== undefined) this.events.unwatch([watch])
   }
 
-  private tell(event: KeyEvent): void {
+  private emit(event: KeyEvent): void {
     if (event.type === 'put' || event.type === 'delete')
       this.wrote(`${event.bucket}\0${event.key}`, event.stamp)
-    else if (event.type === 'missed') this.tellMissed()
+    else if (event.type === 'missed') this.reportMissed()
   }
 
   /** Reports missed events only once per tick, although the watch of every bucket is notified of them. */
-  private tellMissed(): void {
-    if (this.hasToldMissed) return
-    this.hasToldMissed = true
+  private reportMissed(): void {
+    if (this.hasReportedMissed) return
+    this.hasReportedMissed = true
     queueMicrotask(() => {
-      this.hasToldMissed = false
+      this.hasReportedMissed = false
     })
     this.missed()
   }

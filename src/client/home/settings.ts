@@ -68,7 +68,7 @@ function checkHomeSettings(given: unknown): CheckedHomeSettings {
   } = given as Partial<HomeSettings>
   const missing = methods.find((method) => typeof home?.[method] !== 'function')
   if (home === undefined || missing !== undefined) {
-    const reason = `the settings of a home need a home with the method ${missing}, got ${describe(home)}`
+    const reason = `the home in the home settings must have a ${missing} method, got ${describe(home)}`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
   shortName('host', host)
@@ -114,5 +114,5 @@ export async function waitForHome(
   const done = Promise.all(work()).catch((error: unknown) => {
     throw failed(error instanceof Error ? error.message : String(error), error)
   })
-  await within(done, { ms: msMax, late: () => failed(`no answer within ${msMax} ms`), signal, aborted })
+  await within(done, { ms: msMax, late: () => failed(`no response within ${msMax} ms`), signal, aborted })
 }

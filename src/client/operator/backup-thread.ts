@@ -29,11 +29,11 @@ async function* framesOf(
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
   const cluster = await open(source)
   // The reader may have stopped, and may never ask for more.
-  const forget = cluster.core.atClose(() => port.close())
+  const unsubscribe = cluster.core.atClose(() => port.close())
   try {
     return yield* backupOf(cluster, only)
   } finally {
-    forget()
+    unsubscribe()
     await cluster.close()
   }
 }

@@ -19,8 +19,8 @@ import { Rows } from '../../storage/backup/contents.js'
 import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
 import { version } from '../../version.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../api.js'
-import { patientPages, readPatiently } from '../bucket/scan.js'
-import { partitionsFrom, tally } from '../bucket/tally.js'
+import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
+import { pagesWithRetries, readPageWithRetries } from '../bucket/scan.js'
 import type { ClusterCore } from '../core.js'
 import { firstPropertiesOf } from '../databases.js'
 import { checkDisk } from '../diskless.js'
@@ -40,11 +40,11 @@ export interface BackedUp {
 }
 
 /** The maximum number of attempts to read one bucket. */
-const beginningsMax = 20
+const attemptsMax = 20
 /** The number of partitions that are searched for buckets concurrently. */
 const searchedAtOnce = 16
 
-const quickly = { level: constants.Z_BEST_SPEED, chunkSize: 64 * 1024 }
+const deflateOptions = { level: constants.Z_BEST_SPEED, chunkSize: 64 * 1024 }
 
 /**
  * Yields the bytes of a backup one frame at a time, at the pace of the consumer. With `only`, it backs up
@@ -60,7 +60,7 @@ export async function* backupOf(
   const writer = new FrameWriter()
   const stored = await storedBuckets(cluster)
   const buckets = only === undefined ? stored : [knownBucket(only, cluster, stored)]
-  const isRead = (name: string) => name === only || isKept(cluster, name)
+  const isRead = (name: string) => name === only || isPersistent(cluster, name)
   let keys = 0
   for (const name of buckets) if (isRead(name)) keys += (await livePartitions(cluster, name)).keys
   const { hash, seed } = ring
@@ -97,7 +97,7 @@ async function* bucketFrames(
   seed: string,
   writer: FrameWriter,
 ): AsyncGenerator<Buffer, void> {
-  for (let beginnings = 1; beginnings <= beginningsMax; beginnings++) {
+  for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const { core, ring } = cluster
     if (String(ring.seed) !== seed)
       throw new RingspunError(
@@ -123,7 +123,7 @@ async function* bucketFrames(
     if (isWhole && rows.count > 0) yield writer.objects(...packed(rows))
     if (isWhole && isSame()) return
   }
-  const reason = `bucket ${name} was cleared, or its nodes were replaced, ${beginningsMax} times while it was read`
+  const reason = `bucket ${name} was cleared, or its nodes were replaced, ${attemptsMax} times while it was read`
   throw new RingspunError('unavailable', reason, { bucket: name })
 }
 
@@ -133,7 +133,7 @@ async function* bucketFrames(
  */
 function packed(rows: Rows): [packed: Uint8Array, count: number] {
   const { count } = rows
-  return [deflateSync(rows.take(), quickly), count]
+  return [deflateSync(rows.take(), deflateOptions), count]
 }
 
 function addPage(rows: Rows, page: ScanAnswered, core: ClusterCore): void {
@@ -159,7 +159,7 @@ function quorumOf(cluster: BackedUp, name: string): BucketProperties {
  * Returns whether a bucket is persistent. Memory-only buckets are skipped, because a restart would empty them
  * anyway.
  */
-function isKept(cluster: BackedUp, name: string): boolean {
+function isPersistent(cluster: BackedUp, name: string): boolean {
   return quorumOf(cluster, name).durability !== 'memory'
 }
 
@@ -167,7 +167,12 @@ async function livePartitions(cluster: BackedUp, name: string) {
   const { core } = cluster
   const prefix = bucketPrefix(name, core.generations.of(name))
   const bucket = { prefix, properties: quorumOf(cluster, name) }
-  const { live, unknown, keys } = await tally(bucket, core, partitionsFrom(0, core.partitions), noOptions)
+  const { live, unknown, keys } = await countPartitions(
+    bucket,
+    core,
+    partitionsFrom(0, core.partitions),
+    noOptions,
+  )
   return { partitions: [...live, ...unknown].sort((a, b) => a - b), keys }
 }
 
@@ -176,7 +181,7 @@ async function* pagesOf(cluster: BackedUp, name: string, generation: number): As
   const prefix = bucketPrefix(name, generation)
   const begunAt = now()
   for (const partition of partitions)
-    yield* patientPages(cluster.core, threadTiming, {
+    yield* pagesWithRetries(cluster.core, threadTiming, {
       ...strictRead(cluster, name),
       partition,
       prefix,
@@ -217,7 +222,7 @@ async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerat
   } as const
   let limit = 1
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const page = await readPatiently(cluster.core, threadTiming, { ...question, after, limit })
+    const page = await readPageWithRetries(cluster.core, threadTiming, { ...question, after, limit })
     const key: Key | undefined = page.rows[0]?.key
     if (key !== undefined) yield bucketOf(key)
     // There may be many deleted keys before the first live one.

@@ -32,7 +32,7 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
 }
 
 /** The delay before a decision is logged, so that its repetitions have been counted. */
-const tellAfterMs = 1_000
+const logDelayMs = 1_000
 
 /**
  * Starts logging decisions, if that is enabled. Returns a function that stops it and logs the remaining ones.
@@ -40,18 +40,18 @@ const tellAfterMs = 1_000
 export function logDecisions(decisions: Decisions, log: ClusterSettings['log']): () => void {
   if (!areDecisionsLogged()) return () => {}
   let last = 0
-  const tell = (until: number) => {
+  const logUntil = (until: number) => {
     for (const decision of decisions.after(last)) {
       if (decision.at > until) return
       last = decision.number
       log('info', describeDecision(decision))
     }
   }
-  const timer = setInterval(() => tell(wall() - tellAfterMs), tellAfterMs / 4)
+  const timer = setInterval(() => logUntil(wall() - logDelayMs), logDelayMs / 4)
   timer.unref()
   return () => {
     clearInterval(timer)
-    tell(Number.POSITIVE_INFINITY)
+    logUntil(Number.POSITIVE_INFINITY)
   }
 }
 

@@ -37,7 +37,7 @@ const leaveMs: Millis = 10_000
 /** The pause before a failed write of the ring is retried. */
 const retryMs: Millis = 1_000
 
-export interface Kept {
+export interface RingState {
   readonly ring: Ring
   /** All known changes. */
   readonly history: History
@@ -46,7 +46,7 @@ export interface Kept {
 }
 
 /** Returns the stored ring, or undefined for a new directory. */
-export function readRing(directory: DataDirectory | undefined): Kept | undefined {
+export function readRing(directory: DataDirectory | undefined): RingState | undefined {
   if (directory === undefined) return undefined
   const { path, identity } = directory
   const found = directory.readJson(ringFile) as Record<string, unknown> | undefined
@@ -102,7 +102,7 @@ export class Membership {
   private readonly ports: MembershipPorts
   private staged: Staged | undefined
   /** An update that is not on disk yet, and therefore not in force. */
-  private unstored: Partial<Pick<Kept, 'ring' | 'history'>> | undefined
+  private unstored: Partial<Pick<RingState, 'ring' | 'history'>> | undefined
   /** Why `unstored` could not be written. */
   private failure: RingspunError | undefined
   private retry: NodeJS.Timeout | undefined
@@ -118,7 +118,7 @@ export class Membership {
   /** The timers of nodes that have left, but have not been stopped yet. */
   private readonly leaving = new Set<NodeJS.Timeout>()
 
-  constructor(kept: Kept, ports: MembershipPorts) {
+  constructor(kept: RingState, ports: MembershipPorts) {
     this.ring = kept.ring
     this.history = kept.history
     this.settled = kept.settled
@@ -249,7 +249,7 @@ export class Membership {
     const copies = this.ports.copies()
     const members = membersOf(history)
     if (members.length < copies) {
-      const reason = `${copies} copies need as many nodes, and ${members.length} would be left`
+      const reason = `${copies} replicas need as many nodes, but only ${members.length} would be left`
       throw new RingspunError('membership-invalid', reason, { nodes: members.length, copies })
     }
     const { ring } = this

@@ -17,7 +17,7 @@ import { openDataDirectory } from '../../storage/data-directory.js'
 import { version } from '../../version.js'
 import type { BucketOptions, ClusterOptions } from '../api.js'
 import { mergeObject } from '../bucket/make-put.js'
-import { isPassing } from '../bucket/tally.js'
+import { isTransient } from '../bucket/partition-counts.js'
 import type { LocalCluster } from '../cluster.js'
 import { describe } from '../keys.js'
 import { openCluster } from '../open-cluster.js'
@@ -152,7 +152,7 @@ export class Restore {
     const { conflicts } = core.propertiesOf(bucket)
     const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'disk', clockEntriesMax } as const
     const encoded = encodeObject(placed, hash)
-    await writePatiently(() => mergeObject(core, { key, hash }, encoded, needs))
+    await writeWithRetries(() => mergeObject(core, { key, hash }, encoded, needs))
   }
 }
 
@@ -161,13 +161,13 @@ const pauseMsMax: Millis = 500
 const triesMsMax: Millis = 60_000
 
 /** Retries an idempotent write. The usual cause of a failure is input that arrives faster than the disk. */
-export async function writePatiently<T>(write: () => Promise<T>): Promise<T> {
+export async function writeWithRetries<T>(write: () => Promise<T>): Promise<T> {
   const until = now() + triesMsMax
   for (let pauseMs = 1; ; pauseMs = Math.min(pauseMsMax, 2 * pauseMs)) {
     try {
       return await write()
     } catch (error) {
-      const mayPass = isPassing(error) || (error as Partial<RingspunError>).outcome === 'indeterminate'
+      const mayPass = isTransient(error) || (error as Partial<RingspunError>).outcome === 'indeterminate'
       if (!mayPass || now() > until) throw error
     }
     await new Promise((resolve) => setTimeout(resolve, pauseMs))

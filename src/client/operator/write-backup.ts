@@ -17,7 +17,7 @@ import type { BackupSource, BackupTask } from './backup-thread.js'
  * Yields the bytes of a backup one frame at a time, at the pace of the consumer. With `only`, it backs up
  * just that bucket, even if it is memory-only.
  */
-export function backupAside(
+export function backupInThread(
   cluster: Pick<Cluster, 'handle'>,
   only?: string,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {

@@ -81,7 +81,7 @@ const refusals: Readonly<Record<string, (number: unknown) => string>> = {
   'wrong-type': () => 'the key holds a different type',
   'not-a-number': () => 'its value is not an integer',
   'not-a-decimal': () => 'its value is not a number',
-  overflow: (number) => `the number is ${String(number)}, and would not fit 64 bits`,
+  overflow: (number) => `the number is ${String(number)}, and would not fit in 64 bits`,
   'too-long': (number) => `the value would have ${String(number)} bytes, more than \`valueBytesMax\``,
   'out-of-bounds': (number) => `the number is ${String(number)}, and would leave its bounds (min, max)`,
 }

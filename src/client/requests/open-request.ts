@@ -10,13 +10,13 @@ import type { KeyQueue } from './write-queue.js'
  * A successful response, that is, one without an error code. `receive` does not compile unless it has a case
  * for every failure.
  */
-export type Answer = Exclude<ClientMessage, { readonly code: ErrorCode }>
+export type SuccessResponse = Exclude<ClientMessage, { readonly code: ErrorCode }>
 
 /** Converts a response to the call's result. If it throws, the request is rejected. */
-export type ReadAnswer<M, R> = (answer: Answer, message: M) => R
+export type ResponseReader<M, R> = (answer: SuccessResponse, message: M) => R
 
 export interface WriteReader<R> {
-  readonly answered: ReadAnswer<Put, R>
+  readonly answered: ResponseReader<Put, R>
   /** Turns a refusal that the caller expects into a result. If it returns undefined, the write fails. */
   readonly refused?: ((failure: PutFailed) => R | undefined) | undefined
 }
@@ -25,7 +25,7 @@ export interface WriteReader<R> {
 export class OpenRequest {
   readonly resolve: (result: never) => void
   readonly reject: (error: unknown) => void
-  readonly read: ReadAnswer<never, unknown>
+  readonly read: ResponseReader<never, unknown>
   envelope: Envelope
   readonly signal: AbortSignal | undefined
   readonly begunAt: Millis
@@ -42,7 +42,7 @@ export class OpenRequest {
   constructor(
     resolve: (result: never) => void,
     reject: (error: unknown) => void,
-    read: ReadAnswer<never, unknown>,
+    read: ResponseReader<never, unknown>,
     envelope: Envelope,
     signal: AbortSignal | undefined,
     begunAt: Millis,

@@ -9,16 +9,16 @@ import { now, setImmediate } from '../../runtime/threads/clock.js'
  * The number of consecutive results before yielding to the event loop, which is less than a millisecond of
  * reads.
  */
-const inRowMax = 512
+const consecutiveMax = 512
 
 export class Pace {
-  private inRow = 0
+  private consecutive = 0
   private turn: Promise<void> | undefined
 
   /** Returns a promise of `value`. It is already resolved, unless it is time to yield to the event loop. */
   resolve<T>(value: T): Promise<T> {
-    if (this.inRow < inRowMax) {
-      this.inRow++
+    if (this.consecutive < consecutiveMax) {
+      this.consecutive++
       return Promise.resolve(value)
     }
     return this.yield().then(() => value)
@@ -26,8 +26,8 @@ export class Pace {
 
   /** Like `resolve`, but settles an existing promise through its resolve function. */
   settle<T>(resolve: (value: T) => void, value: T): void {
-    if (this.inRow < inRowMax) {
-      this.inRow++
+    if (this.consecutive < consecutiveMax) {
+      this.consecutive++
       resolve(value)
     } else void this.yield().then(() => resolve(value))
   }
@@ -37,7 +37,7 @@ export class Pace {
     this.turn ??= new Promise((resolve) => {
       setImmediate(() => {
         this.turn = undefined
-        this.inRow = 0
+        this.consecutive = 0
         resolve()
       })
     })

@@ -159,7 +159,8 @@ export abstract class QueuedWrite<R> implements Waiter {
   private timedOut(): void {
     if (!this.isSent) this.interrupt('expired', this.lateReason)
     // Otherwise the request ends at about the same time, and knows more about the outcome.
-    else if (this.sentUntil > this.deadline + graceMs) this.fail('deadline', {}, 'no answer by the deadline')
+    else if (this.sentUntil > this.deadline + graceMs)
+      this.fail('deadline', {}, 'no response before the deadline')
   }
 
   private aborted(): void {

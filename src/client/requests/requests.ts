@@ -23,12 +23,12 @@ import type { Put, PutFailed } from '../../core/protocol/write.js'
 import { clearInterval, now, setImmediate, setInterval } from '../../runtime/threads/clock.js'
 import { failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
-import { type Answer, OpenRequest, type ReadAnswer, type WriteReader } from './open-request.js'
+import { OpenRequest, type ResponseReader, type SuccessResponse, type WriteReader } from './open-request.js'
 import { type KeyQueue, WriteQueues } from './write-queue.js'
 
-export type { Answer, ReadAnswer, WriteReader }
+export type { ResponseReader as ReadAnswer, SuccessResponse as Answer, WriteReader }
 
-const unchanged: ReadAnswer<unknown, Answer> = (answer) => answer
+const unchanged: ResponseReader<unknown, SuccessResponse> = (answer) => answer
 
 interface RequestPath {
   /** Delivers an envelope to the gateway in this thread, or sends it to one in another thread. */
@@ -95,7 +95,11 @@ export class Requests {
     return this.open.size - this.abandoned + this.writes.pending.size
   }
 
-  send(message: GatewayMessage, timeoutMs: Millis, signal: AbortSignal | undefined): Promise<Answer> {
+  send(
+    message: GatewayMessage,
+    timeoutMs: Millis,
+    signal: AbortSignal | undefined,
+  ): Promise<SuccessResponse> {
     return this.sendTo(singleAddress('gateway', this.path.gateway()), message, timeoutMs, signal)
   }
 
@@ -107,7 +111,7 @@ export class Requests {
     message: M,
     timeoutMs: Millis,
     signal: AbortSignal | undefined,
-    read: ReadAnswer<M, R>,
+    read: ResponseReader<M, R>,
   ): Promise<R> {
     return this.start(singleAddress('gateway', this.path.gateway()), message, timeoutMs, signal, read)
   }
@@ -118,7 +122,7 @@ export class Requests {
     message: Protocol[K],
     timeoutMs: Millis,
     signal: AbortSignal | undefined,
-  ): Promise<Answer> {
+  ): Promise<SuccessResponse> {
     return this.start(to, message, timeoutMs, signal, unchanged)
   }
 
@@ -160,7 +164,7 @@ export class Requests {
     message: M,
     timeoutMs: Millis,
     signal: AbortSignal | undefined,
-    read: ReadAnswer<M, R>,
+    read: ResponseReader<M, R>,
   ): Promise<R> {
     return this.admit(message, signal) ?? this.dispatch(to, message, timeoutMs, signal, read)
   }
@@ -170,7 +174,7 @@ export class Requests {
     message: M,
     timeoutMs: Millis,
     signal: AbortSignal | undefined,
-    read: ReadAnswer<M, R>,
+    read: ResponseReader<M, R>,
   ): Promise<R> {
     return new Promise((resolve, reject) => {
       this.deliver(this.create(to, message, timeoutMs, signal, read, resolve, reject))
@@ -182,7 +186,7 @@ export class Requests {
     message: Message,
     timeoutMs: Millis,
     signal: AbortSignal | undefined,
-    read: ReadAnswer<never, unknown>,
+    read: ResponseReader<never, unknown>,
     resolve: (result: never) => void,
     reject: (error: unknown) => void,
   ): OpenRequest {
@@ -305,7 +309,7 @@ export class Requests {
    * Called after `hold`, once no more responses can arrive. Writes that were sent fail as indeterminate, and
    * reads are held like new requests.
    */
-  loseAnswers(): void {
+  abandonSent(): void {
     for (const [request, open] of this.open) {
       if (this.isHeld(request)) continue
       if (repeatable.has(open.envelope.message.type)) this.held?.add(request)
@@ -451,7 +455,7 @@ export class Requests {
       this.remove(request)
       if (open.gateway !== this.self.node) this.path.ended(open.gateway, false)
       if (this.isHeld(request)) this.fail(open, 'expired', {}, 'no nodes were up before the deadline')
-      else this.fail(open, 'deadline', {}, 'no answer by the deadline')
+      else this.fail(open, 'deadline', {}, 'no response before the deadline')
     }
   }
 }

@@ -29,7 +29,7 @@ export const clock = {
    */
   advance(ms: Millis): void {
     if (!(ms >= 0) || clock.now() + ms > wallMax) {
-      const reason = `advance takes milliseconds from 0 on, up to the end of the year 2099, got ${String(ms)}`
+      const reason = `advance requires a non-negative number of milliseconds, and cannot go beyond the year 2099, got ${String(ms)}`
       throw new RingspunError('option-invalid', reason)
     }
     moveClock(ms)

@@ -16,7 +16,7 @@ import type { KeyInput, ReadOptions } from '../api.js'
 import { quorumShape } from '../bucket/change.js'
 import { copyKey, isBytes, isPlainObject } from '../call-arguments.js'
 import { describe } from '../keys.js'
-import { checkInteger, checkOptions, integer, noOptions, onUse, such } from '../option-checks.js'
+import { checkInteger, checkOptions, integer, noOptions, onUse, satisfying } from '../option-checks.js'
 import { decodeValue, encodeValue } from '../values/codec.js'
 import type { AddOptions, ChangeOptions, Counter, DataMap, DataSet } from './api.js'
 import type { Held, TypedKeys } from './typed-keys.js'
@@ -28,7 +28,7 @@ const addShape = {
   ...changeShape,
   min: integer(-safeMax, safeMax),
   max: integer(-safeMax, safeMax),
-  id: such(
+  id: satisfying(
     `a string of at most ${idBytesMax} bytes`,
     (id) => typeof id === 'string' && Buffer.byteLength(id) <= idBytesMax,
   ),

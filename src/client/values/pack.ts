@@ -187,7 +187,7 @@ class Packer {
     if (Array.isArray(value)) return this.array(value, depth)
     if (tagOf.call(value) !== '[object Object]') return this.special(value)
     const { toJSON } = value as { readonly toJSON?: unknown }
-    const given = typeof toJSON === 'function' ? this.givenBy(value) : value
+    const given = typeof toJSON === 'function' ? this.resolveToJson(value) : value
     if (given !== value) {
       if (given === undefined && depth === 0) this.refuse('toJSON of the value returned undefined')
       return this.write(given, depth)
@@ -210,7 +210,7 @@ class Packer {
   }
 
   /** Returns the result of `toJSON`, repeating the call if that result has a `toJSON` too. */
-  private givenBy(value: object): unknown {
+  private resolveToJson(value: object): unknown {
     let given: unknown = value
     for (let asked = 0; asked < limits.nestingMax; asked++) {
       if (tagOf.call(given) !== '[object Object]') return given

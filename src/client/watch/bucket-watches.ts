@@ -8,7 +8,7 @@ import type { Changes, Follow } from '../../core/protocol/watch.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import type { Timing } from './event-queue.js'
-import { type Change, ToldChanges } from './follower.js'
+import { type Change, ChangeCoalescer } from './follower.js'
 
 /** An event for a watch. Keys are binary strings, without the bucket's prefix. */
 export type KeyEvent =
@@ -26,8 +26,8 @@ export interface BucketWatch {
   /** The prefix of the watched keys, as a binary string. */
   readonly prefix: string
   /** While this is false, the watch gets no events. It becomes true once all nodes are reporting changes. */
-  isBegun: boolean
-  readonly tell: (event: KeyEvent) => void
+  isActive: boolean
+  readonly emit: (event: KeyEvent) => void
   /**
    * Makes this a watch on replicas, which is much cheaper. The function is called with the key, including its
    * bucket, whenever a node has stored a new version. Reads see the version no later than the call for the
@@ -54,7 +54,7 @@ export class BucketWatches {
   private readonly buckets = new Map<string, WatchedBucket>()
   private readonly byPrefix = new Map<string, WatchedBucket>()
   private lastFound: WatchedBucket | undefined
-  private readonly told = new ToldChanges((change) => this.tellChange(change))
+  private readonly coalescer = new ChangeCoalescer((change) => this.emitChange(change))
   /** The value of `Generations.changes` for which the prefixes are valid. */
   private changes = 0
 
@@ -69,7 +69,7 @@ export class BucketWatches {
   }
 
   add(watch: BucketWatch): void {
-    this.lookForClears()
+    this.checkForClears()
     let bucket = this.buckets.get(watch.bucket)
     if (bucket === undefined) {
       const name = watch.bucket
@@ -87,7 +87,7 @@ export class BucketWatches {
     this.lastFound = undefined
     this.buckets.delete(bucket.name)
     this.byPrefix.delete(bucket.prefix)
-    if (this.buckets.size === 0) this.told.clear()
+    if (this.buckets.size === 0) this.coalescer.clear()
   }
 
   /** Returns the watched buckets and prefixes, in the form that is sent to the nodes. */
@@ -100,26 +100,26 @@ export class BucketWatches {
   }
 
   receive({ changes, areSomeLost }: Changes): void {
-    this.lookForClears()
+    this.checkForClears()
     if (areSomeLost) this.missed('slow')
     const at = this.timing.now()
     readChanges(
       changes,
       (change) => {
         const bucket = this.bucketOf(change.key)
-        if (bucket !== undefined) this.told.add(change, this.rOf(bucket.name), at)
+        if (bucket !== undefined) this.coalescer.add(change, this.rOf(bucket.name), at)
       },
-      (key, stamp) => this.tellCopy(key, stamp),
+      (key, stamp) => this.emitCopy(key, stamp),
     )
   }
 
-  private tellCopy(key: Key, stamp: Timestamp): void {
+  private emitCopy(key: Key, stamp: Timestamp): void {
     const bucket = this.bucketOf(key)
     if (bucket === undefined) return
     const own = withoutGeneration(key) as Key
     const start = bucket.name.length + 1
-    for (const { isBegun, prefix, copied } of bucket.watches)
-      if (isBegun && copied !== undefined && own.startsWith(prefix, start)) copied(own, stamp)
+    for (const { isActive, prefix, copied } of bucket.watches)
+      if (isActive && copied !== undefined && own.startsWith(prefix, start)) copied(own, stamp)
   }
 
   private bucketOf(key: Key): WatchedBucket | undefined {
@@ -130,28 +130,28 @@ export class BucketWatches {
     return this.lastFound
   }
 
-  private tellChange({ kind, key, stamp }: Change): void {
+  private emitChange({ kind, key, stamp }: Change): void {
     // No bucket matches if it was cleared in the meantime.
     const bucket = this.bucketOf(key)
     if (bucket === undefined) return
     const { name, prefix, watches } = bucket
     const event = { type: kind, bucket: name, key: key.slice(prefix.length), stamp }
     for (const watch of [...watches])
-      if (watch.isBegun && event.key.startsWith(watch.prefix)) watch.tell(event)
+      if (watch.isActive && event.key.startsWith(watch.prefix)) watch.emit(event)
   }
 
   /** Notifies all watches that events may have been lost. */
   missed(reason: 'slow' | 'node-ended'): void {
     for (const { watches } of this.buckets.values())
-      for (const watch of [...watches]) if (watch.isBegun) watch.tell({ type: 'missed', reason })
+      for (const watch of [...watches]) if (watch.isActive) watch.emit({ type: 'missed', reason })
   }
 
   sweep(): void {
-    this.lookForClears()
-    this.told.sweep(this.timing.now())
+    this.checkForClears()
+    this.coalescer.sweep(this.timing.now())
   }
 
-  lookForClears(): void {
+  checkForClears(): void {
     const { changes } = this.generations
     if (changes === this.changes) return
     this.changes = changes
@@ -162,7 +162,7 @@ export class BucketWatches {
       this.byPrefix.delete(bucket.prefix)
       bucket.prefix = prefix
       this.byPrefix.set(prefix, bucket)
-      for (const watch of [...bucket.watches]) if (watch.isBegun) watch.tell({ type: 'clear', bucket: name })
+      for (const watch of [...bucket.watches]) if (watch.isActive) watch.emit({ type: 'clear', bucket: name })
     }
   }
 

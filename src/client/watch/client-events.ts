@@ -98,7 +98,7 @@ export class ClientEvents {
    */
   takeOver(last: ClientEvents): void {
     const watches = last.watches.all()
-    for (const watch of watches) watch.isBegun = false
+    for (const watch of watches) watch.isActive = false
     this.channels = last.channels
     this.onClose = last.onClose
     last.onClose = new Set()
@@ -116,11 +116,11 @@ export class ClientEvents {
     for (const watch of watches) this.watches.add(watch)
     this.endSweeping ??= this.timing.every(sweepEveryMs, () => this.watches.sweep())
     this.follower.changed([])
-    await this.follower.whenTold()
+    await this.follower.whenConfirmed()
     for (const watch of watches) {
-      if (watch.isBegun || this.isClosed) continue
-      watch.isBegun = true
-      watch.tell({ type: 'missed', reason: 'begun' })
+      if (watch.isActive || this.isClosed) continue
+      watch.isActive = true
+      watch.emit({ type: 'missed', reason: 'begun' })
     }
   }
 
@@ -135,7 +135,7 @@ export class ClientEvents {
 
   /** Immediately notifies this thread's watches of a clear that it has made itself. */
   bucketCleared(): void {
-    if (this.watches.size > 0) this.watches.lookForClears()
+    if (this.watches.size > 0) this.watches.checkForClears()
   }
 
   // -- channels -----------------------------------------------------------------------------------------
@@ -152,7 +152,7 @@ export class ClientEvents {
       late.unref()
       // This runs after the microtask that notifies the nodes.
       queueMicrotask(() =>
-        this.follower.whenTold().then(() => {
+        this.follower.whenConfirmed().then(() => {
           clearTimeout(late)
           resolve()
         }),

@@ -14,16 +14,16 @@ import type { Timing } from './event-queue.js'
 
 const repeatAfterMs: Millis = 1_000
 
-interface Told {
+interface FollowedNode {
   readonly generation: number
   /** The number of the last `follow` message that the node has acknowledged. */
   answered: number
   sentAt: Millis
   /** True if an earlier incarnation of the node has reported to this client. */
-  readonly hasEarlierLife: boolean
+  readonly hasRestarted: boolean
 }
 
-interface FollowedThings {
+interface Subscriptions {
   watched(): Follow['watched']
   subscribers(): readonly SubscriberCount[]
 }
@@ -39,11 +39,11 @@ function hasCrashed({ state, generation }: NodeView): boolean {
 }
 
 export class Follower {
-  private readonly things: FollowedThings
+  private readonly things: Subscriptions
   private readonly send: (node: NodeId, message: Follow) => void
   private readonly missed: () => void
   private readonly timing: Timing
-  private readonly told = new Map<NodeId, Told>()
+  private readonly followed = new Map<NodeId, FollowedNode>()
   /** The nodes that have died since the client started following. */
   private readonly ended = new Set<NodeId>()
   /** Undefined until this thread has received the node states. */
@@ -54,7 +54,7 @@ export class Follower {
   private waiting: { readonly number: number; readonly resolve: () => void }[] = []
 
   constructor(
-    things: FollowedThings,
+    things: Subscriptions,
     send: (node: NodeId, message: Follow) => void,
     missed: () => void,
     timing: Timing,
@@ -74,33 +74,34 @@ export class Follower {
   nodesChanged({ nodes }: NodesChanged): void {
     this.nodes = nodes
     if (!this.isActive) return
-    for (const node of this.told.keys()) if (!nodes.some((view) => view.node === node)) this.told.delete(node)
+    for (const node of this.followed.keys())
+      if (!nodes.some((view) => view.node === node)) this.followed.delete(node)
     let hasMissed = false
     for (const view of nodes) {
-      const known = this.told.get(view.node)
+      const known = this.followed.get(view.node)
       const isRunning = running.includes(view.state)
       if (known !== undefined && (!isRunning || known.generation !== view.generation)) {
-        this.told.delete(view.node)
+        this.followed.delete(view.node)
         if (view.state !== 'draining') {
           this.ended.add(view.node)
           hasMissed = true
         }
       }
-      this.meet(view)
+      this.observe(view)
     }
     if (hasMissed) this.missed()
     this.resolveWaiting()
   }
 
-  private meet(view: NodeView): void {
+  private observe(view: NodeView): void {
     const { node, state, generation } = view
     if (hasCrashed(view)) this.ended.add(node)
-    if (running.includes(state) && !this.told.has(node)) this.tellNode(node, generation)
+    if (running.includes(state) && !this.followed.has(node)) this.startFollowing(node, generation)
   }
 
-  private tellNode(node: NodeId, generation: number): void {
-    const hasEarlierLife = this.ended.delete(node)
-    this.told.set(node, { generation, answered: 0, sentAt: this.timing.now(), hasEarlierLife })
+  private startFollowing(node: NodeId, generation: number): void {
+    const hasRestarted = this.ended.delete(node)
+    this.followed.set(node, { generation, answered: 0, sentAt: this.timing.now(), hasRestarted })
     this.send(node, this.message(true, this.things.subscribers()))
   }
 
@@ -117,12 +118,12 @@ export class Follower {
     if (isNeeded && !this.isActive) {
       this.isActive = true
       this.endRepeating = this.timing.every(repeatAfterMs, () => this.repeat())
-      for (const view of this.nodes ?? []) this.meet(view)
+      for (const view of this.nodes ?? []) this.observe(view)
       return
     }
     const message = this.message(false, subscribers)
-    for (const [node, told] of this.told) {
-      told.sentAt = this.timing.now()
+    for (const [node, followed] of this.followed) {
+      followed.sentAt = this.timing.now()
       this.send(node, message)
     }
     if (!isNeeded) this.stop()
@@ -130,25 +131,25 @@ export class Follower {
 
   private repeat(): void {
     const at = this.timing.now()
-    for (const [node, told] of this.told) {
-      if (told.answered >= this.number || at - told.sentAt < repeatAfterMs) continue
-      told.sentAt = at
+    for (const [node, followed] of this.followed) {
+      if (followed.answered >= this.number || at - followed.sentAt < repeatAfterMs) continue
+      followed.sentAt = at
       this.send(node, this.message(true, this.things.subscribers()))
     }
   }
 
   /** Handles a node's acknowledgement. */
   following(node: NodeId, number: number): void {
-    const told = this.told.get(node)
-    if (told === undefined) return
-    const isFirst = told.answered === 0
-    told.answered = Math.max(told.answered, number)
-    if (isFirst && told.hasEarlierLife) this.missed()
+    const followed = this.followed.get(node)
+    if (followed === undefined) return
+    const isFirst = followed.answered === 0
+    followed.answered = Math.max(followed.answered, number)
+    if (isFirst && followed.hasRestarted) this.missed()
     this.resolveWaiting()
   }
 
   /** Resolves when all running nodes have acknowledged the client's current watches and subscriptions. */
-  whenTold(): Promise<void> {
+  whenConfirmed(): Promise<void> {
     const { number } = this
     return new Promise((resolve) => {
       this.waiting.push({ number, resolve })
@@ -157,9 +158,9 @@ export class Follower {
   }
 
   private resolveWaiting(): void {
-    if (this.waiting.length === 0 || (this.isActive && this.told.size === 0)) return
+    if (this.waiting.length === 0 || (this.isActive && this.followed.size === 0)) return
     let least = this.number
-    for (const { answered } of this.told.values()) least = Math.min(least, answered)
+    for (const { answered } of this.followed.values()) least = Math.min(least, answered)
     const open = this.waiting
     this.waiting = open.filter(({ number }) => number > least)
     for (const { number, resolve } of open) if (number <= least) resolve()
@@ -169,7 +170,7 @@ export class Follower {
   stop(): void {
     this.isActive = false
     this.endRepeating()
-    this.told.clear()
+    this.followed.clear()
     this.ended.clear()
     this.resolveWaiting()
   }
@@ -219,25 +220,25 @@ interface KeyRecord {
 /**
  * True for a change that a later one has superseded, and for the write of a value that has already expired.
  */
-function isOver({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: Change): boolean {
+function isSuperseded({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: Change): boolean {
   return stamp < lastStamp || (stamp === lastStamp && hasExpired && kind !== 'expire')
 }
 
-export class ToldChanges {
-  private readonly tell: (change: Change) => void
+export class ChangeCoalescer {
+  private readonly emit: (change: Change) => void
   private readonly records = new Map<Key, KeyRecord>()
   /** The versions that have had no event yet, oldest first. */
-  private readonly untold = new Set<Version>()
+  private readonly pending = new Set<Version>()
 
-  constructor(tell: (change: Change) => void) {
-    this.tell = tell
+  constructor(emit: (change: Change) => void) {
+    this.emit = emit
   }
 
   /** Adds one replica's report. `r` is the bucket's read quorum. */
-  add(told: ToldChange, r: number, now: Millis): void {
-    const record = this.recordOf(told.key, now)
-    if (isOver(record, told)) return
-    const { kind, key, stamp, high, low, copies, replica } = told
+  add(report: ToldChange, r: number, now: Millis): void {
+    const record = this.recordOf(report.key, now)
+    if (isSuperseded(record, report)) return
+    const { kind, key, stamp, high, low, copies, replica } = report
     let version = record.versions.find(
       (each) => each.high === high && each.low === low && (each.kind === 'expire') === (kind === 'expire'),
     )
@@ -248,11 +249,11 @@ export class ToldChanges {
       record.versions.push(version)
       // The repair of a single replica is not worth an event. The repair of several is, because the write may
       // not have been acknowledged.
-      if (!told.isOld) this.untold.add(version)
+      if (!report.isOld) this.pending.add(version)
     }
     if (version.replicas.includes(replica)) return
     version.replicas.push(replica)
-    if (version.replicas.length === version.needed) this.tellOnce(record, version)
+    if (version.replicas.length === version.needed) this.emitOnce(record, version)
   }
 
   private recordOf(key: Key, now: Millis): KeyRecord {
@@ -260,43 +261,43 @@ export class ToldChanges {
     if (record === undefined) {
       record = { since: now, lastStamp: 0, hasExpired: false, versions: [] }
       this.records.set(key, record)
-      if (this.records.size > keysMax) this.forgetOldest()
+      if (this.records.size > keysMax) this.evictOldest()
     }
     return record
   }
 
-  private forgetOldest(): void {
+  private evictOldest(): void {
     for (const [key, record] of this.records) {
-      for (const version of record.versions) if (this.untold.has(version)) this.tellOnce(record, version)
+      for (const version of record.versions) if (this.pending.has(version)) this.emitOnce(record, version)
       this.records.delete(key)
       return
     }
   }
 
-  private tellOnce(record: KeyRecord, version: Version): void {
-    this.untold.delete(version)
-    if (isOver(record, version)) return
+  private emitOnce(record: KeyRecord, version: Version): void {
+    this.pending.delete(version)
+    if (isSuperseded(record, version)) return
     const isExpiry = version.kind === 'expire'
     // The value may have expired so quickly that its write has had no event yet.
     for (const each of isExpiry ? record.versions : [])
-      if (each.stamp === version.stamp && this.untold.delete(each)) this.tell(each)
+      if (each.stamp === version.stamp && this.pending.delete(each)) this.emit(each)
     record.lastStamp = version.stamp
     record.hasExpired = isExpiry
     const overtaken = record.versions.filter(({ stamp }) => stamp < version.stamp)
     if (overtaken.length > 0) {
-      for (const each of overtaken) this.untold.delete(each)
+      for (const each of overtaken) this.pending.delete(each)
       record.versions = record.versions.filter(({ stamp }) => stamp >= version.stamp)
     }
-    this.tell(version)
+    this.emit(version)
   }
 
   /** Emits the events that have waited too long, and evicts old records. */
   sweep(now: Millis): void {
-    for (const version of this.untold) {
+    for (const version of this.pending) {
       if (now - version.since < lateMs) break
       const record = this.records.get(version.key)
-      if (record === undefined) this.untold.delete(version)
-      else this.tellOnce(record, version)
+      if (record === undefined) this.pending.delete(version)
+      else this.emitOnce(record, version)
     }
     for (const [key, record] of this.records) {
       if (now - record.since < keptMs) return
@@ -311,6 +312,6 @@ export class ToldChanges {
 
   clear(): void {
     this.records.clear()
-    this.untold.clear()
+    this.pending.clear()
   }
 }

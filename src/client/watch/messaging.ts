@@ -103,8 +103,8 @@ export function watchBucket<K extends keyof WatchedKeys>(
   const watch: BucketWatch = {
     bucket,
     prefix: prefix.length === 0 ? '' : keyText(prefix),
-    isBegun: false,
-    tell(event) {
+    isActive: false,
+    emit(event) {
       if (event.type === 'clear') queue.push({ type: 'clear' })
       else if (event.type === 'missed') queue.push(event)
       else {
@@ -126,10 +126,10 @@ function endWithSignal(
   release: () => void,
 ): void {
   const end = () => queue.end()
-  const forget = core.atClose(end)
+  const unregister = core.atClose(end)
   const unsubscribe = onAbort(signal, end)
   queue.endWith(() => {
-    forget()
+    unregister()
     unsubscribe()
     release()
   })

@@ -14,7 +14,7 @@ import {
   oneOf,
   onUse,
   orNull,
-  such,
+  satisfying,
 } from '../../client/option-checks.js'
 import { type Arrivals, checkArrivals, Schedule } from './arrivals.js'
 import { type LoadEvent, parseEvent } from './events.js'
@@ -106,7 +106,7 @@ export interface LoadOptions {
 export type Phase = 'write' | 'measure' | 'read-back'
 
 export const loadShape: Shape<LoadOptions> = {
-  target: such(
+  target: satisfying(
     'a cluster, its options, or a URL',
     (target) => typeof target === 'string' || (typeof target === 'object' && target !== null),
   ),

@@ -7,7 +7,7 @@ import type { Cluster } from '../../client/api.js'
 import type { RangeOptions } from '../../client/api-listings.js'
 import type { JoinOptions } from '../../client/api-operator.js'
 import type { Comparison, Explanation } from '../../client/api-reports.js'
-import { backupAside } from '../../client/operator/write-backup.js'
+import { backupInThread } from '../../client/operator/write-backup.js'
 import { within } from '../../runtime/threads/within.js'
 import { type ImportTarget, importLines, rulesOf, splitLines } from '../import-export/import-lines.js'
 import { fromJson, parseJson } from '../import-export/json-values.js'
@@ -183,7 +183,7 @@ async function backup(session: Session, args: Arguments): Promise<Reply> {
   const bucket = args.length === 3 && word(args[1]) === 'BUCKET' ? String(args[2]) : undefined
   if (bucket !== undefined || !flag(args, 'NEXT')) {
     cancelBackup(session)
-    backups.set(session, { frames: backupAside(session.server.cluster, bucket) })
+    backups.set(session, { frames: backupInThread(session.server.cluster, bucket) })
   }
   const open = backups.get(session)
   if (open === undefined)

@@ -10,7 +10,7 @@ import type { ClusterBucket } from '../../client/bucket/bucket.js'
 import { firstPropertiesOf, type WithDatabases } from '../../client/databases.js'
 import { valueBytesMaxOf } from '../../client/home/homed-requests.js'
 import { checkBucketName, isDatabaseBucket } from '../../client/keys.js'
-import { writePatiently } from '../../client/operator/restore.js'
+import { writeWithRetries } from '../../client/operator/restore.js'
 import { decodeValue } from '../../client/values/codec.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { objectBytesMaxOf } from '../../storage/buffer/layout.js'
@@ -134,7 +134,7 @@ async function replace(
   versions: readonly Version[],
 ): Promise<boolean> {
   let existed: boolean | undefined
-  await writePatiently(async () => {
+  await writeWithRetries(async () => {
     const { context, count } = await raw
       .get(key)
       .then((old) => ({ context: old.context, count: old.values.length }))

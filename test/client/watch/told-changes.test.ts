@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
-import { type Change, ToldChanges } from '../../../src/client/watch/follower.js'
+import { type Change, ChangeCoalescer } from '../../../src/client/watch/follower.js'
 import type { ToldChange } from '../../../src/core/protocol/changes-codec.js'
 import { runs } from '../../support/runs.js'
 
@@ -16,7 +16,7 @@ function told(stamp: number, replica: number, more: Partial<ToldChange> = {}): T
 
 function watching() {
   const events: Change[] = []
-  const changes = new ToldChanges((change) => events.push(change))
+  const changes = new ChangeCoalescer((change) => events.push(change))
   return {
     changes,
     stamps: () => events.map(({ stamp }) => stamp),

@@ -29,7 +29,7 @@ function watching(watch: Pick<BucketWatch, 'copied'>) {
   const timing = { now: () => 0, after: () => {}, every: () => () => {} }
   const watches = new BucketWatches(generations, () => 2, timing)
   const events: KeyEvent[] = []
-  watches.add({ bucket: 'carts', prefix: '', isBegun: true, tell: (event) => events.push(event), ...watch })
+  watches.add({ bucket: 'carts', prefix: '', isActive: true, emit: (event) => events.push(event), ...watch })
   const log = new ChangeLog(1, oldAfterMs)
   log.follow(client, watches.watched())
   const sent: Changes[] = []

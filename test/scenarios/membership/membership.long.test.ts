@@ -135,7 +135,7 @@ describe('members of a cluster of threads', () => {
     const bucket = cluster.bucket<number>('load', { conflicts: 'last-write-wins' })
     await bucket.putMany(keys.map((key, i) => [key, i] as const))
     expect(() => cluster.admin.plan({ leave: [1] })).toThrow(
-      /3 copies need as many nodes, and 2 would be left/,
+      /3 replicas need as many nodes, but only 2 would be left/,
     )
     expect(() => cluster.admin.plan({ leave: [9] })).toThrow(RingspunError)
     await expect(cluster.admin.commit()).rejects.toMatchObject({ code: 'membership-invalid' })

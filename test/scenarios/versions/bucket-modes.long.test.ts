@@ -106,8 +106,8 @@ test('the log names a bucket whose mode is changed, and both modes', async () =>
     await cluster.setBucket('users', { conflicts: 'siblings' })
   })
   expect(said).toEqual([
-    "bucket visits changes its conflicts from 'siblings' to 'last-write-wins'; its values stay",
-    "bucket users changes its conflicts from 'last-write-wins' to 'siblings'; its values stay",
+    "bucket visits changes conflicts from 'siblings' to 'last-write-wins'; existing values are kept",
+    "bucket users changes conflicts from 'last-write-wins' to 'siblings'; existing values are kept",
   ])
 })
 

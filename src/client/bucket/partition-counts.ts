@@ -12,9 +12,9 @@ import { timeoutOf } from '../option-checks.js'
 /**
  * The nodes respond immediately. If one does not, it is hung, and the partitions are scanned on the others.
  */
-const tallyMsMax: Millis = 1_000
+const countMsMax: Millis = 1_000
 
-interface Tallied {
+interface PartitionCounts {
   keys: number
   expires: number
   expirySum: number
@@ -24,37 +24,37 @@ interface Tallied {
   readonly unknown: Partition[]
 }
 
-export async function tally(
+export async function countPartitions(
   { prefix, properties: { n, r } }: { readonly prefix: string; readonly properties: BucketProperties },
   core: ClusterCore,
   partitions: readonly Partition[],
   options: RequestOptions,
-): Promise<Tallied> {
-  const tallied: Tallied = { keys: 0, expires: 0, expirySum: 0, live: [], unknown: [] }
-  const timeoutMs = Math.min(timeoutOf(options), tallyMsMax)
+): Promise<PartitionCounts> {
+  const counts: PartitionCounts = { keys: 0, expires: 0, expirySum: 0, live: [], unknown: [] }
+  const timeoutMs = Math.min(timeoutOf(options), countMsMax)
   for (let from = 0; from < partitions.length; from += limits.tallyPartitionsMax) {
     const some = partitions.slice(from, from + limits.tallyPartitionsMax)
     try {
       const message = { type: 'tally', prefix, partitions: some, n, r } as const
       const answer = (await core.requests.send(message, timeoutMs, options.signal)) as TallyAnswered
-      tallied.keys += answer.keys
-      tallied.expires += answer.expires
-      tallied.expirySum += answer.expirySum
-      for (const partition of answer.live) tallied.live.push(partition)
-      for (const partition of answer.unknown) tallied.unknown.push(partition)
+      counts.keys += answer.keys
+      counts.expires += answer.expires
+      counts.expirySum += answer.expirySum
+      for (const partition of answer.live) counts.live.push(partition)
+      for (const partition of answer.unknown) counts.unknown.push(partition)
     } catch (error) {
-      if (!isPassing(error)) throw error
-      for (const partition of some) tallied.unknown.push(partition)
+      if (!isTransient(error)) throw error
+      for (const partition of some) counts.unknown.push(partition)
     }
   }
-  return tallied
+  return counts
 }
 
-const passingCodes: ReadonlySet<string> = new Set(['deadline', 'expired', 'overloaded', 'unavailable'])
+const transientCodes: ReadonlySet<string> = new Set(['deadline', 'expired', 'overloaded', 'unavailable'])
 
 /** Returns true for a transient error, caused by nodes that are not responding at the moment. */
-export function isPassing(error: unknown): boolean {
-  return error instanceof RingspunError && passingCodes.has(error.code)
+export function isTransient(error: unknown): boolean {
+  return error instanceof RingspunError && transientCodes.has(error.code)
 }
 
 export function partitionsFrom(first: Partition, count: number): Partition[] {
