@@ -8,6 +8,10 @@ const { dir, remove } = temporaryDirectory()
 const cluster = await Cluster.open({ dir, nodes: 3, memory: 64 * 1024 * 1024, log: () => {} })
 const bucket = cluster.bucket('memory', { conflicts: 'last-write-wins', durability: 'memory', dw: 0 })
 const exact = cluster.bucket('exact', { exact: true })
+const cache = cluster.cache('texts', { ttl: 3_600_000 })
+const objects = cluster.cache('objects', { ttl: 3_600_000 })
+const loadText = () => 'x'.repeat(100)
+const loadObject = () => ({ name: 'x'.repeat(100), visits: 1 })
 const keys = Array.from({ length: 10_000 }, (_, at) => `user${at}`)
 const keyOf = (at) => keys[(at * 7919) % keys.length]
 const value = Buffer.alloc(100, 'x')
@@ -20,6 +24,9 @@ const workloads = {
   'get, 1 in flight': [100_000, 1, async (at) => (await bucket.get(keyOf(at))).value],
   'get, 64': [100_000, 64, async (at) => (await bucket.get(keyOf(at))).value],
   'get with options, 64': [100_000, 64, async (at) => (await bucket.get(keyOf(at), patient)).value],
+  'cache hit, decoded value': [500_000, 1, (at) => cache.getOrSet(keys[at % 1_000], loadText)],
+  'cache hit, shared memory': [100_000, 1, (at) => objects.getOrSet(keys[at % 1_000], loadObject)],
+  'cache get': [500_000, 1, (at) => cache.get(keys[at % 1_000])],
   'put, 1 in flight': [500, 1, (at) => bucket.put(keyOf(at), value)],
   'put, 64': [10_000, 64, (at) => bucket.put(keyOf(at), value)],
   'put of 2 kB, 64': [5_000, 64, (at) => bucket.put(`large${at % 1_000}`, large)],

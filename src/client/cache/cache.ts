@@ -1,11 +1,7 @@
-// The cache object that applications use. It serves hits from shared memory, and starts or joins a load on a
-// miss (key-load.ts).
-//
-// Invariant: every method classifies an entry with `Entry.stateAt`, so all of them agree on whether it is
-// usable.
+// The cache object that applications use. It validates calls, passes reads to the fast path (hits.ts) or the
+// slow path (misses.ts), and performs writes and invalidations.
 
 import { RingspunError } from '../../base/errors.js'
-import type { Millis } from '../../base/units.js'
 import { type How, wholeSlot } from '../../runtime/shared/invalidations.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import type { BucketOptions, KeyInput } from '../api.js'
@@ -30,14 +26,13 @@ import type {
   ManyLoader,
 } from './api.js'
 import { cachedFunction } from './cached-function.js'
-import type { CacheContext, Call } from './context.js'
-import { isDueEarly, type Timed } from './early-refresh.js'
-import { Entry, type EntryState, headBytes, kinds } from './entry.js'
-import { abortedCall, type CallKind, KeyLoad, untilAborted } from './key-load.js'
+import { type CacheContext, stateOf } from './context.js'
+import { Entry, headBytes, kinds } from './entry.js'
+import { freshValue, get, notFresh, peek } from './hits.js'
 import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'
+import { Misses } from './misses.js'
 import { checkGetOptions, checkTags, setShape } from './options.js'
-import type { LoadRequest } from './outcome.js'
 import { type TierChanges, tierWrite } from './tier-link.js'
 
 /** A cache that can be reopened. `open` binds it to the current nodes. */
@@ -66,11 +61,13 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   readonly open: () => void
   private readonly cluster: CacheCluster
   private readonly core: ClusterCore
+  private readonly misses: Misses<T>
 
   constructor(cluster: CacheCluster, name: string, open: (cache: ClusterCache<T>) => void) {
     this.cluster = cluster
     this.core = cluster.core
     this.name = name
+    this.misses = new Misses(this, cluster.core)
     this.open = () => {
       // If reopening fails, the cache must not keep serving values that it decoded from the previous nodes.
       if (this.context !== undefined) this.context = { ...this.context, decoded: undefined }
@@ -103,30 +100,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   }
 
   peek(key: KeyInput): Hit<T> | undefined {
-    const { decoded, keys } = this.context
-    const stored = keys.storedKey(key)
-    if (!decoded?.find(stored)) return this.peekEntry(stored)
-    const { at } = decoded
-    return {
-      value: decoded.value as T,
-      state: 'fresh',
-      ageMs: at - decoded.createdAt,
-      freshForMs: decoded.expiresAt - at,
-    }
-  }
-
-  private peekEntry(key: KeyInput): Hit<T> | undefined {
-    const entry = this.context.entries.find(key)
-    if (entry === undefined || entry === false) return undefined
-    const at = cacheWall()
-    const state = this.stateOf(entry, at)
-    if (state === 'gone') return undefined
-    return {
-      value: this.foundValue(key, entry, state),
-      state,
-      ageMs: at - entry.createdAt,
-      freshForMs: entry.expiresAt - at,
-    }
+    return peek(this.context, this.context.keys.storedKey(key))
   }
 
   get(key: KeyInput): Promise<T | undefined> {
@@ -135,81 +109,31 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
 
   private find(key: KeyInput): Promise<T | undefined> {
     try {
-      const { counts, decoded, entries, keys } = this.context
-      const stored = keys.storedKey(key)
-      if (decoded?.find(stored)) {
-        counts.countHit()
-        return this.core.pace.resolve(decoded.value as T)
-      }
-      const entry = entries.find(stored)
-      return entry === undefined
-        ? this.readValue(stored)
-        : this.core.pace.resolve(this.valueOf(entry || undefined, stored))
+      return get(this.context, this.core, this.context.keys.storedKey(key))
     } catch (error) {
       return Promise.reject(error)
     }
-  }
-
-  private async readValue(key: KeyInput): Promise<T | undefined> {
-    return this.valueOf(await this.context.entries.read(key))
-  }
-
-  /**
-   * Counts the read and returns the value, if usable. Pass the key as `foundBy` if `Entries.find` has just
-   * returned the entry.
-   */
-  private valueOf(entry: Entry | undefined, foundBy?: KeyInput): T | undefined {
-    const { counts, entries } = this.context
-    const state = this.stateOf(entry, cacheWall())
-    counts.count(state === 'fresh' ? 'hits' : state === 'stale' ? 'staleHits' : 'misses')
-    if (entry === undefined || !(state === 'fresh' || state === 'stale')) return undefined
-    return (foundBy === undefined ? entries.valueOf(entry) : this.foundValue(foundBy, entry, state)) as T
-  }
-
-  /** Returns the value of an entry that `Entries.find` has just returned. */
-  private foundValue(key: KeyInput, entry: Entry, state: EntryState): T {
-    const { entries, scopeSlots } = this.context
-    return (state === 'fresh' ? entries.freshValueOf(key, entry, scopeSlots) : entries.valueOf(entry)) as T
-  }
-
-  private stateOf(entry: Entry | undefined, at: Millis): EntryState {
-    return entry?.stateAt(at, this.core.caches.invalidations, this.context.scopeSlots) ?? 'gone'
   }
 
   getOrSet(key: KeyInput, load: Loader<T>, options: CacheGetOptions = noOptions): Promise<T> {
     return traced('cache', this, 'getOrSet', this.findOrLoad, key, load, options)
   }
 
-  private findOrLoad(key: KeyInput, load: Loader<T>, options: CacheGetOptions): Promise<T> {
+  private findOrLoad(key: KeyInput, loader: Loader<T>, options: CacheGetOptions): Promise<T> {
     try {
-      this.checkLoad(load, options)
-      const { counts, decoded, entries, keys, scopeSlots } = this.context
-      const stored = keys.storedKey(key)
-      if (options.explain !== undefined) return explainLoad(this, this.core, stored, key, load, options)
+      this.checkLoad(loader, options)
+      const { context, core, misses } = this
+      const stored = context.keys.storedKey(key)
+      if (options.explain !== undefined) return explainLoad(this, core, stored, key, loader, options)
       if (options === noOptions || options.mode === undefined || options.mode === 'normal') {
-        if (decoded?.find(stored)) {
-          const value = decoded.value as T
-          counts.countHit()
-          if (isDueEarly(decoded, decoded.at))
-            this.refresh({ stored, loaderKey: loaderKeyOf(key), loader: load, options }, decoded)
-          return this.core.pace.resolve(value)
-        }
-        const entry = entries.find(stored)
-        const at = cacheWall()
-        if (entry !== undefined && entry !== false && this.stateOf(entry, at) === 'fresh') {
-          counts.countHit()
-          const value = entries.freshValueOf(stored, entry, scopeSlots) as T
-          if (isDueEarly(entry, at))
-            this.refresh({ stored, loaderKey: loaderKeyOf(key), loader: load, options }, entry)
-          return this.core.pace.resolve(value)
-        }
+        const value = freshValue(context, misses, stored, key, loader, options)
+        if (value !== notFresh) return core.pace.resolve(value)
       }
-      const own = { ...options }
-      return this.resolveCall({
+      return misses.serve({
         stored,
         loaderKey: loaderKeyOf(key),
-        loader: load,
-        options: own,
+        loader,
+        options: { ...options },
         onClassified: ignore,
       })
     } catch (error) {
@@ -240,7 +164,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
           onClassified: batch.decisionCallback(),
         }
       })
-      return Promise.all(calls.map((call) => this.resolveCall(call).finally(call.onClassified)))
+      return Promise.all(calls.map((call) => this.misses.serve(call).finally(call.onClassified)))
     }
     return traced('cache', this, 'getOrSetMany', run, keys)
   }
@@ -253,101 +177,6 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     // Check for a missing tier on hits too. Otherwise the mistake would only show at the first miss, possibly
     // in production.
     if (this.context.settings.hasTier && options.mode !== 'bypass') this.context.tier()
-  }
-
-  /**
-   * The slow path: reads the entry, with messages if necessary, and loads the key if the entry is not usable.
-   */
-  private async resolveCall(call: Call<T>): Promise<T> {
-    const { counts, entries, settings } = this.context
-    const { caches } = this.core
-    const { mode = 'normal', signal } = call.options
-    if (signal?.aborted) throw abortedCall(signal)
-    if (caches.areCopies && mode === 'load') await caches.sync()
-    let startNumber = caches.invalidations.last
-    const entry = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
-    // With copied tables, this thread only learns of earlier invalidations when the read's response arrives.
-    if (caches.areCopies) startNumber = caches.invalidations.last
-    const state = this.stateOf(entry, cacheWall())
-    if (entry === undefined || state === 'gone') return this.waitForLoad(call, startNumber, false)
-    if (state === 'grace' && settings.patience > 0) return this.waitForLoad(call, startNumber, true)
-    counts.count(state === 'fresh' ? 'hits' : 'staleHits')
-    call.onClassified()
-    if (state !== 'fresh') this.refresh(call, entry)
-    return entries.valueOf(entry) as T
-  }
-
-  /** Loads a key in the background, unless this thread is already loading it. */
-  private refresh(call: Omit<Call<T>, 'onClassified'>, { createdAt }: Timed): void {
-    const request = this.requestOf(call, createdAt)
-    if (this.context.loads.get(request.text)?.isCurrent !== true) this.startLoad(request, undefined)
-  }
-
-  private requestOf(
-    { stored, loaderKey, loader, options }: Omit<Call<T>, 'onClassified'>,
-    newerThan: Millis,
-  ): LoadRequest<T> {
-    return { ...this.context.keys.identify(stored), loaderKey, loader, options, newerThan }
-  }
-
-  private startLoad(
-    request: LoadRequest<T>,
-    onClassified: ((how: CallKind) => void) | undefined,
-  ): KeyLoad<T> {
-    const { loads } = this.context
-    const { text, options } = request
-    const load = new KeyLoad(this.context, request, onClassified)
-    if (options.mode === 'bypass') return load
-    loads.set(text, load)
-    void load.ended.then(() => {
-      if (loads.get(text) === load) loads.delete(text)
-    })
-    return load
-  }
-
-  /**
-   * Starts or joins a load and returns its value. `hasFallback` is true if the key has an entry within
-   * `grace`.
-   */
-  private async waitForLoad(call: Call<T>, startNumber: number, hasFallback: boolean): Promise<T> {
-    const { invalidations } = this.core.caches
-    const { counts, entries, settings, scopeSlots } = this.context
-    const { signal, mode } = call.options
-    const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)
-    let isCounted = false
-    const count = (how: CallKind) => {
-      if (!isCounted) counts.count(how)
-      isCounted = true
-      call.onClassified()
-    }
-    for (;;) {
-      const known = mode === 'bypass' ? undefined : this.context.loads.get(request.text)
-      const isKnown = known?.isCurrent === true
-      if (isKnown) count('joined')
-      const load = isKnown ? known : this.startLoad(request, count)
-      let outcome = hasFallback ? await load.wait(signal, settings.patience) : undefined
-      if (hasFallback && (outcome === undefined || outcome.type === 'failed')) {
-        // Read the entry again, because it may have been removed or replaced since the call started.
-        const entry = await untilAborted(entries.read(call.stored), signal)
-        if (entry !== undefined && this.stateOf(entry, cacheWall()) !== 'gone')
-          return entries.valueOf(entry) as T
-      }
-      outcome ??= await load.wait(signal)
-      if (outcome.type === 'failed') throw outcome.error
-      if (isKnown && outcome.type === 'entry' && outcome.isFound === true) {
-        // The load may have found this entry before the call started, and the key may have been deleted in
-        // between.
-        const found = await untilAborted(entries.read(call.stored), signal)
-        if (found !== undefined && this.stateOf(found, cacheWall()) === 'fresh')
-          return entries.valueOf(found) as T
-        continue
-      }
-      const { entry } = outcome
-      // If the entry was invalidated after its load started, and possibly before this call, it is too old to
-      // return.
-      const isTooOld = startNumber > entry.number && entry.isVoid(invalidations, scopeSlots)
-      if (!isTooOld) return outcome.type === 'value' ? outcome.value : (entries.valueOf(entry) as T)
-    }
   }
 
   /**
@@ -475,7 +304,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const { key, leaseKey } = this.context.keys.identify(Buffer.from(text, 'latin1'))
       await leases.forbidStoring(leaseKey)
       const { entries } = this.context
-      if (!isMissing || this.stateOf(await entries.read(key), cacheWall()) === 'fresh')
+      if (!isMissing || stateOf(this.context, await entries.read(key), cacheWall()) === 'fresh')
         await entries.remove(key)
     } catch {
       // The old value may still be readable, so invalidate the whole cache.

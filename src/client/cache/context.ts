@@ -1,8 +1,10 @@
 // The state that a cache (cache.ts) uses to serve a call.
 
+import type { Millis } from '../../base/units.js'
 import type { KeyInput } from '../api.js'
 import type { CacheGetOptions, Loader } from './api.js'
 import type { PersistedInvalidations } from './entries.js'
+import type { Entry, EntryState } from './entry.js'
 import type { KeyLoad } from './key-load.js'
 import type { LoadContext } from './outcome.js'
 
@@ -22,4 +24,9 @@ export interface CacheContext<T> extends LoadContext<T> {
   readonly loads: Map<string, KeyLoad<T>>
   /** Returns the persisted invalidation numbers, if the cache survives restarts. */
   numbers(): PersistedInvalidations | undefined
+}
+
+/** Classifies an entry. Every read uses this function, so all of them agree on whether an entry is usable. */
+export function stateOf<T>(context: CacheContext<T>, entry: Entry | undefined, wall: Millis): EntryState {
+  return entry?.stateAt(wall, context.entries.invalidations, context.scopeSlots) ?? 'gone'
 }

@@ -7,7 +7,7 @@
 //     6 words: location of the entry in shared memory (placeWord)
 //     u32 view, u32 used; f64 created, f64 end of ttl, f64 load time; u32 is primitive
 //
-// Invariants: a cached value never changes. `find` returns a value only if a read of shared memory that
+// Invariants: a cached value never changes. `findFresh` returns a value only if a read of shared memory that
 // started at the same time would find the same entry, still fresh. `bytes` is the total size of all values,
 // and never exceeds `bytesMax`.
 
@@ -266,15 +266,7 @@ export class DecodedMemory {
 
 /** The access to the decoded values for one object returned by `cluster.cache`. */
 export class DecodedValues {
-  /** The result of the last `find`, valid until the next call. `at` is the time of that call. */
-  value: unknown
-  at: Millis = 0
-  createdAt: Millis = 0
-  expiresAt: Millis = 0
-  loadMs: Millis = 0
   private hits = 0
-  /** Whether the key of the last `find` has a decoded value, even an outdated one. */
-  private isKnown = false
   private readonly memory: DecodedMemory
   private readonly own: CacheRows
   private readonly requests: Requests
@@ -293,32 +285,44 @@ export class DecodedValues {
     return this.own.bytes
   }
 
-  /** Returns whether the key has a fresh decoded value. If not, the caller must read the entry. */
-  find(key: KeyInput): boolean {
+  /**
+   * Returns the index of the key's value if it is current and fresh, for use with the four accessors below.
+   * The index is valid until the thread caches another value.
+   */
+  findFresh(key: KeyInput): number | undefined {
     const { memory } = this
-    const row = this.own.byKey.get(key)
-    this.isKnown = row !== undefined
-    if (row === undefined || this.requests.refuses(undefined)) return false
-    if (!(this.areShared || memory.isPlain(row)) || !memory.isCurrent(row)) return false
+    const index = this.own.byKey.get(key)
+    if (index === undefined || this.requests.refuses(undefined)) return undefined
+    if (!(this.areShared || memory.isPlain(index)) || !memory.isCurrent(index)) return undefined
     this.hits = (this.hits + 1) & 3
-    if (this.hits === 0) memory.countUse(row)
-    const { doubles } = memory
-    const from = row * rowDoubles
-    this.expiresAt = doubles[from + expiresAt] as Millis
-    this.at = hitWall(this.expiresAt)
-    this.createdAt = doubles[from + createdAt] as Millis
-    this.loadMs = doubles[from + loadMsAt] as Millis
-    this.value = memory.values[row]
-    return this.at < this.expiresAt
+    if (this.hits === 0) memory.countUse(index)
+    const end = this.expiresAt(index)
+    return hitWall(end) < end ? index : undefined
+  }
+
+  valueAt(index: number): unknown {
+    return this.memory.values[index]
+  }
+
+  createdAt(index: number): Millis {
+    return this.memory.doubles[index * rowDoubles + createdAt] as Millis
+  }
+
+  expiresAt(index: number): Millis {
+    return this.memory.doubles[index * rowDoubles + expiresAt] as Millis
+  }
+
+  loadMs(index: number): Millis {
+    return this.memory.doubles[index * rowDoubles + loadMsAt] as Millis
   }
 
   /**
    * Returns whether to cache the value of a fresh entry that this thread has just read from shared memory
-   * after `find` missed. A new key is admitted on its second read, so values that are read only once cost
+   * after `findFresh` missed. A new key is admitted on its second read, so values that are read only once cost
    * little and evict nothing.
    */
   wants(key: KeyInput): key is string {
-    return typeof key === 'string' && (this.isKnown || this.memory.wasSeen())
+    return typeof key === 'string' && (this.own.byKey.has(key) || this.memory.wasSeen())
   }
 
   /** Caches a value. `slots` are all slots whose invalidation applies to the entry. */

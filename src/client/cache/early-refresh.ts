@@ -3,14 +3,9 @@
 // Stampede Prevention", 2015).
 
 import type { Millis } from '../../base/units.js'
-import type { Entry } from './entry.js'
 
-/** An entry, or a value that was decoded from one. */
-export type Timed = Pick<Entry, 'createdAt' | 'expiresAt' | 'loadMs'>
-
-export function isDueEarly(entry: Timed, at: Millis): boolean {
-  const leftMs = entry.expiresAt - at
-  const { loadMs } = entry
+/** `leftMs` is the time until the entry expires, and `loadMs` is how long it took to load. */
+export function isDueEarly(leftMs: Millis, loadMs: Millis): boolean {
   // The logarithm of the random number is never below -40, so most hits need not compute it.
   return leftMs < loadMs * 40 && leftMs <= -loadMs * Math.log(Math.random())
 }

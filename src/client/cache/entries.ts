@@ -19,7 +19,7 @@ import { locate } from '../bucket/read-object.js'
 import type { ClusterCore } from '../core.js'
 import { keyText } from '../keys.js'
 import { type DecodedValues, freeze } from './decoded-values.js'
-import { Entry } from './entry.js'
+import { Entry, missingEntry } from './entry.js'
 
 /** How long the cache waits for the store. */
 export const storeMsMax: Millis = 2_000
@@ -70,12 +70,17 @@ export class Entries {
     this.outcomes = outcomes
   }
 
+  /** The invalidations of the current nodes, against which entries are checked. */
+  get invalidations(): Invalidations {
+    return this.core.caches.invalidations
+  }
+
   /**
-   * Looks up an entry in shared memory. The result is only valid until the next call. Returns false if the
-   * key has no entry, and undefined if only `read` can tell. Throws if the key is invalid or the cluster is
-   * closed.
+   * Looks up an entry in shared memory, or returns undefined if the nodes must be asked (`read`). A key
+   * without an entry gives `missingEntry`. The result is a view of a reused buffer, and is valid until the
+   * next call. Throws if the key is invalid or the cluster is closed.
    */
-  find(key: KeyInput): Entry | false | undefined {
+  find(key: KeyInput): Entry | undefined {
     return this.findIn(this.values, key)
   }
 
@@ -98,22 +103,23 @@ export class Entries {
     return value
   }
 
-  private findIn(bucket: Bytes, key: KeyInput): Entry | false | undefined {
+  private findIn(bucket: Bytes, key: KeyInput): Entry | undefined {
     const isFound = locate(bucket, this.core, key, this.place)
     if (this.numbers()?.isRestored === false) return undefined
-    if (isFound !== true) return isFound
+    if (isFound === undefined) return undefined
+    if (!isFound) return missingEntry
     const { found } = this
     const { bytes, data } = (this.core.shared as SharedReads).copy
     found.bytes = bytes
     found.data = data
     found.start = this.place.start
     found.end = this.place.end
-    return this.isDeleted(key, found) ? false : found
+    return this.isDeleted(key, found) ? missingEntry : found
   }
 
   /** Returns whether the key was deleted without confirmation from the store. */
   private isDeleted(key: KeyInput, { number }: Entry): boolean {
-    const { invalidations } = this.core.caches
+    const { invalidations } = this
     return invalidations.hasKeys && invalidations.isVoid(this.slotOf(key), number)
   }
 
@@ -130,7 +136,7 @@ export class Entries {
     const numbers = this.numbers()
     if (numbers?.isRestored === false) await numbers.restored
     const found = this.findIn(bucket, key)
-    if (found !== undefined) return found === false ? undefined : found.copy()
+    if (found !== undefined) return found === missingEntry ? undefined : found.copy()
     try {
       const { value } = await bucket.get(key, { timeout: storeMsMax })
       const entry = value && new Entry(value)

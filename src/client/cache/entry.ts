@@ -53,8 +53,6 @@ export class Entry {
   data: DataView
   start: number
   end: number
-  /** The end of `ttl`, or the time of the invalidation if that was earlier. Set by `stateAt`. */
-  expiresAt: Millis = 0
 
   constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
     this.bytes = bytes
@@ -94,6 +92,11 @@ export class Entry {
     return this.data.getFloat64(this.start + createdAt, true)
   }
 
+  /** The end of `ttl`. An invalidation can end the entry's freshness earlier: see `freshUntil`. */
+  get expiresAt(): Millis {
+    return this.data.getFloat64(this.start + freshUntilAt, true)
+  }
+
   /** How long the entry took to load. */
   get loadMs(): Millis {
     return this.data.getFloat32(this.start + loadMsAt, true)
@@ -116,11 +119,8 @@ export class Entry {
    */
   stateAt(wall: Millis, invalidations: Invalidations, scopeSlots: readonly number[]): EntryState {
     const { data, start } = this
-    this.expiresAt = data.getFloat64(start + freshUntilAt, true)
-    if (!this.isVoid(invalidations, scopeSlots)) {
-      if (wall < this.expiresAt) return 'fresh'
-    } else if (!this.expire(wall, invalidations, scopeSlots)) return 'gone'
-    const past = wall - this.expiresAt
+    const past = wall - this.freshUntil(wall, invalidations, scopeSlots)
+    if (past < 0) return 'fresh'
     if (past < data.getFloat64(start + staleAt, true)) return 'stale'
     return past < data.getFloat64(start + graceAt, true) ? 'grace' : 'gone'
   }
@@ -153,18 +153,19 @@ export class Entry {
   }
 
   /**
-   * Moves `expiresAt` of an invalidated entry back to the time of the invalidation. Returns false if the
-   * invalidation removed the entry.
+   * Returns when the entry stops being fresh: at the end of `ttl`, or when it was invalidated, which is never
+   * later than `wall`. Returns -Infinity if an invalidation removed the entry.
    */
-  private expire(wall: Millis, invalidations: Invalidations, scopeSlots: readonly number[]): boolean {
+  freshUntil(wall: Millis, invalidations: Invalidations, scopeSlots: readonly number[]): Millis {
+    if (!this.isVoid(invalidations, scopeSlots)) return this.expiresAt
     const { number, slots } = this
-    this.expiresAt = Math.min(this.expiresAt, wall)
+    let until = Math.min(this.expiresAt, wall)
     for (const slot of [...scopeSlots, ...slots]) {
       if (!invalidations.isVoid(slot, number)) continue
-      if (invalidations.isGone(slot, number)) return false
-      this.expiresAt = Math.min(this.expiresAt, invalidations.timeOf(slot))
+      if (invalidations.isGone(slot, number)) return Number.NEGATIVE_INFINITY
+      until = Math.min(until, invalidations.timeOf(slot))
     }
-    return true
+    return until
   }
 
   /** Decodes the value. The result shares no memory with the entry. */
@@ -177,3 +178,18 @@ export class Entry {
       : decodeBytes(bytes, from, end, encoding)
   }
 }
+
+/** Stands for a key that has no entry. Its state is always 'gone'. */
+export const missingEntry: Entry = Entry.of(
+  {
+    kind: kinds.value,
+    createdAt: Number.NEGATIVE_INFINITY,
+    loadMs: 0,
+    ttl: 0,
+    stale: 0,
+    grace: 0,
+    number: Number.POSITIVE_INFINITY,
+    slots: [],
+  },
+  { encoding: encodings.bytes, bytes: new Uint8Array() },
+)

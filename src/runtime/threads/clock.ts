@@ -70,8 +70,13 @@ let lookedAt: Millis = 0
  * reading, which is accurate enough while `end` is far away. Fake clocks are always read.
  */
 export function hitWall(end: Millis): Millis {
-  const at = lookedAt + (movedMs[0] as Millis)
+  const at = lastHitWall()
   return --hitsLeft >= 0 && at + soonMs < end && Date.now === machineNow ? at : lookForHit()
+}
+
+/** The time that `hitWall` last returned. */
+export function lastHitWall(): Millis {
+  return lookedAt + (movedMs[0] as Millis)
 }
 
 function lookForHit(): Millis {

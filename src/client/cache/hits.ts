@@ -1,0 +1,121 @@
+// The fast path of a cache: reads that need neither a message nor a wait. Each function tries two levels:
+//
+// 1. The values that this thread has already decoded (decoded-values.ts). A hit costs one map lookup and a
+//    check that the entry in shared memory has not changed.
+// 2. The entry in shared memory (entries.ts). A hit copies and decodes it, and offers the value to level 1.
+//
+// The functions take the stored key, which includes the namespace. A hit allocates nothing but its result.
+
+import { cacheWall, lastHitWall } from '../../runtime/threads/clock.js'
+import type { KeyInput } from '../api.js'
+import type { ClusterCore } from '../core.js'
+import type { CacheGetOptions, Hit, Loader } from './api.js'
+import { type CacheContext, stateOf } from './context.js'
+import { isDueEarly } from './early-refresh.js'
+import type { Entry, EntryState } from './entry.js'
+import { loaderKeyOf } from './key-space.js'
+import type { Misses } from './misses.js'
+
+/** The result of `freshValue` on a miss. It is a symbol because `undefined` can be a cached value. */
+export const notFresh: unique symbol = Symbol('not fresh')
+
+/** The hit of `getOrSet`. Returns the key's value if it is fresh, and refreshes it if it expires soon. */
+export function freshValue<T>(
+  context: CacheContext<T>,
+  misses: Misses<T>,
+  stored: KeyInput,
+  key: KeyInput,
+  loader: Loader<T>,
+  options: CacheGetOptions,
+): T | typeof notFresh {
+  const { counts, decoded, entries } = context
+  const index = decoded?.findFresh(stored)
+  if (decoded !== undefined && index !== undefined) {
+    counts.countHit()
+    const value = decoded.valueAt(index) as T
+    if (isDueEarly(decoded.expiresAt(index) - lastHitWall(), decoded.loadMs(index)))
+      misses.refresh({ stored, loaderKey: loaderKeyOf(key), loader, options }, decoded.createdAt(index))
+    return value
+  }
+
+  const entry = entries.find(stored)
+  const wall = cacheWall()
+  if (entry === undefined || stateOf(context, entry, wall) !== 'fresh') return notFresh
+  counts.countHit()
+  const value = decode(context, stored, entry, 'fresh')
+  if (isDueEarly(entry.expiresAt - wall, entry.loadMs))
+    misses.refresh({ stored, loaderKey: loaderKeyOf(key), loader, options }, entry.createdAt)
+  return value
+}
+
+/** Resolves to a fresh or stale value. Asks the nodes only if shared memory cannot serve the key. */
+export function get<T>(
+  context: CacheContext<T>,
+  core: ClusterCore,
+  stored: KeyInput,
+): Promise<T | undefined> {
+  const { counts, decoded, entries } = context
+  const index = decoded?.findFresh(stored)
+  if (decoded !== undefined && index !== undefined) {
+    counts.countHit()
+    return core.pace.resolve(decoded.valueAt(index) as T)
+  }
+
+  const entry = entries.find(stored)
+  if (entry === undefined) return getFromNodes(context, stored)
+  const state = countRead(context, entry)
+  return core.pace.resolve(isUsable(state) ? decode(context, stored, entry, state) : undefined)
+}
+
+async function getFromNodes<T>(context: CacheContext<T>, stored: KeyInput): Promise<T | undefined> {
+  const entry = await context.entries.read(stored)
+  const state = countRead(context, entry)
+  return entry !== undefined && isUsable(state) ? (context.entries.valueOf(entry) as T) : undefined
+}
+
+/** Returns the value with its state and age. It never asks the nodes, and does not count as a read. */
+export function peek<T>(context: CacheContext<T>, stored: KeyInput): Hit<T> | undefined {
+  const { decoded, entries, scopeSlots } = context
+  const index = decoded?.findFresh(stored)
+  if (decoded !== undefined && index !== undefined) {
+    const wall = lastHitWall()
+    return {
+      value: decoded.valueAt(index) as T,
+      state: 'fresh',
+      ageMs: wall - decoded.createdAt(index),
+      freshForMs: decoded.expiresAt(index) - wall,
+    }
+  }
+
+  const entry = entries.find(stored)
+  const wall = cacheWall()
+  const state = stateOf(context, entry, wall)
+  if (entry === undefined || state === 'gone') return undefined
+  return {
+    value: decode(context, stored, entry, state),
+    state,
+    ageMs: wall - entry.createdAt,
+    freshForMs: entry.freshUntil(wall, entries.invalidations, scopeSlots) - wall,
+  }
+}
+
+/** Counts a `get` as a hit, a stale hit or a miss, and returns the entry's state. */
+function countRead<T>(context: CacheContext<T>, entry: Entry | undefined): EntryState {
+  const state = stateOf(context, entry, cacheWall())
+  context.counts.count(state === 'fresh' ? 'hits' : state === 'stale' ? 'staleHits' : 'misses')
+  return state
+}
+
+function isUsable(state: EntryState): boolean {
+  return state === 'fresh' || state === 'stale'
+}
+
+/** Decodes an entry that `Entries.find` has just returned. Only a fresh value is offered to level 1. */
+function decode<T>(
+  { entries, scopeSlots }: CacheContext<T>,
+  stored: KeyInput,
+  entry: Entry,
+  state: EntryState,
+): T {
+  return (state === 'fresh' ? entries.freshValueOf(stored, entry, scopeSlots) : entries.valueOf(entry)) as T
+}
