@@ -7,15 +7,15 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { oldestTested } from '../../dist/adapters/peer-versions.js'
 import { fetchNode } from './fetch-node.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const packed = resolve(process.argv[2])
-const { peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const ranges = Object.entries(peerDependencies)
+const peers = Object.entries(oldestTested)
 const sets = {
-  lowest: ranges.map(([name, range]) => `${name}@${/\d+\.\d+\.\d+/.exec(range)[0]}`),
-  newest: ranges.map(([name, range]) => `${name}@${range}`),
+  lowest: peers.map(([name, version]) => `${name}@${version}`),
+  newest: peers.map(([name]) => `${name}@*`),
 }
 /** What these libraries need besides, and what only the programs use. */
 const others = ['fastify@5', '@fastify/cookie@11', 'react@19', 'react-dom@19', '@nats-io/transport-node@3']

@@ -3,6 +3,7 @@
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './awaited-bucket.js'
 import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'
+import { checkPeerVersion } from './peer-versions.js'
 
 export type { BucketSource }
 
@@ -27,6 +28,7 @@ export function bentocacheDriver(of: BucketSource): {
   readonly options: Record<string, unknown>
   readonly factory: (config: { readonly prefix?: string | undefined }) => BentocacheDriver
 } {
+  checkPeerVersion('bentocache')
   const bucket = checkedBucket<string>(of, 'bentocacheDriver')
   return { options: {}, factory: ({ prefix }) => driverOf(bucket, prefix ? `${prefix}:` : '') }
 }

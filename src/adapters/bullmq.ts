@@ -8,6 +8,7 @@ import { RingspunBackend } from './bullmq-queue/backend.js'
 import { SharedQueues } from './bullmq-queue/shared-queue.js'
 import { JobStore } from './bullmq-queue/store.js'
 import { Wire } from './bullmq-queue/wire.js'
+import { checkPeerVersion } from './peer-versions.js'
 
 /**
  * The value for the `connection` option that BullMQ requires. ringspun ignores it. If it reaches BullMQ's
@@ -36,6 +37,7 @@ export async function bullmq(
   cluster: JobCluster,
   { bucket = 'bullmq' }: BullmqOptions = {},
 ): Promise<BackendFactory<RingspunBackend, NoConnection>> {
+  checkPeerVersion('bullmq')
   if (typeof cluster?.subscribe !== 'function')
     throw new RingspunError('option-invalid', 'bullmq takes a cluster: pass what Cluster.open returns')
   const store = new JobStore(cluster, bucket)

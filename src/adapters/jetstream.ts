@@ -22,6 +22,7 @@ import {
   warnOfOldServer,
 } from './jetstream-home/stream.js'
 import { type StreamMessage, StreamWatch } from './jetstream-home/stream-watch.js'
+import { checkPeerVersion } from './peer-versions.js'
 
 export type { NatsConnection }
 
@@ -62,6 +63,7 @@ const shape: Shape<JetstreamOptions> = {
  * const cluster = await Cluster.open({ dir: './data', home })
  */
 export function jetstream(options: JetstreamOptions): HomeSettings {
+  checkPeerVersion('@nats-io/jetstream')
   checkOptions(options, shape, 'jetstream')
   for (const needed of ['name', 'host', 'connect'] as const) shape[needed](needed, options[needed])
   const { connect, replicas, ...settings } = options

@@ -3,6 +3,7 @@
 
 import type { Millis } from '../base/units.js'
 import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'
+import { checkPeerVersion } from './peer-versions.js'
 
 export type { BucketSource }
 
@@ -30,6 +31,7 @@ export interface KeyvStore {
  * values as the strings that Keyv serializes.
  */
 export function keyvStore(of: BucketSource): KeyvStore {
+  checkPeerVersion('keyv')
   const bucket = checkedBucket<unknown>(of, 'keyvStore')
   const prefix = () => (store.namespace ? `${store.namespace}::` : '')
   const full = (key: string) => prefix() + key

@@ -4,6 +4,7 @@
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './awaited-bucket.js'
 import { type BucketSource, boundedKey, checkedBucket, lifetime, warnOnce } from './checked-bucket.js'
+import { checkPeerVersion } from './peer-versions.js'
 import { nextTime, RevalidatedTags } from './revalidated-tags.js'
 
 export type { BucketSource }
@@ -39,6 +40,7 @@ type StoredEntry = Omit<NextCacheEntry, 'value'> & { readonly value: Uint8Array 
  * next.config lists as `default` or `remote`.
  */
 export function nextCacheHandler(of: BucketSource): NextCacheHandler {
+  checkPeerVersion('next')
   const bucket = checkedBucket<StoredEntry>(of, 'nextCacheHandler')
   const tags = new RevalidatedTags(checkedBucket(of, 'nextCacheHandler'))
   /** The entries that Next.js is still generating. A get waits for them. */
@@ -101,6 +103,7 @@ export function nextIncrementalCacheHandler(
 ): new (
   context?: Any,
 ) => NextIncrementalCacheHandler {
+  checkPeerVersion('next')
   const bucket = checkedBucket<Any>(of, 'nextIncrementalCacheHandler')
   const revalidated = new RevalidatedTags(checkedBucket(of, 'nextIncrementalCacheHandler'))
   const read = async (storedKey: string, key: string, context: Any) => {

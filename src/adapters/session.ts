@@ -6,6 +6,7 @@ import type { Millis } from '../base/units.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
+import { checkPeerVersion } from './peer-versions.js'
 
 export type { BucketSource }
 
@@ -158,6 +159,8 @@ function expiryOf({ cookie }: Any, idleMs: Millis): Millis {
  * expires after it has been idle for the bucket's `ttl`, or for one day if the bucket has none.
  */
 export function sessionStore(of: BucketSource): SessionStore {
+  checkPeerVersion('express-session')
+  checkPeerVersion('@fastify/session')
   const bucket = checkedBucket<string>(of, 'sessionStore')
   const withIdleMs = <R>(use: (idleMs: Millis) => Promise<R>) =>
     bucket.withTtl((ttl) => use(ttl || browserSessionMs))

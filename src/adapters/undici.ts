@@ -13,6 +13,7 @@ import type { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './awaited-bucket.js'
 import { type BucketSource, boundedKey, checkedBucket, expiryAfter, warnOnce } from './checked-bucket.js'
+import { checkPeerVersion } from './peer-versions.js'
 
 export type { BucketSource }
 
@@ -89,6 +90,7 @@ export interface UndiciStoreOptions {
  * Responses are read synchronously from memory when possible, and expire when undici can no longer use them.
  */
 export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}): UndiciStore {
+  checkPeerVersion('undici')
   const responses = new Responses(of)
   const { bodyBytesMax = 1_000_000 } = options
   return {

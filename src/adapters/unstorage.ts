@@ -3,6 +3,7 @@
 
 import type { PutOptions } from '../client/api.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
+import { checkPeerVersion } from './peer-versions.js'
 
 export type { BucketSource }
 
@@ -35,6 +36,7 @@ export interface UnstorageDriver {
  * `setItem` is in seconds.
  */
 export function unstorageDriver(of: BucketSource): UnstorageDriver {
+  checkPeerVersion('unstorage')
   const bucket = checkedBucket<string | object>(of, 'unstorageDriver')
   const get = async (key: string) => (await bucket.get(key)).value ?? null
   const set = async (key: string, value: string | object, options?: SetOptions) => {

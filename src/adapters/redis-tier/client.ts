@@ -4,6 +4,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
+import { checkPeerVersion } from '../peer-versions.js'
 import { withTimeout } from './with-timeout.js'
 
 /**
@@ -41,6 +42,7 @@ export interface RedisConnection {
 
 export function commandsOf(client: RedisClient): RedisCommands {
   if (typeof client?.duplicate === 'function') {
+    checkPeerVersion('callBuffer' in client ? 'ioredis' : 'redis')
     if ('callBuffer' in client) return ioredisCommands(client as Ioredis)
     // A `createSentinel` client is unsupported: it sends commands differently, and has no connection of its
     // own.
