@@ -62,9 +62,7 @@ export default defineConfig({
     // Of the simulated world (npm run coverage): the actors, and what they are made of.
     coverage: {
       provider: 'v8',
-      include: ['actors', 'base', 'membership', 'merkle', 'protocol', 'quorum', 'ring', 'versions'].map(
-        (folder) => `src/${folder}/**/*.ts`,
-      ),
+      include: ['actors', 'base', 'core'].map((folder) => `src/${folder}/**/*.ts`),
       reporter: ['text'],
     },
   },
