@@ -29,7 +29,7 @@ export interface Access {
   readonly tls: TlsIdentity | undefined
 }
 
-const lookEveryMs: Millis = 5_000
+const pollEveryMs: Millis = 5_000
 
 /** Without any of these options, every client has full access. */
 export function readAccess(given: Arguments, log: Log): Access {
@@ -46,9 +46,9 @@ export function readAccess(given: Arguments, log: Log): Access {
 }
 
 function readPasswords(path: string, log: Log): Passwords {
-  followFiles([path], log, () => passwords.replace(passwordsIn(path)))
+  watchFiles([path], log, () => passwords.replace(passwordsIn(path)))
   const passwords = new Passwords(passwordsIn(path))
-  warnIfOpen(path, log)
+  warnIfWorldReadable(path, log)
   return passwords
 }
 
@@ -62,13 +62,13 @@ function readIdentity(cert: string, key: string, ca: string | undefined, log: Lo
     const problem = tls.problem(Date.now())
     if (problem !== undefined) log('warn', `${problem}: clients will reject it`)
   }
-  followFiles(ca === undefined ? [cert, key] : [cert, key, ca], log, () => {
+  watchFiles(ca === undefined ? [cert, key] : [cert, key, ca], log, () => {
     tls.renew(files())
     warnIfRefused()
   })
   const tls = new TlsIdentity(files())
   warnIfRefused()
-  warnIfOpen(key, log)
+  warnIfWorldReadable(key, log)
   return tls
 }
 
@@ -76,7 +76,7 @@ function pemIn(path: string): Pem {
   return { name: path, text: textIn(path) }
 }
 
-function warnIfOpen(path: string, log: Log): void {
+function warnIfWorldReadable(path: string, log: Log): void {
   const found = statSync(path)
   if (!found.isFile() || process.platform === 'win32' || (found.mode & 0o004) === 0) return
   log('warn', `every user of this machine can read ${path}: chmod 600 ${path}`)
@@ -86,15 +86,15 @@ function warnIfOpen(path: string, log: Log): void {
  * Calls `reload` whenever one of the files changes. Call this before the first read, so that no change is
  * missed.
  */
-function followFiles(paths: readonly string[], log: Log, readAgain: () => void): void {
-  let known = paths.map(stampNow)
-  const look = () => {
-    const present = paths.map(stampNow)
-    if (present.every((stamp, at) => stamp === known[at])) return
-    known = present
+function watchFiles(paths: readonly string[], log: Log, reload: () => void): void {
+  let known = paths.map(fingerprintOf)
+  const poll = () => {
+    const current = paths.map(fingerprintOf)
+    if (current.every((fingerprint, at) => fingerprint === known[at])) return
+    known = current
     const names = paths.join(', ')
     try {
-      readAgain()
+      reload()
       log('info', `reloaded after a change: ${names}`)
     } catch (error) {
       log(
@@ -103,14 +103,14 @@ function followFiles(paths: readonly string[], log: Log, readAgain: () => void):
       )
     }
   }
-  setInterval(look, lookEveryMs).unref()
+  setInterval(poll, pollEveryMs).unref()
 }
 
 /**
  * Returns a string that changes whenever the file does. It is constant for a pipe, which can be read only
  * once.
  */
-function stampNow(path: string): string {
+function fingerprintOf(path: string): string {
   try {
     const found = statSync(path)
     return found.isFile() ? `${found.ino} ${found.mtimeMs} ${found.size}` : ''

@@ -26,7 +26,7 @@ export function readArguments(args: readonly string[], options: readonly Option[
  * Parses the options and at most one positional argument, such as a file name, which may come before or after
  * them.
  */
-export function readWithWord(
+export function readWithPositional(
   args: readonly string[],
   options: readonly Option[],
 ): { readonly given: Arguments; readonly word: string | undefined } {

@@ -27,7 +27,7 @@ const writeTo = promisify(write)
 const sync = promisify(fsync)
 
 /** Replaces the file once the last chunk is on disk. Only the owner can read the new file. */
-export async function writeWhole(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+export async function writeAtomically(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
   const part = `${path}.part`
   // As root, a rename would replace /dev/null.
   if (statSync(path, { throwIfNoEntry: false })?.isFile() === false)

@@ -2,15 +2,15 @@
 
 import { type BackupHead, headOf } from '../storage/backup/contents.js'
 import { FrameReader, type Summary } from '../storage/backup/frames.js'
-import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
-import { checkBackup, describeKeys, writeToOutput, writeWhole } from './backup-file.js'
+import { type Option, optionLines, readWithPositional, UsageError } from './arguments.js'
+import { checkBackup, describeKeys, writeAtomically, writeToOutput } from './backup-file.js'
+import { connectionOptions, openDataConnection } from './data-connection.js'
 import { clearProgress, print, printError, printJson, showProgress } from './output.js'
 import { bytes, duration, plural } from './table.js'
-import { openWayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
   { name: 'check', help: 'verify FILE instead of writing it; the exit code is 1 if it is invalid' },
-  ...wayOptions,
+  ...connectionOptions,
 ]
 
 const help = `Usage: ringspun backup FILE [OPTIONS]
@@ -35,7 +35,7 @@ Examples:
   ssh store cat shop.rsb | ringspun backup --check -`
 
 async function backUp(args: readonly string[]): Promise<number> {
-  const { given, word: file } = readWithWord(args, options)
+  const { given, word: file } = readWithPositional(args, options)
   if (file === undefined) throw new UsageError('missing backup file, as in: backup shop.rsb')
   const isJson = given['json'] === true
   if (given['check'] === true) {
@@ -46,13 +46,13 @@ async function backUp(args: readonly string[]): Promise<number> {
   }
   if (file === '-' && process.stdout.isTTY)
     throw new UsageError('a backup is binary: write it to a file or pipe it to another program')
-  const way = await openWayIn(given)
+  const connection = await openDataConnection(given)
   const progress = new BackupProgress()
   try {
-    const pieces = progress.follow(way.frames())
-    await (file === '-' ? writeToOutput(pieces) : writeWhole(file, pieces))
+    const pieces = progress.follow(connection.frames())
+    await (file === '-' ? writeToOutput(pieces) : writeAtomically(file, pieces))
   } finally {
-    await way.close()
+    await connection.close()
   }
   const { report } = progress
   // Standard output may be carrying the backup.
@@ -75,7 +75,7 @@ const showEveryMs = 500
 
 /** Parses the backup as it passes through, so that an incomplete transfer fails the command. */
 class BackupProgress {
-  private readonly begunAt = performance.now()
+  private readonly startedAt = performance.now()
   private readonly reader = new FrameReader()
   private head: BackupHead | undefined
   private summary: Summary = { keys: 0, buckets: 0 }
@@ -98,7 +98,7 @@ class BackupProgress {
   }
 
   private get ms(): number {
-    return performance.now() - this.begunAt
+    return performance.now() - this.startedAt
   }
 
   get report(): Report {

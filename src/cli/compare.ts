@@ -5,7 +5,7 @@ import { print, printJson } from './output.js'
 import { sendCommand, serverOf, serverOptions } from './send-command.js'
 import { bytes, duration, table } from './table.js'
 
-interface Answer {
+interface ComparisonReport {
   readonly equal: boolean
   readonly partitions: number
   readonly missing: number
@@ -49,19 +49,19 @@ ${optionLines(repairOptions)}`
 async function showVerify(args: readonly string[]): Promise<number> {
   const given = readArguments(args, verifyOptions)
   const words = given['trees'] === true ? ['RS.VERIFY', 'TREES'] : ['RS.VERIFY']
-  const answer = (await sendCommand(serverOf(given), words)) as Answer
-  if (given['json'] === true) printJson(answer)
-  else print(render(answer, false))
-  return answer.equal ? 0 : 1
+  const report = (await sendCommand(serverOf(given), words)) as ComparisonReport
+  if (given['json'] === true) printJson(report)
+  else print(render(report, false))
+  return report.equal ? 0 : 1
 }
 
 async function showRepair(args: readonly string[]): Promise<number> {
   const given = readArguments(args, repairOptions)
   if (given['now'] !== true && given['deep'] !== true) return showBackgroundRepair(given)
   const words = given['deep'] === true ? ['RS.REPAIR', 'DEEP'] : ['RS.REPAIR']
-  const answer = (await sendCommand(serverOf(given), words)) as Answer
-  if (given['json'] === true) printJson(answer)
-  else print(render(answer, true))
+  const report = (await sendCommand(serverOf(given), words)) as ComparisonReport
+  if (given['json'] === true) printJson(report)
+  else print(render(report, true))
   return 0
 }
 
@@ -83,10 +83,10 @@ async function showBackgroundRepair(given: Parameters<typeof serverOf>[0]): Prom
   return 0
 }
 
-function render(answer: Answer, isRepair: boolean): string[] {
-  const { partitions, missing, listed, differing, damaged, mended, messages, ms, keys } = answer
+function render(report: ComparisonReport, isRepair: boolean): string[] {
+  const { partitions, missing, listed, differing, damaged, mended, messages, ms, keys } = report
   const lines = [
-    answer.equal
+    report.equal
       ? `all replicas are equal (${partitions} partitions, ${duration(ms)})`
       : `${differing.toLocaleString('en')} keys differ between replicas (${partitions} partitions, ${duration(ms)})`,
     `  ${messages.toLocaleString('en')} messages, ${listed.toLocaleString('en')} keys compared one by one`,
@@ -94,7 +94,7 @@ function render(answer: Answer, isRepair: boolean): string[] {
   if (damaged > 0) lines.push(`  ${damaged.toLocaleString('en')} copies with a wrong checksum`)
   if (missing > 0) lines.push(`  ${missing} partitions with a replica that could not be reached`)
   if (isRepair)
-    lines.push(`  ${mended.toLocaleString('en')} objects copied to repair them, ${bytes(answer.bytes)}`)
+    lines.push(`  ${mended.toLocaleString('en')} objects copied to repair them, ${bytes(report.bytes)}`)
   for (const { bucket, key, hex } of keys) lines.push(`  ${bucket}  ${key ?? `0x${hex}`}`)
   if (keys.length < differing) lines.push('  ...')
   return lines

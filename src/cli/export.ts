@@ -8,7 +8,7 @@ import { lineOf } from '../server/import-export/format-entry.js'
 import { checkStoredBucket } from '../server/import-export/import-lines.js'
 import { type BackupHead, type BackupRow, headOf, rowsIn } from '../storage/backup/contents.js'
 import { type Frame, FrameReader } from '../storage/backup/frames.js'
-import { type Option, optionLines, readWithWord, UsageError } from './arguments.js'
+import { type Option, optionLines, readWithPositional, UsageError } from './arguments.js'
 import {
   checkBackup,
   corruptObjects,
@@ -16,17 +16,17 @@ import {
   objectOf,
   refusePipe,
   unpacked,
+  writeAtomically,
   writeToOutput,
-  writeWhole,
 } from './backup-file.js'
+import { bucketOption, connectionOptions, openDataConnection } from './data-connection.js'
 import { print, printError } from './output.js'
 import { duration, plural } from './table.js'
-import { bucketOption, openWayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
   bucketOption,
   { name: 'backup', value: 'FILE', help: 'read the bucket from this backup instead of a cluster' },
-  ...wayOptions,
+  ...connectionOptions,
 ]
 
 const help = `Usage: ringspun export --bucket NAME [FILE] [OPTIONS]
@@ -44,7 +44,7 @@ Examples:
   ringspun export --bucket users --backup shop.rsb | grep '"key":"ann"' | ringspun import --bucket users`
 
 async function exportBucket(args: readonly string[]): Promise<number> {
-  const { given, word: file = '-' } = readWithWord(args, options)
+  const { given, word: file = '-' } = readWithPositional(args, options)
   if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: export --bucket users')
   const bucket = checkStoredBucket(String(given['bucket']))
   const startedAt = performance.now()
@@ -57,13 +57,13 @@ async function exportBucket(args: readonly string[]): Promise<number> {
       counted,
       file === '-' && process.stdout.isTTY ? printable : undefined,
     )
-    await (file === '-' ? writeToOutput(lines) : writeWhole(file, lines))
+    await (file === '-' ? writeToOutput(lines) : writeAtomically(file, lines))
   }
   try {
     if (given['backup'] !== undefined) await write(framesOfBackup(String(given['backup']), bucket))
     else {
-      const way = await openWayIn(given)
-      await write(framesOf(way.frames(bucket))).finally(() => way.close())
+      const connection = await openDataConnection(given)
+      await write(framesOf(connection.frames(bucket))).finally(() => connection.close())
     }
   } catch (error) {
     // The reader closed the pipe early, as `head` does.

@@ -3,7 +3,7 @@
 import type { HintReport } from '../client/api-reports.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from './arguments.js'
 import { print, printJson } from './output.js'
-import { sendCommand, sendOrder, serverOf, serverOptions } from './send-command.js'
+import { sendCommand, sendExpectingOk, serverOf, serverOptions } from './send-command.js'
 import { bytes, duration, table } from './table.js'
 
 const options: readonly Option[] = [
@@ -32,7 +32,7 @@ async function showHints(args: readonly string[]): Promise<number> {
   const [what] = wanted
   if (what !== undefined) {
     const node = integerOption(given, what, 1, nodesMax) as number
-    await sendOrder(server, ['RS.HINTS', what.toUpperCase(), String(node)])
+    await sendExpectingOk(server, ['RS.HINTS', what.toUpperCase(), String(node)])
   }
   const reports = (await sendCommand(server, ['RS.HINTS'])) as readonly HintReport[]
   if (given['json'] === true) printJson(reports)

@@ -22,7 +22,7 @@ const pageKeys = 100
 /** The approximate size of the values that are fetched together. */
 const fetchBytesMax = 4 * 1024 * 1024
 /** Redis can stall for several seconds while it saves its data. */
-const silentMsMax = 60_000
+const replyTimeoutMs = 60_000
 /** Redis needs less than this many times the memory that ringspun needs for a hash or set. */
 const memoryRatioMax = 16
 
@@ -70,7 +70,7 @@ export class RedisSource implements ImportSource {
     let current = this.address
     // HGETALL replies with two items per field.
     const itemsMax = Math.max(limits.replyItemsMaxDefault, (2 * rules.valueBytesMax) / itemBytesMin)
-    const seed = await Pipe.open(current, silentMsMax, itemsMax)
+    const seed = await Pipe.open(current, replyTimeoutMs, itemsMax)
     const pipes = [seed]
     try {
       const topology = await topologyOf(seed, current)
@@ -79,7 +79,7 @@ export class RedisSource implements ImportSource {
         return yield* this.scan(seed, rules)
       }
       // An unreachable primary fails the import before anything is written.
-      for (const primary of topology.primaries) pipes.push(await Pipe.open(primary, silentMsMax, itemsMax))
+      for (const primary of topology.primaries) pipes.push(await Pipe.open(primary, replyTimeoutMs, itemsMax))
       for (const [at, primary] of topology.primaries.entries()) {
         current = primary
         yield* this.scan(pipes[at + 1] as Pipe, rules)

@@ -20,12 +20,18 @@ import {
   integerOption,
   type Option,
   optionLines,
-  readWithWord,
+  readWithPositional,
   UsageError,
 } from './arguments.js'
+import {
+  bucketOption,
+  closedOptions,
+  connectionOptions,
+  type DataConnection,
+  openDataConnection,
+} from './data-connection.js'
 import { RedisSource } from './import-redis.js'
 import { type CheckedLine, ImportSummary } from './import-summary.js'
-import { bucketOption, closedOptions, openWayIn, type WayIn, wayOptions } from './ways-in.js'
 
 const options: readonly Option[] = [
   bucketOption,
@@ -41,7 +47,7 @@ const options: readonly Option[] = [
     default: 'UTF-8 or UTF-16',
   },
   ...closedOptions,
-  ...wayOptions,
+  ...connectionOptions,
 ]
 
 const help = `Usage: ringspun import --bucket NAME [FILE] [OPTIONS]
@@ -75,30 +81,34 @@ async function runImport(args: readonly string[]): Promise<number> {
   const source = sourceOf(word, fileOptionsOf(given))
   const isDryRun = given['dry-run'] === true
   const summary = new ImportSummary(bucket, source, { isDryRun, isJson: given['json'] === true })
-  let way: WayIn | undefined
+  let connection: DataConnection | undefined
   try {
-    way = await openWayIn(given).catch((error) => validateWithoutTarget(error, source, summary))
-    if (way !== undefined) {
-      const { rules, notes } = await way.prepareImport(bucket)
+    connection = await openDataConnection(given).catch((error) =>
+      validateWithoutTarget(error, source, summary),
+    )
+    if (connection !== undefined) {
+      const { rules, notes } = await connection.prepareImport(bucket)
       summary.notes.push(...notes)
-      if (isDryRun) await rehearse(source, rules, summary)
+      if (isDryRun) await dryRun(source, rules, summary)
       else if (!source.isRereadable || (await validate(source, rules, summary)))
-        await write(source, rules, summary, (lines) => (way as WayIn).importLines(bucket, lines))
+        await write(source, rules, summary, (lines) =>
+          (connection as DataConnection).importLines(bucket, lines),
+        )
     }
   } finally {
     summary.flushFaults()
-    await way?.close()
+    await connection?.close()
   }
   summary.print()
   return summary.isComplete ? 0 : 1
 }
 
 /** A usage error may quote an argument, and an argument may be a URL with a password. */
-function readImportArguments(args: readonly string[]): ReturnType<typeof readWithWord> {
+function readImportArguments(args: readonly string[]): ReturnType<typeof readWithPositional> {
   try {
-    return readWithWord(args, options)
+    return readWithPositional(args, options)
   } catch (error) {
-    readWithWord(args.map(withoutCredentials), options)
+    readWithPositional(args.map(withoutCredentials), options)
     throw error
   }
 }
@@ -182,7 +192,7 @@ async function validate(source: ImportSource, rules: BucketRules, summary: Impor
   return summary.refuseIfFaulty()
 }
 
-async function rehearse(source: ImportSource, rules: BucketRules, summary: ImportSummary): Promise<void> {
+async function dryRun(source: ImportSource, rules: BucketRules, summary: ImportSummary): Promise<void> {
   for await (const line of checkedLines(source, rules, summary, new SeenKeys())) summary.count(line)
   if (source.isRereadable) summary.refuseIfFaulty()
 }
@@ -191,7 +201,7 @@ async function write(
   source: ImportSource,
   rules: BucketRules,
   summary: ImportSummary,
-  send: (lines: readonly Buffer[]) => ReturnType<WayIn['importLines']>,
+  send: (lines: readonly Buffer[]) => ReturnType<DataConnection['importLines']>,
 ): Promise<void> {
   let hasSent = false
   try {

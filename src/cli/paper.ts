@@ -113,7 +113,7 @@ async function run(args: readonly string[]): Promise<number> {
   const ending = new AbortController()
   const progress = new Progress(chosen, isQuick)
   const end = () => {
-    if (ending.signal.aborted) endAtOnce(dir)
+    if (ending.signal.aborted) exitImmediately(dir)
     ending.abort()
     progress.end()
     printError(['stopping; press Ctrl+C again to exit immediately'])
@@ -152,7 +152,7 @@ function removeDirectory(dir: string): void {
   rmSync(dir, { recursive: true, force: true, maxRetries: 10 })
 }
 
-function endAtOnce(dir: string): never {
+function exitImmediately(dir: string): never {
   try {
     removeDirectory(dir)
   } finally {
@@ -192,7 +192,7 @@ class Progress {
   private readonly secondsOf: (lesson: Lesson) => number
   private left: readonly Lesson[]
   private current: Lesson | undefined
-  private begunAt = 0
+  private startedAt = 0
   private timer: NodeJS.Timeout | undefined
 
   constructor(chosen: readonly Lesson[], isQuick: boolean) {
@@ -203,7 +203,7 @@ class Progress {
   begin(lesson: Lesson): void {
     this.current = lesson
     this.left = this.left.slice(this.left.indexOf(lesson) + 1)
-    this.begunAt = performance.now()
+    this.startedAt = performance.now()
     if (this.isTerminal) this.timer ??= setInterval(() => this.show(), 500)
     this.show()
   }
@@ -211,7 +211,7 @@ class Progress {
   private show(): void {
     const { current, left, secondsOf } = this
     if (current === undefined) return
-    const elapsed = (performance.now() - this.begunAt) / 1000
+    const elapsed = (performance.now() - this.startedAt) / 1000
     const rest =
       Math.max(1, secondsOf(current) - elapsed) + left.reduce((sum, each) => sum + secondsOf(each), 0)
     const text = `${current.id}: ${current.title}; about ${duration(rest * 1000)} left`

@@ -7,7 +7,7 @@ import { limits } from '../base/limits.js'
 import { beginRestore, type Restore, type RestoreOptions } from '../client/operator/restore.js'
 import { logToStandardError } from '../client/options.js'
 import { bucketNameOf } from '../storage/backup/frames.js'
-import { integerOption, type Option, optionLines, readWithWord, UsageError } from './arguments.js'
+import { integerOption, type Option, optionLines, readWithPositional, UsageError } from './arguments.js'
 import {
   type CheckedBackup,
   checkBackup,
@@ -41,7 +41,7 @@ Examples:
   ringspun restore shop.rsb --dir ./new --nodes 5`
 
 async function restoreBackup(args: readonly string[]): Promise<number> {
-  const { given, word: file } = readWithWord(args, options)
+  const { given, word: file } = readWithPositional(args, options)
   if (file === undefined || given['dir'] === undefined)
     throw new UsageError('missing backup file or --dir, as in: restore shop.rsb --dir ./new')
   const memory = integerOption(given, 'memory', 4, 4095)

@@ -77,7 +77,7 @@ export function sendCommand(server: Server, words: readonly string[]): Promise<u
 }
 
 /** Sends a command whose expected reply is OK. */
-export async function sendOrder(server: Server, words: readonly string[]): Promise<void> {
+export async function sendExpectingOk(server: Server, words: readonly string[]): Promise<void> {
   await send(server, words, (reply) => (reply === 'OK' ? reply : undefined))
 }
 
@@ -115,9 +115,9 @@ async function send(
       socket.removeAllListeners('end')
       socket.end()
       if (isError) return reject(errorOf(reply.message))
-      const answer = read(reply)
-      if (answer === undefined) fail(unexpectedReply)
-      else resolve(answer)
+      const result = read(reply)
+      if (result === undefined) fail(unexpectedReply)
+      else resolve(result)
     })
     socket.on('data', (chunk: Buffer) => {
       receivedBytes += chunk.length

@@ -167,7 +167,7 @@ function logTo(quiet: boolean): Log {
 }
 
 /** Warns if the server is reachable from other machines but has no password or no TLS. */
-function warnOfStrangers(host: string, { passwords, tls }: Access, log: Log): void {
+function warnIfExposed(host: string, { passwords, tls }: Access, log: Log): void {
   if (isLoopback(host)) return
   const where = host === '' ? 'all addresses of this machine' : host
   if (passwords === undefined && tls?.needsClientCertificates !== true) {
@@ -185,15 +185,15 @@ function warnOfStrangers(host: string, { passwords, tls }: Access, log: Log): vo
 }
 
 /** How long the server keeps running after its data directory is lost, so that clients receive the error. */
-const refusingMs = 1_000
+const lostDirectoryLingerMs = 1_000
 
 /** How long the process waits at exit for its remaining output to be read. */
-const unreadMsMax = 1_000
+const outputDrainMsMax = 1_000
 
 async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const { cluster: settings, host, port, socket, http, showsKeys, access, faults } = clusterOptions(args)
   const { log } = settings
-  warnOfStrangers(host, access, log)
+  warnIfExposed(host, access, log)
   if (socket !== undefined) await freeSocket(socket)
   // The ports are tested before the data directory is created, so that a port conflict leaves no new
   // directory.
@@ -234,14 +234,14 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   print([`ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}`])
   const reason = await Promise.race([signal, served.stopped, lost])
   if (typeof reason === 'string') log('info', `${reason}: closing the cluster`)
-  else await new Promise((resolve) => setTimeout(resolve, refusingMs))
+  else await new Promise((resolve) => setTimeout(resolve, lostDirectoryLingerMs))
   await monitor?.close()
   await server.close()
   await served.close()
   if (typeof reason !== 'string') throw reason
   log('info', 'the cluster is closed')
   // Output that is never read would keep this process alive.
-  setTimeout(() => process.exit(), unreadMsMax).unref()
+  setTimeout(() => process.exit(), outputDrainMsMax).unref()
   return 0
 }
 
@@ -292,13 +292,13 @@ export async function freeSocket(path: string): Promise<void> {
   if (!found.isSocket()) {
     throw new RingspunError('option-invalid', `${path} exists and is not a socket`, { socket: path })
   }
-  if (await isAnswered(path)) {
+  if (await isInUse(path)) {
     throw new RingspunError('address-in-use', `another server listens on ${path}`, { socket: path })
   }
   unlinkSync(path)
 }
 
-function isAnswered(path: string): Promise<boolean> {
+function isInUse(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path)
     socket.once('connect', () => {

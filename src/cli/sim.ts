@@ -91,11 +91,11 @@ async function run(args: readonly string[]): Promise<number> {
   if (hosts !== undefined && (given['shrink'] === true || task.copies !== undefined))
     throw new UsageError('--shrink and --copies are for one cluster: leave out --hosts')
   if (given['shrink'] === true) return showShrunk(task, given['trace'] === true)
-  if (given['trace'] === true) return showStory(task)
+  if (given['trace'] === true) return showTrace(task)
   return showAll(task, jobs, given['json'] === true)
 }
 
-async function showStory(task: SeedsTask): Promise<number> {
+async function showTrace(task: SeedsTask): Promise<number> {
   const { from, hosts } = task
   const { lines, violations } =
     hosts === undefined

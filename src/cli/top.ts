@@ -25,11 +25,11 @@ ${optionLines(serverOptions)}
 Examples:
   ringspun top --dir ./data`
 
-type Figures = Sample & { readonly title: string }
+type Metrics = Sample & { readonly title: string }
 
 const sampleMs = 1_000
 /** The key codes of q, Ctrl+C and Escape. */
-const endKeys = [0x71, 0x03, 0x1b]
+const exitKeys = [0x71, 0x03, 0x1b]
 
 async function showTop(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
@@ -42,9 +42,9 @@ async function showTop(args: readonly string[]): Promise<number> {
     else {
       await read(pipe)
       await pause(sampleMs)
-      const figures = await read(pipe)
-      if (given['json'] === true) printJson(figures)
-      else print(linesOf(figures))
+      const metrics = await read(pipe)
+      if (given['json'] === true) printJson(metrics)
+      else print(linesOf(metrics))
     }
   } finally {
     pipe.close()
@@ -52,14 +52,14 @@ async function showTop(args: readonly string[]): Promise<number> {
   return 0
 }
 
-async function read(pipe: Pipe): Promise<Figures> {
+async function read(pipe: Pipe): Promise<Metrics> {
   const reply = await pipe.send(['RS.FIGURES']).catch((error: Error) => {
     if (error instanceof ReplyError) throw errorOf(error.message)
     throw new RingspunError('server-unreachable', error.message, {}, error)
   })
-  const figures = parseReport('RS.FIGURES', reply)
-  if (figures === undefined) throw new RingspunError('server-unreachable', unexpectedReply)
-  return figures as Figures
+  const metrics = parseReport('RS.FIGURES', reply)
+  if (metrics === undefined) throw new RingspunError('server-unreachable', unexpectedReply)
+  return metrics as Metrics
 }
 
 async function follow(pipe: Pipe, server: Server): Promise<void> {
@@ -67,7 +67,7 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   const ended = new AbortController()
   const end = () => ended.abort()
   const press = (keys: Buffer) => {
-    if (keys.some((key) => endKeys.includes(key))) end()
+    if (keys.some((key) => exitKeys.includes(key))) end()
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, end)
   if (stdin.isTTY) stdin.setRawMode(true).on('data', press)
@@ -87,8 +87,8 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   }
 }
 
-function linesOf({ title, notices, tiles, tables }: Figures): string[] {
-  const figures = tiles.map(({ label, value }) => `${label}: ${value}`)
+function linesOf({ title, notices, tiles, tables }: Metrics): string[] {
+  const metrics = tiles.map(({ label, value }) => `${label}: ${value}`)
   const blocks = tables.flatMap(({ columns, rows }) => [
     '',
     ...table(
@@ -96,7 +96,7 @@ function linesOf({ title, notices, tiles, tables }: Figures): string[] {
       rows.map(({ cells }) => cells),
     ),
   ])
-  return [title, ...notices.map((text) => `! ${text}`), '', ...figures, ...blocks]
+  return [title, ...notices.map((text) => `! ${text}`), '', ...metrics, ...blocks]
 }
 
 export const top = { run: showTop, help }

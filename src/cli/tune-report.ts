@@ -8,7 +8,7 @@ import {
   type StalenessCheck,
   slowest,
   survivedNodes,
-  type Wishes,
+  type Targets,
 } from '../lab/tune/check.js'
 import type { MatrixRow, QuorumMatrix } from '../lab/tune/matrix.js'
 import { isStrict, type Setting } from '../lab/tune/settings.js'
@@ -23,18 +23,18 @@ interface Disk {
   readonly load?: number | undefined
 }
 
-export function renderReport({ matrix, choice, checks }: TuneReport, wishes: Wishes, disk: Disk): string[] {
+export function renderReport({ matrix, choice, checks }: TuneReport, targets: Targets, disk: Disk): string[] {
   const { nodes, cores, puts, gets } = matrix
   const counts = `${puts.toLocaleString('en')} puts and ${gets.toLocaleString('en')} gets`
   const broken = brokenIn(checks)
   const copies = choice.row?.n ?? Math.min(3, nodes)
   const rows = matrix.rows.filter(({ n }) => n === copies)
-  const afterMs = wishes.stale?.afterMs ?? 0
+  const afterMs = targets.stale?.afterMs ?? 0
   return [
     ...(broken.length > 0 ? brokenGuarantee(broken) : []),
     ...(choice.row === undefined
-      ? noSetting(choice, wishes, matrix)
-      : recommended(choice.row, wishes, matrix)),
+      ? noSetting(choice, targets, matrix)
+      : recommended(choice.row, targets, matrix)),
     '',
     'Staleness: reads that miss a write, by time since its acknowledgement. One thread reads every second write of another;',
     'the remaining writes give the prediction:',
@@ -64,16 +64,16 @@ function brokenGuarantee(broken: readonly StalenessCheck[]): string[] {
   ]
 }
 
-function recommended(row: MatrixRow, wishes: Wishes, { conflicts, staleAfterMs }: QuorumMatrix): string[] {
+function recommended(row: MatrixRow, targets: Targets, { conflicts, staleAfterMs }: QuorumMatrix): string[] {
   const { n, r, w, dw, reads, writes, survived } = row
-  const wishedMs = wishes.p999Ms === undefined ? '' : ` You allow ${time(wishes.p999Ms)}.`
+  const allowed = targets.p999Ms === undefined ? '' : ` You allow ${time(targets.p999Ms)}.`
   return [
     `Use ${quorumsOf(row)}:`,
     '',
     `    cluster.bucket('NAME', { conflicts: '${conflicts}', n: ${n}, r: ${r}, w: ${w}, dw: ${dw} })`,
     '',
-    `- Latency: 99.9 % of reads take up to ${time(reads.p999)}, of writes up to ${time(writes.p999)}.${wishedMs}`,
-    `- Staleness: ${stalenessOf(row, wishes, staleAfterMs)}`,
+    `- Latency: 99.9 % of reads take up to ${time(reads.p999)}, of writes up to ${time(writes.p999)}.${allowed}`,
+    `- Staleness: ${stalenessOf(row, targets, staleAfterMs)}`,
     `- Availability: reads succeed with ${down(survived.reads)}, writes with ${down(survived.writes)}.`,
     `- Durability: ${durabilityOf(dw)}`,
   ]
@@ -85,7 +85,7 @@ function quorumsOf({ n, r, w, dw }: Setting): string {
   return `${n} copies. A read asks ${r} of them, and a write waits for ${w}, ${disk}`
 }
 
-function stalenessOf(row: MatrixRow, { stale }: Wishes, staleAfterMs: readonly Millis[]): string {
+function stalenessOf(row: MatrixRow, { stale }: Targets, staleAfterMs: readonly Millis[]): string {
   if (isStrict(row)) return 'no read misses an acknowledged write, because r + w > n.'
   const afterMs = stale?.afterMs ?? 0
   const share = percent(row.stale[staleAfterMs.indexOf(afterMs)] as number)
@@ -99,25 +99,25 @@ function durabilityOf(dw: number): string {
     : 'an acknowledged write survives kill -9 and a power cut.'
 }
 
-function noSetting({ nearest, keepsOthers }: Choice, wishes: Wishes, matrix: QuorumMatrix): string[] {
+function noSetting({ nearest, keepsOthers }: Choice, targets: Targets, matrix: QuorumMatrix): string[] {
   return [
     'No setting meets all targets.',
     keepsOthers
       ? 'If you relax one target and keep the others, these settings come closest:'
       : 'Relaxing a single target is not enough. These settings come closest to each target alone:',
     '',
-    ...nearest.map((each) => `- ${wishText(each.wish, wishes)}: ${nearestText(each, wishes, matrix)}`),
+    ...nearest.map((each) => `- ${targetText(each.wish, targets)}: ${nearestText(each, targets, matrix)}`),
   ]
 }
 
-function wishText(wish: Nearest['wish'], { p999Ms = 0, stale, survive }: Wishes): string {
+function targetText(wish: Nearest['wish'], { p999Ms = 0, stale, survive }: Targets): string {
   if (wish === 'p999Ms') return `--p99.9 ${time(p999Ms, '')}`
   if (wish === 'survive') return `--survive ${survive}`
   return `--stale ${percent(stale?.share ?? 0, '')}@${time(stale?.afterMs ?? 0, '')}`
 }
 
-function nearestText({ wish, row }: Nearest, wishes: Wishes, { staleAfterMs }: QuorumMatrix): string {
-  const at = staleAfterMs.indexOf(wishes.stale?.afterMs ?? 0)
+function nearestText({ wish, row }: Nearest, targets: Targets, { staleAfterMs }: QuorumMatrix): string {
+  const at = staleAfterMs.indexOf(targets.stale?.afterMs ?? 0)
   const reached = {
     p999Ms: `99.9 % take up to ${time(slowest(row))}`,
     survive: `requests succeed with ${down(survivedNodes(row))}`,

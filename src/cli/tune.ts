@@ -7,7 +7,7 @@ import { loadavg, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Millis } from '../base/units.js'
 import { nodesDefault } from '../client/default-sizes.js'
-import type { Wishes } from '../lab/tune/check.js'
+import type { Targets } from '../lab/tune/check.js'
 import { brokenIn, tune as measure } from '../lab/tune/tune.js'
 import {
   type Arguments,
@@ -67,7 +67,7 @@ Exit codes: 0 a setting meets the targets; 1 none does, or a read missed a write
 
 const secondsDefault = 20
 
-function wishesOf(given: Arguments, nodes: number): Wishes {
+function targetsOf(given: Arguments, nodes: number): Targets {
   const survive = integerOption(given, 'survive', 0, 63) ?? Math.min(1, nodes - 1)
   if (survive >= nodes)
     throw new UsageError(`--survive ${survive} needs more than ${survive} nodes, got --nodes ${nodes}`)
@@ -81,7 +81,7 @@ function wishesOf(given: Arguments, nodes: number): Wishes {
 async function run(args: readonly string[]): Promise<number> {
   const given = readArguments(joinValues(args, ['p99.9', 'stale']), options)
   const nodes = integerOption(given, 'nodes', 1, 16) ?? nodesDefault(undefined)
-  const wishes = wishesOf(given, nodes)
+  const targets = targetsOf(given, nodes)
   const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
   const seconds = integerOption(given, 'seconds', 1, 600) ?? secondsDefault
   const parent = resolve(String(given['dir'] ?? tmpdir()))
@@ -90,12 +90,12 @@ async function run(args: readonly string[]): Promise<number> {
   const [load] = loadavg()
   try {
     const progress = progressLine(seconds)
-    const settings = { dir: join(dir, 'data'), nodes, conflicts, wishes, durationMs: seconds * 1000 }
+    const settings = { dir: join(dir, 'data'), nodes, conflicts, wishes: targets, durationMs: seconds * 1000 }
     const report = await measure({ ...settings, progress: progress.show })
     progress.end()
-    const isInMemory = await liesInMemory(dir)
-    if (given['json'] === true) printJson({ wishes, isInMemory, ...report })
-    else print(renderReport(report, wishes, { dir: parent, isInMemory, load }))
+    const isInMemory = await isOnMemoryFileSystem(dir)
+    if (given['json'] === true) printJson({ wishes: targets, isInMemory, ...report })
+    else print(renderReport(report, targets, { dir: parent, isInMemory, load }))
     return report.choice.row === undefined || brokenIn(report.checks).length > 0 ? 1 : 0
   } finally {
     signal.forget()
@@ -136,7 +136,7 @@ function whenSignalled(dir: string): { forget(): void } {
 /** The file system types of tmpfs and ramfs on Linux. */
 const memoryFileSystems: readonly number[] = [0x01021994, 0x858458f6]
 
-async function liesInMemory(dir: string): Promise<boolean> {
+async function isOnMemoryFileSystem(dir: string): Promise<boolean> {
   const { type } = await statfs(dir)
   return process.platform === 'linux' && memoryFileSystems.includes(type)
 }

@@ -2,13 +2,13 @@
 
 import { describe, expect, it } from 'vitest'
 import { renderReport } from '../../src/cli/tune-report.js'
-import { choose, type StalenessCheck, type Wishes } from '../../src/lab/tune/check.js'
+import { choose, type StalenessCheck, type Targets } from '../../src/lab/tune/check.js'
 import { matrix } from '../lab/tune/round-matrix.js'
 
 const disk = { dir: '/data', isInMemory: false }
 
 function printed(
-  wishes: Wishes,
+  wishes: Targets,
   checks: readonly StalenessCheck[] = [],
   more: Partial<typeof matrix> = {},
 ): string {

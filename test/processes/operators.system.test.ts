@@ -5,8 +5,8 @@ import { existsSync, statSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { openDataConnection } from '../../dist/cli/data-connection.js'
 import { sendCommand } from '../../dist/cli/send-command.js'
-import { openWayIn } from '../../dist/cli/ways-in.js'
 import type { ClusterStatus } from '../../dist/index.js'
 import { Cluster } from '../../dist/index.js'
 import type { Sample } from '../../dist/monitor/source.js'
@@ -32,7 +32,7 @@ test('an application that has its directory for itself answers commands there, a
   expect(explained).toMatchObject({ operation: 'get', key: 'k', outcome: 'answered' })
   const range = await sendCommand(at(dir), ['RS.EXPLAIN', 'RANGE', 'default', '{"from":"k"}'])
   expect(range).toMatchObject({ operation: 'range', key: "{ from: 'k' }", outcome: 'answered' })
-  const way = await openWayIn({ dir })
+  const way = await openDataConnection({ dir })
   const reader = new FrameReader()
   for await (const piece of way.frames()) reader.push(piece)
   expect(reader.end()).toMatchObject({ keys: 1 })

@@ -14,7 +14,7 @@ describe('a home that loses what it had', () => {
     const [one, two] = await scene.begin('one', 'two')
     for (let count = 0; count < 50; count++) put((count % 2 ? one : two) as Host, `carts\0${count}`, 'milk')
     await scene.time.pass(60_000)
-    scene.home.setBack(0, 8_000)
+    scene.home.rollBack(0, 8_000)
     await scene.time.pass(40_000)
     expect(scene.home.stored.entries).toHaveLength(50)
     expect(scene.home.stored.text).toBeDefined()
@@ -28,7 +28,7 @@ describe('a home that loses what it had', () => {
     await scene.time.pass(100)
     const { revision } = scene.home.stored
     expect(scene.inHome(key)).toEqual(['milk'])
-    scene.home.setBack(revision - 1, 10)
+    scene.home.rollBack(revision - 1, 10)
     for (let count = 0; count < 50; count++) put(two, `carts\0${count}`, 'tea')
     await scene.time.pass(200)
     expect(scene.home.stored.revision).toBeGreaterThan(revision)

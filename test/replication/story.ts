@@ -138,7 +138,7 @@ export class Story {
     if (happens('deaths', 0.04)) this.restart(host, random() * 8_000)
     if (happens('cuts', 0.03)) {
       home.cutOff(host.name)
-      time.after(random() * 15_000, () => home.mend(host.name))
+      time.after(random() * 15_000, () => home.reconnect(host.name))
     }
     if (happens('clocks', 0.03)) {
       const by = [hour, -hour, 365 * 24 * hour, -365 * 24 * hour, 0][randomBelow(random, 5)] as number
@@ -152,7 +152,7 @@ export class Story {
       // A new host would give an empty home another name.
       const mayBeEmpty = this.hosts.every(({ file }) => file !== undefined)
       const kept = mayBeEmpty && random() < 0.3 ? 0 : revision - randomBelow(random, 40)
-      home.setBack(Math.max(mayBeEmpty ? 0 : 1, kept), 7_000 + random() * 3_000)
+      home.rollBack(Math.max(mayBeEmpty ? 0 : 1, kept), 7_000 + random() * 3_000)
     }
     if (happens('absence', 0.01)) this.restart(host, 60_000)
   }

@@ -25,7 +25,7 @@ import {
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
 import type { Part } from './options.js'
-import { type Answer, foundBy, type Performer, type Slot } from './perform.js'
+import { foundBy, type OperationResult, type Performer, type Slot } from './perform.js'
 import type { Moment, Operation, Workload } from './workload.js'
 
 /**
@@ -71,7 +71,7 @@ export interface PartResult {
 
 interface OpenSlot extends Slot {
   intended: Millis
-  readonly answered: (answer: Answer) => void
+  readonly answered: (result: OperationResult) => void
   readonly failed: (error: unknown) => void
 }
 
@@ -174,10 +174,10 @@ export class ClientLoop {
       hasWritten: false,
       mark: 0,
       ttl: undefined,
-      answered: (answer) => {
+      answered: (result) => {
         const ended = now()
         try {
-          this.succeeded(slot, answer, ended)
+          this.succeeded(slot, result, ended)
         } catch (error) {
           this.fail(error)
         }
@@ -271,30 +271,30 @@ export class ClientLoop {
   private send(slot: OpenSlot, time: Millis): Millis {
     slot.operation = this.settings.workload.draw(this.moment as Moment)
     slot.began = time
-    let answer: Answer | Promise<Answer>
+    let result: OperationResult | Promise<OperationResult>
     try {
-      answer = this.settings.performer.perform(slot)
+      result = this.settings.performer.perform(slot)
     } catch (error) {
       const ended = now()
       this.failed(slot, error, ended)
       return ended
     }
-    if (answer instanceof Promise) {
+    if (result instanceof Promise) {
       this.free.pop()
-      answer.then(slot.answered, slot.failed)
+      result.then(slot.answered, slot.failed)
       return time
     }
     const ended = now()
-    this.succeeded(slot, answer, ended)
+    this.succeeded(slot, result, ended)
     return ended
   }
 
-  private succeeded(slot: OpenSlot, answer: Answer, ended: Millis): void {
+  private succeeded(slot: OpenSlot, result: OperationResult, ended: Millis): void {
     const { operation } = slot
     recordMillis(this.histogramOf(operation.type), ended - slot.intended)
     if (this.settings.schedule !== undefined) this.noteLateness(slot)
     this.settings.performer.succeeded(slot, ended)
-    const found = foundBy(operation, answer)
+    const found = foundBy(operation, result)
     if (found !== undefined) this.noteRead(operation, found.values)
     this.settings.workload.ended?.(operation)
   }

@@ -15,7 +15,7 @@ import { WakeUps } from './metronome.js'
 import { type ClientSettings, type Part, randomOf, scheduleOf, shareRandomOf } from './options.js'
 import { Performer, type Slot } from './perform.js'
 import type { Connection } from './targets/connection.js'
-import { namedError, type Workload, type WorkloadSettings, workloadError } from './workload.js'
+import { asWorkloadError, type Workload, type WorkloadSettings, workloadError } from './workload.js'
 
 /** The properties of the target that the client found during preparation. */
 export interface Prepared {
@@ -31,7 +31,7 @@ export interface Prepared {
  * Which keys a client deletes when it closes: all keys of the run, only the keys that no other client knows,
  * or none.
  */
-type Cleaning = 'all' | 'own' | 'none'
+type CleanupScope = 'all' | 'own' | 'none'
 
 /**
  * Controls a client through the phases of a run, in the order listed. The calls may come from another thread.
@@ -48,7 +48,7 @@ export interface ClientControl {
    * retried.
    */
   check(share: LedgerReport, settles: boolean): Promise<readonly Fault[]>
-  close(cleaning: Cleaning): Promise<void>
+  close(cleaning: CleanupScope): Promise<void>
 }
 
 interface ClientParts {
@@ -58,7 +58,7 @@ interface ClientParts {
   readonly connect: (bucket: Partial<BucketProperties>) => Promise<Connection>
 }
 
-const preparedInFlight = 64
+const initialWritesInFlight = 64
 
 export class Client implements ClientControl {
   private readonly parts: ClientParts
@@ -77,7 +77,7 @@ export class Client implements ClientControl {
   }
 
   prepare(): Promise<Prepared> {
-    return naming(() => this.prepareKeys())
+    return withWorkloadErrors(() => this.prepareKeys())
   }
 
   private async prepareKeys(): Promise<Prepared> {
@@ -97,8 +97,8 @@ export class Client implements ClientControl {
     if (settings.latenciesFrom === 'release') this.wakeUps = new WakeUps()
     this.shareRandom = shareRandomOf(settings, client)
     if (this.workload.initial !== undefined) {
-      await allEnded(
-        Array.from({ length: preparedInFlight }, (_, at) => this.writeInitial(at)),
+      await allOrStop(
+        Array.from({ length: initialWritesInFlight }, (_, at) => this.writeInitial(at)),
         () => this.end(),
       )
     }
@@ -109,7 +109,7 @@ export class Client implements ClientControl {
   /** Writes every 64th entry of this client's share, starting with entry `first`. */
   private async writeInitial(first: number): Promise<void> {
     const { client, settings } = this.parts
-    const step = settings.clients * preparedInFlight
+    const step = settings.clients * initialWritesInFlight
     const slot: Slot = {
       operation: { type: 'scan', entries: 0 },
       began: 0,
@@ -166,7 +166,7 @@ export class Client implements ClientControl {
       reportSecond,
     })
     const { loop } = this
-    return this.isEnding ? { micros: 0, unsent: 0 } : naming(() => loop.run())
+    return this.isEnding ? { micros: 0, unsent: 0 } : withWorkloadErrors(() => loop.run())
   }
 
   /**
@@ -195,17 +195,17 @@ export class Client implements ClientControl {
       isMerging && connection.keepsSiblings ? [] : await findFaults(connection, share, this.isMarked, settles)
     if (!isMerging) return faults
     const { kept } = this.ledger_
-    const lacking = await findUncontained(
+    const uncontained = await findUncontained(
       connection,
       workload,
       kept,
       share.deletes,
       settles && connection.keepsSiblings,
     )
-    if (connection.keepsSiblings) return lacking
+    if (connection.keepsSiblings) return uncontained
     // A last-write-wins target is allowed to drop concurrent writes. The unreadable keys are already in
     // `faults`.
-    const read = lacking.filter(({ kind }) => kind !== 'unreadable')
+    const read = uncontained.filter(({ kind }) => kind !== 'unreadable')
     return [...faults, ...read.map((fault) => ({ ...fault, kind: 'overwritten' as const }))]
   }
 
@@ -214,7 +214,7 @@ export class Client implements ClientControl {
     return marks === true && contains === undefined
   }
 
-  async close(cleaning: Cleaning): Promise<void> {
+  async close(cleaning: CleanupScope): Promise<void> {
     try {
       if (cleaning !== 'none') await this.connection?.cleanUp(cleaning === 'all')
     } finally {
@@ -226,18 +226,18 @@ export class Client implements ClientControl {
 const triesMax = 20
 
 /** Runs `work`, and attributes any error that is not a RingspunError to the workload's code. */
-async function naming<T>(work: () => Promise<T>): Promise<T> {
+async function withWorkloadErrors<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()
   } catch (error) {
-    throw namedError(error)
+    throw asWorkloadError(error)
   }
 }
 
 // Waits for all concurrent tasks. If one fails, this calls `end` to stop the others and still waits for them,
 // so none of them writes afterwards.
 
-export async function allEnded<T>(parts: readonly Promise<T>[], end: () => void): Promise<T[]> {
+export async function allOrStop<T>(parts: readonly Promise<T>[], end: () => void): Promise<T[]> {
   for (const part of parts) part.catch(end)
   await Promise.allSettled(parts)
   return Promise.all(parts)

@@ -4,18 +4,18 @@
 
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/keys.js'
-import { type Ledger, type Marker, nothing } from './ledger/ledger.js'
+import { deleteMark, type Ledger, type Marker } from './ledger/ledger.js'
 import { type Connection, type Failure, type Found, failureOf } from './targets/connection.js'
-import { isOfWorkload, namedError, type Operation, workloadError } from './workload.js'
+import { asWorkloadError, isWorkloadFailure, type Operation, workloadError } from './workload.js'
 
 /**
  * The versions that an operation read, if its type reads a key. For other types the value is meaningless,
  * because converting it would cost another promise.
  */
-export type Answer = unknown
+export type OperationResult = unknown
 
-export function foundBy({ type }: Operation, answer: Answer): Found | undefined {
-  return type === 'get' || type === 'update' || type === 'fill' ? (answer as Found) : undefined
+export function foundBy({ type }: Operation, result: OperationResult): Found | undefined {
+  return type === 'get' || type === 'update' || type === 'fill' ? (result as Found) : undefined
 }
 
 /** The state of one operation in flight. The slot is reused for the next operation. */
@@ -40,7 +40,7 @@ export class Performer {
     this.ledger = ledger
   }
 
-  perform(slot: Slot): Answer | Promise<Answer> {
+  perform(slot: Slot): OperationResult | Promise<OperationResult> {
     const { operation } = slot
     slot.hasWritten = false
     const fault = operationFault(operation)
@@ -52,7 +52,7 @@ export class Performer {
         return this.write(slot, operation.key, operation.value, operation.ttl, undefined, undefined)
       case 'delete':
         slot.hasWritten = true
-        slot.mark = nothing
+        slot.mark = deleteMark
         slot.ttl = undefined
         return this.connection.delete(operation.key)
       case 'scan':
@@ -60,14 +60,14 @@ export class Performer {
       case 'update': {
         const found = this.connection.get(operation.key)
         const change = (read: Found) =>
-          this.write(slot, operation.key, changed(operation, read.values), undefined, read.context, read)
+          this.write(slot, operation.key, applyChange(operation, read.values), undefined, read.context, read)
         return found instanceof Promise ? found.then(change) : change(found)
       }
       case 'fill': {
         const found = this.connection.get(operation.key)
         const fill = (read: Found) => {
           if (read.values.length > 0) return read
-          return after(operation.originMs).then(() =>
+          return delay(operation.originMs).then(() =>
             this.write(slot, operation.key, operation.value, operation.ttl, undefined, read),
           )
         }
@@ -86,7 +86,7 @@ export class Performer {
    */
   failed(slot: Slot, error: unknown): Failure {
     const failure = failureOf(error)
-    if (isOfWorkload(failure.code)) throw error
+    if (isWorkloadFailure(failure.code)) throw error
     if (slot.hasWritten && failure.outcome === 'indeterminate') this.note(slot, Number.POSITIVE_INFINITY)
     return failure
   }
@@ -104,7 +104,7 @@ export class Performer {
     ttl: Millis | undefined,
     context: string | undefined,
     read: Found | undefined,
-  ): Answer | Promise<Answer> {
+  ): OperationResult | Promise<OperationResult> {
     const marked = this.marker.mark(value)
     slot.hasWritten = true
     slot.mark = this.marker.last
@@ -121,19 +121,19 @@ type Update = Extract<Operation, { readonly type: 'update' }>
  * Calls the workload's `change`. Its errors are wrapped, because Node.js errors have a code and would
  * otherwise be mistaken for failures of the target.
  */
-function changed({ key, change }: Update, values: readonly Uint8Array[]): Uint8Array {
+function applyChange({ key, change }: Update, values: readonly Uint8Array[]): Uint8Array {
   let value: Uint8Array
   try {
     value = change(values)
   } catch (error) {
-    throw namedError(error)
+    throw asWorkloadError(error)
   }
   const fault = valueFault(key, value)
   if (fault !== undefined) throw workloadError(fault)
   return value
 }
 
-function after(ms: Millis): Promise<void> {
+function delay(ms: Millis): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 

@@ -14,7 +14,7 @@ import { Piscina } from 'piscina'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
-import { allEnded, Client, type ClientControl, type Prepared } from './client.js'
+import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
 import type { ClientTask } from './client-thread.js'
 import type { Action, LoadEvent } from './events.js'
 import { checkLedgers } from './ledger/check-all.js'
@@ -89,7 +89,7 @@ export class LoadRun {
 
   async prepare(): Promise<void> {
     this.settings.onPhase('write')
-    this.prepared = await allEnded(
+    this.prepared = await allOrStop(
       this.clients.map((client) => client.prepare()),
       () => this.end(),
     )
@@ -110,7 +110,7 @@ export class LoadRun {
     this.metronome?.start(part)
     this.events.start(part)
     try {
-      const results = await allEnded(
+      const results = await allOrStop(
         this.clients.map((client) =>
           client.run(part, async (second, ms, measured) => this.totals.add(second, ms, measured)),
         ),
@@ -257,11 +257,11 @@ export class EventTimers {
     for (const node of isolatedAt(this.events, fromMs)) {
       const action: Action = { type: 'isolate', node, ms: undefined }
       const again: LoadEvent = { atMs: fromMs, action, text: `isolate node ${node} again` }
-      this.after(startAt + fromMs - now(), () => this.carryOut(again))
+      this.after(startAt + fromMs - now(), () => this.execute(again))
     }
     for (const event of this.events) {
       if (event.atMs < fromMs || event.atMs >= untilMs) continue
-      this.after(startAt + event.atMs - now(), () => this.carryOut(event))
+      this.after(startAt + event.atMs - now(), () => this.execute(event))
     }
   }
 
@@ -298,7 +298,7 @@ export class EventTimers {
     return change
   }
 
-  private carryOut({ atMs, action, text }: LoadEvent): void {
+  private execute({ atMs, action, text }: LoadEvent): void {
     if (action.type === 'heal') this.isIsolated = false
     if (action.type === 'isolate') this.isIsolated = true
     const began = now()
@@ -373,7 +373,7 @@ function startClientThreads(
     died.catch(() => {})
     const remote = wrap<ClientControl>(port1 as unknown as Endpoint)
     remotes.push(remote)
-    return callable(remote, died)
+    return controlOf(remote, died)
   })
   return {
     clients,
@@ -384,13 +384,13 @@ function startClientThreads(
   }
 }
 
-function callable(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
-  const call = <T>(answer: Promise<T>): Promise<T> => Promise.race([answer, died])
-  const tell = (answer: Promise<void>) => void answer.catch(() => {})
+function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
+  const call = <T>(response: Promise<T>): Promise<T> => Promise.race([response, died])
+  const notify = (response: Promise<void>) => void response.catch(() => {})
   return {
     prepare: () => call(remote.prepare()),
     run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
-    end: () => tell(remote.end()),
+    end: () => notify(remote.end()),
     ledger: () => call(remote.ledger()),
     check: (share, settles) => call(remote.check(share, settles)),
     close: (cleaning) => call(remote.close(cleaning)),

@@ -121,7 +121,7 @@ export function workloadError(reason: string, cause?: unknown): RingspunError {
  * Wraps an error that the workload threw, naming the line that threw it. A RingspunError is returned
  * unchanged.
  */
-export function namedError(error: unknown): RingspunError {
+export function asWorkloadError(error: unknown): RingspunError {
   if (error instanceof RingspunError) return error
   const { message, stack = '' } = error instanceof Error ? error : new Error(String(error))
   const place = /\n\s+at (?!.*(?:node:|\(<anonymous>\)))(.*)/.exec(stack)?.[1]
@@ -132,6 +132,6 @@ export function namedError(error: unknown): RingspunError {
  * Whether a failure came from the workload. An error without a code was thrown by code, not returned by a
  * target.
  */
-export function isOfWorkload(failureCode: string): boolean {
+export function isWorkloadFailure(failureCode: string): boolean {
   return failureCode === code || failureCode === 'unknown'
 }

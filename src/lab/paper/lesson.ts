@@ -303,14 +303,14 @@ export const diskOf2007: readonly Fault[] = (['commit', 'read'] as const).flatMa
 // slow regardless of what the store does.
 
 /** The cumulative CPU time, summed over all cores. */
-export interface ProcessorTime {
+export interface CpuTime {
   readonly idle: Millis
   readonly busy: Millis
   /** The part of `busy` that this process used. */
   readonly own: Millis
 }
 
-export function processorTime(): ProcessorTime {
+export function cpuTime(): CpuTime {
   let idle = 0
   let busy = 0
   for (const { times } of cpus()) {
@@ -328,7 +328,7 @@ const shareMin = 0.1
  * Returns a sentence to append to an unsuccessful lesson, or an empty string if the machine was otherwise
  * idle.
  */
-export function blame(from: ProcessorTime, to: ProcessorTime): string {
+export function busyMachineNote(from: CpuTime, to: CpuTime): string {
   const others = to.busy - from.busy - (to.own - from.own)
   const share = others / Math.max(1, to.busy - from.busy + to.idle - from.idle)
   if (share < shareMin) return ''

@@ -8,13 +8,13 @@ import type { Plot } from '../../monitor/charts/plot.js'
 import { chartStyle } from '../../monitor/charts/style.js'
 import {
   amount,
-  blame,
+  busyMachineNote,
   type Compared,
+  cpuTime,
   type Finding,
   type Laboratory,
   type Lesson,
   paperAmount,
-  processorTime,
   type Table,
 } from './lesson.js'
 
@@ -154,8 +154,8 @@ const closingMsMax = 5_000
 export async function runLessons(
   chosen: readonly Lesson[],
   laboratory: Laboratory,
-  begins: (lesson: Lesson) => void,
-  timeNow = processorTime,
+  onStart: (lesson: Lesson) => void,
+  timeNow = cpuTime,
 ): Promise<LessonReport[]> {
   const { signal } = laboratory
   const reports: LessonReport[] = []
@@ -166,17 +166,18 @@ export async function runLessons(
   })
   for (const lesson of chosen) {
     if (signal.aborted) break
-    begins(lesson)
+    onStart(lesson)
     const { run, seconds: _seconds, ...about } = lesson
     const begunAt = timeNow()
-    const excuse = () => (lesson.method === 'measured on this machine' ? blame(begunAt, timeNow()) : '')
+    const busyNote = () =>
+      lesson.method === 'measured on this machine' ? busyMachineNote(begunAt, timeNow()) : ''
     try {
       const finding = await Promise.race([run(laboratory), ended])
       if (finding === undefined || signal.aborted) continue
-      const verdict = finding.holds ? finding.verdict : `${finding.verdict}${excuse()}`
+      const verdict = finding.holds ? finding.verdict : `${finding.verdict}${busyNote()}`
       reports.push({ ...about, finding: { ...finding, verdict } })
     } catch (error) {
-      if (!signal.aborted) reports.push({ ...about, error: `${(error as Error).message}${excuse()}` })
+      if (!signal.aborted) reports.push({ ...about, error: `${(error as Error).message}${busyNote()}` })
     }
   }
   return reports

@@ -35,13 +35,13 @@ export interface Violation {
 }
 
 /** A response may arrive this long after its deadline, because deadlines are checked by periodic sweeps. */
-const answerMarginMs = 1_000
+const responseMarginMs = 1_000
 const violationsMax = 20
 /**
  * After ten seconds, a replica that lost a row stops waiting for peers that are down
  * (docs/internals/anti-entropy.md). This limit is one second less, as a safety margin.
  */
-const awaySecondsMax = 9
+const downSecondsMax = 9
 
 export class Checks {
   readonly violations: Violation[] = []
@@ -52,12 +52,12 @@ export class Checks {
   private readonly judge: Judge
   private readonly dots = new Map<string, string>()
   /** The number of consecutive seconds for which each node has been down. */
-  private readonly away = new Map<NodeId, number>()
+  private readonly downSeconds = new Map<NodeId, number>()
   /**
    * Set when a disk has rotted while another node was down for longer than reads wait. Reads may then miss
    * writes until the faults end.
    */
-  private isTwiceHurt = false
+  private hadDoubleFault = false
 
   constructor(world: World, oracle: Oracle, nemesis: Nemesis, copies: number) {
     this.world = world
@@ -69,11 +69,11 @@ export class Checks {
       () => nemesis.clockIsTrue,
       (check, text) => this.fail(check, text),
     )
-    const { damages, counts } = nemesis
+    const { damages: dataLosses, counts } = nemesis
     const invariants = new InvariantChecker(
       world,
       (check, text) => this.fail(check, text),
-      () => damages.length === 0 && !counts.has('rot') && nemesis.ringIsFixed,
+      () => dataLosses.length === 0 && !counts.has('rot') && nemesis.ringIsFixed,
     )
     world.watch = (envelope) => {
       this.watch(envelope)
@@ -91,7 +91,7 @@ export class Checks {
    */
   mustSee(operation: Pick<SimOperation, 'isStrict' | 'r'>, key: string): SimWritten[] {
     if (!this.nemesis.ringIsFixed && !this.nemesis.isCalm) return []
-    if (this.isTwiceHurt && !this.nemesis.isOver) return []
+    if (this.hadDoubleFault && !this.nemesis.isOver) return []
     return this.oracle.writesOf(key).filter((write) => {
       const isStrict = write.isStrict && operation.isStrict
       // Without faults, no write goes to a fallback, so even a sloppy quorum consists of primaries.
@@ -106,7 +106,7 @@ export class Checks {
     if (
       via === 0 &&
       request.answeredAt !== undefined &&
-      request.answeredAt > request.deadline + answerMarginMs
+      request.answeredAt > request.deadline + responseMarginMs
     ) {
       this.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
@@ -199,23 +199,23 @@ export class Checks {
   checkLimits(): void {
     const { world } = this
     this.noteWall()
-    for (const life of world.nodes.values()) {
-      const { node, host, storage, alive } = life
-      const held = heldBy(life, world.ring)
-      const wrong = wrongAccount(life, world.ring, held)
+    for (const simNode of world.nodes.values()) {
+      const { node, host: dispatcher, storage, alive } = simNode
+      const held = heldBy(simNode, world.ring)
+      const wrong = wrongAccount(simNode, world.ring, held)
       if (wrong !== undefined) this.fail('an account is wrong', wrong)
-      const list = wrongList(life, world.ring, held)
+      const list = wrongList(simNode, world.ring, held)
       if (list !== undefined) this.fail('a list is wrong', list)
-      const seconds = alive ? 0 : (this.away.get(node) ?? 0) + 1
-      this.away.set(node, seconds)
-      if (seconds >= awaySecondsMax && this.nemesis.counts.has('rot')) this.isTwiceHurt = true
-      if (host === undefined || storage === undefined) continue
-      if (host.queued > queuedMax)
-        this.fail('a limit is passed', `node ${node}: ${host.queued} messages wait`)
+      const seconds = alive ? 0 : (this.downSeconds.get(node) ?? 0) + 1
+      this.downSeconds.set(node, seconds)
+      if (seconds >= downSecondsMax && this.nemesis.counts.has('rot')) this.hadDoubleFault = true
+      if (dispatcher === undefined || storage === undefined) continue
+      if (dispatcher.queued > queuedMax)
+        this.fail('a limit is passed', `node ${node}: ${dispatcher.queued} messages wait`)
       const { unflushedBytes, capacityBytes } = storage.memory
       if (unflushedBytes > capacityBytes)
         this.fail('a limit is passed', `node ${node}: ${unflushedBytes} unflushed bytes`)
-      for (const { owner, bytes } of host.hints) {
+      for (const { owner, bytes } of dispatcher.hints) {
         if (bytes > limits.hintBytesMax) this.fail('a limit is passed', `node ${node}: hints for ${owner}`)
       }
     }

@@ -239,18 +239,18 @@ export const simBucket = 'test'
  * Separates a key from its bucket's generation, once the bucket has been cleared. The simulation thus treats
  * a key before and after a clear as two different keys.
  */
-const mark = '~'
+const generationSeparator = '~'
 
 /** Returns the same key in the given generation of the bucket. */
 export function keyIn(generation: number, key: string): string {
-  const end = key.indexOf(mark)
+  const end = key.indexOf(generationSeparator)
   const plain = end < 0 ? key : key.slice(0, end)
-  return generation === 0 ? plain : `${plain}${mark}${generation}`
+  return generation === 0 ? plain : `${plain}${generationSeparator}${generation}`
 }
 
 export function generationOf(key: string): number {
-  const end = key.indexOf(mark)
-  return end < 0 ? 0 : Number(key.slice(end + mark.length))
+  const end = key.indexOf(generationSeparator)
+  return end < 0 ? 0 : Number(key.slice(end + generationSeparator.length))
 }
 
 export function internalKey(key: string): Key {

@@ -52,43 +52,43 @@ export class Counting {
     this.nemesis = nemesis
   }
 
-  act(asked: SimOperation, random: Random): void {
+  act(planned: SimOperation, random: Random): void {
     const { world } = this.sessions
-    if (this.exact !== undefined && random() < 0.7) return this.addExactly(asked, random, this.exact)
+    if (this.exact !== undefined && random() < 0.7) return this.addExactly(planned, random, this.exact)
     const name = `t.${random() < 0.7 ? 'count' : 'set'}${randomBelow(random, 2)}`
     const key = keyIn(world.generations.of(simBucket), name)
     this.keys.add(key)
-    if (name.startsWith('t.set')) return this.changeSet(asked, key)
+    if (name.startsWith('t.set')) return this.changeSet(planned, key)
     const amount = 1 + randomBelow(random, 5)
-    const id = random() < 0.5 ? `o${asked.index}` : ''
+    const id = random() < 0.5 ? `o${planned.index}` : ''
     const wanted = operation('add', [], { amount: BigInt(amount), id })
     const change = { key, amount, member: '', isRemoval: false, tries: [] }
-    this.send(asked, change, wanted, id === '' ? 1 : triesMax)
+    this.send(planned, change, wanted, id === '' ? 1 : triesMax)
   }
 
-  private addExactly(asked: SimOperation, random: Random, { w, level }: ExactPlan): void {
+  private addExactly(planned: SimOperation, random: Random, { w, level }: ExactPlan): void {
     const { world } = this.sessions
     const key = keyIn(world.generations.of(simBucket), `${exactName}${randomBelow(random, 2)}`)
     this.keys.add(key)
     const amount = 1 + randomBelow(random, 5)
     const change = { key, amount, member: '', isRemoval: false, tries: [] }
     const wanted = operation('add', [], { amount: BigInt(amount) })
-    this.send({ ...asked, w, dw: w, level, isStrict: true }, change, wanted, 1)
+    this.send({ ...planned, w, dw: w, level, isStrict: true }, change, wanted, 1)
   }
 
   /** Adds a member that no other operation uses, and usually removes it again. */
-  private changeSet(asked: SimOperation, key: string): void {
-    const member = `m${asked.index}`
+  private changeSet(planned: SimOperation, key: string): void {
+    const member = `m${planned.index}`
     const change = { key, amount: 0, member, isRemoval: false, tries: [] }
-    this.send(asked, change, operation('add-members', [Buffer.from(member)]), triesMax, () => {
-      if (asked.index % 3 === 0) return
+    this.send(planned, change, operation('add-members', [Buffer.from(member)]), triesMax, () => {
+      if (planned.index % 3 === 0) return
       const removal = { ...change, isRemoval: true, tries: [] }
-      this.send(asked, removal, operation('delete-members', [Buffer.from(member)]), 1)
+      this.send(planned, removal, operation('delete-members', [Buffer.from(member)]), 1)
     })
   }
 
   private send(
-    asked: SimOperation,
+    planned: SimOperation,
     change: Change,
     wanted: Operation,
     triesLeft: number,
@@ -98,7 +98,7 @@ export class Counting {
     const { world } = sessions
     const { key } = change
     if (change.tries.length === 0) this.changes.push(change)
-    const { w, dw, level, isStrict, timeoutMs, via } = asked
+    const { w, dw, level, isStrict, timeoutMs, via } = planned
     const written = { ...unwritten, key, w, dw, level, isStrict, at: world.now() }
     change.tries.push(written)
     const conflicts = 'last-write-wins'
@@ -114,9 +114,9 @@ export class Counting {
       timeoutMs,
       via,
     } as const
-    const wasCalm = nemesis.isCalm
+    const wasFaultFree = nemesis.isCalm
     const request = world.client.put(key, encodeOperation(wanted), options)
-    sessions.open.set(request, asked)
+    sessions.open.set(request, planned)
     request.onAnswer = (answer) => {
       sessions.open.delete(request)
       checks.checkAnswer(request, answer, via)
@@ -124,11 +124,11 @@ export class Counting {
       written.fate = fateOf(answer)
       sessions.outcomes[written.fate === 'open' ? 'unknown' : written.fate]++
       if (written.fate === 'ok') {
-        if (isExact || (wasCalm && nemesis.isCalm && change.amount > 0))
+        if (isExact || (wasFaultFree && nemesis.isCalm && change.amount > 0))
           this.checkNumber(key, answer, isExact ? change.amount : 1)
         done()
       } else if (triesLeft > 1) {
-        world.schedule(50, () => this.send(asked, change, wanted, triesLeft - 1, done))
+        world.schedule(50, () => this.send(planned, change, wanted, triesLeft - 1, done))
       }
     }
   }

@@ -64,7 +64,7 @@ export class FaultyDisk implements Store {
   private change(done: Done, change: (at: 'failing' | 'well', answer: Done) => void): void {
     const now = this.ports.now()
     const { faults } = this
-    const answer = this.late(done)
+    const answer = this.delayed(done)
     if (this.failed === undefined && now < faults.fullUntil) this.failed = 'ENOSPC'
     else if (this.failed === undefined && now < faults.failingUntil) {
       this.failed = 'EIO'
@@ -99,11 +99,11 @@ export class FaultyDisk implements Store {
     rows: readonly RowKey[],
     done: (error: Error | undefined, values: readonly (Uint8Array | Error | undefined)[]) => void,
   ): void {
-    const answer = this.late(done)
+    const answer = this.delayed(done)
     this.inner.read(rows, (error, values) => {
       if (!this.isRotten) return answer(error, values)
       const seen = values.map((value, at) =>
-        value instanceof Uint8Array ? this.damage(rows[at] as RowKey, value) : value,
+        value instanceof Uint8Array ? this.corrupt(rows[at] as RowKey, value) : value,
       )
       answer(error, seen)
     })
@@ -116,14 +116,14 @@ export class FaultyDisk implements Store {
     done: (error: Error | undefined, rows: readonly Row[]) => void,
     backwards?: boolean,
   ): void {
-    const answer = this.late(done, after.startsWith(objectRows) ? this.ports.pageMs : 0)
+    const answer = this.delayed(done, after.startsWith(objectRows) ? this.ports.pageMs : 0)
     const read: typeof done = (error, rows) => {
       if (!this.isRotten) return answer(error, rows)
       const seen: Row[] = []
       for (const { row, value } of rows) {
-        const damaged = this.damage(row, value)
-        if (damaged instanceof Error) return answer(damaged, [])
-        seen.push({ row, value: damaged })
+        const corrupted = this.corrupt(row, value)
+        if (corrupted instanceof Error) return answer(corrupted, [])
+        seen.push({ row, value: corrupted })
       }
       answer(error, seen)
     }
@@ -138,7 +138,7 @@ export class FaultyDisk implements Store {
     return this.ports.now() < this.faults.rottenUntil
   }
 
-  private damage(row: RowKey, value: Uint8Array): Uint8Array | Error {
+  private corrupt(row: RowKey, value: Uint8Array): Uint8Array | Error {
     const { random } = this.ports
     if (!row.startsWith(objectRows) || value.length === 0 || random() >= rotChance) return value
     if (random() < 0.3) return new RingspunError('storage-failed', 'injected: EIO', { reason: 'EIO' })
@@ -149,7 +149,7 @@ export class FaultyDisk implements Store {
   }
 
   /** Wraps a callback so that the disk's faults delay it. */
-  private late<A extends unknown[]>(
+  private delayed<A extends unknown[]>(
     done: (...answer: A) => void,
     extraMs: Millis = 0,
   ): (...answer: A) => void {
@@ -159,10 +159,10 @@ export class FaultyDisk implements Store {
     if (now < faults.slowUntil) delay = faults.slowMs * ports.random()
     if (now < faults.stalledUntil) delay = Math.max(delay, faults.stalledUntil - now)
     delay += extraMs
-    const told = (...answer: A) => {
+    const deliver = (...answer: A) => {
       if (!ports.isOver()) done(...answer)
     }
-    if (delay === 0) return told
-    return (...answer) => ports.schedule(delay, () => told(...answer))
+    if (delay === 0) return deliver
+    return (...answer) => ports.schedule(delay, () => deliver(...answer))
   }
 }

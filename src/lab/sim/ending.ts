@@ -17,13 +17,13 @@ import type { Counting } from './counting.js'
 import type { Nemesis } from './nemesis.js'
 import { foundOf, Oracle } from './oracle.js'
 import { describe, objectsOf } from './recount.js'
-import { copiesOf, damaged } from './replicas.js'
+import { copiesOf, corrupt } from './replicas.js'
 import type { Sessions } from './sessions.js'
 import type { World } from './world.js'
 
 /** The cluster must recover within this time after the last fault. */
 const settleMsMax: Millis = 240_000
-const lookMs: Millis = 2_000
+const checkEveryMs: Millis = 2_000
 /**
  * Key counts are updated for expiry ten times per second. They are therefore compared only when no key
  * expires within this time before or after the present.
@@ -67,12 +67,12 @@ export class Ending {
         checks.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
     let wrong: string | undefined = 'not looked at'
-    for (let waited = 0; waited < settleMsMax && wrong !== undefined; waited += lookMs) {
-      world.pass(lookMs)
+    for (let waited = 0; waited < settleMsMax && wrong !== undefined; waited += checkEveryMs) {
+      world.pass(checkEveryMs)
       checks.checkLimits()
       wrong = this.firstProblem()
       // Only a read detects and repairs a replica that the disk corrupted.
-      if (wrong?.includes(damaged)) this.readAll()
+      if (wrong?.includes(corrupt)) this.readAll()
     }
     if (wrong !== undefined) {
       const [check, text] = wrong.split('|') as ['replicas differ', string]
@@ -125,7 +125,7 @@ export class Ending {
       // store.
       const isCounted = !unknown.includes(partitionOf(world.ring, hashOf(world.ring, internal)))
       if (!internal.startsWith(prefix) || !isCounted) continue
-      const object = copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+      const object = copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
       if (object !== undefined && liveSiblings(object, at).length > 0) live++
     }
     return live
@@ -134,12 +134,12 @@ export class Ending {
   /** Returns the first unmet condition as `check|text`, or undefined. */
   private firstProblem(): string | undefined {
     const { world } = this
-    if (!world.whole) return `the cluster is not whole|${this.lives()}`
+    if (!world.whole) return `the cluster is not whole|${this.nodeStates()}`
     if (world.ring.change !== undefined) return `the ring is wrong|it is still changing: ${this.transfers()}`
     const wrong = this.ringProblem()
     if (wrong !== undefined) return wrong
-    for (const { node, host } of world.nodes.values()) {
-      const kept = host?.hints.filter(({ count }) => count > 0) ?? []
+    for (const { node, host: dispatcher } of world.nodes.values()) {
+      const kept = dispatcher?.hints.filter(({ count }) => count > 0) ?? []
       if (kept.length > 0)
         return `hints are left|node ${node} for ${kept.map(({ owner }) => owner).join(' ')}`
     }
@@ -156,10 +156,11 @@ export class Ending {
     return undefined
   }
 
-  private lives(): string {
+  private nodeStates(): string {
     return [...this.world.nodes.values()]
       .map(
-        ({ node, host }) => `${node} ${host === undefined ? 'down' : host.catchingUp ? 'catching up' : 'up'}`,
+        ({ node, host: dispatcher }) =>
+          `${node} ${dispatcher === undefined ? 'down' : dispatcher.catchingUp ? 'catching up' : 'up'}`,
       )
       .join(', ')
   }
@@ -179,9 +180,9 @@ export class Ending {
         return `the ring is wrong|partition ${partition} is at ${replicas.join(' ')}`
       }
     }
-    for (const { node, host } of world.nodes.values()) {
-      if (host !== undefined && host.ringEpoch !== ring.epoch && ring.nodes.includes(node)) {
-        return `the ring is wrong|node ${node} knows epoch ${host.ringEpoch}, not ${ring.epoch}`
+    for (const { node, host: dispatcher } of world.nodes.values()) {
+      if (dispatcher !== undefined && dispatcher.ringEpoch !== ring.epoch && ring.nodes.includes(node)) {
+        return `the ring is wrong|node ${node} knows epoch ${dispatcher.ringEpoch}, not ${ring.epoch}`
       }
     }
     return undefined
@@ -201,7 +202,7 @@ export class Ending {
     const { world } = this
     for (const key of this.keys) {
       const copies = copiesOf(world, key)
-      if (copies.includes(damaged)) return `replicas differ|${key}: ${damaged}`
+      if (copies.includes(corrupt)) return `replicas differ|${key}: ${corrupt}`
       for (const copy of copies as (StoredObject | undefined)[]) {
         if (!sameObject(copy, copies[0] as StoredObject | undefined)) {
           return `replicas differ|${key}: ${copies.map((each) => describe(foundOf(key, each as StoredObject | undefined))).join(' / ')}`
@@ -215,11 +216,11 @@ export class Ending {
     const { world, checks, sessions, counting } = this
     const { oracle } = sessions
     for (const key of counting.keys) {
-      const object = copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+      const object = copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
       counting.compare(key, object)
     }
     for (const key of oracle.keys) {
-      const object = copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+      const object = copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
       const found = foundOf(key, object)
       checks.checkFound(found, object)
       const complaint = this.applying?.problemWith(sessions, key, object)

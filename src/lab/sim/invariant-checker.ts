@@ -30,7 +30,7 @@ interface Pending {
 
 /** After this delay, the current turn has ended and its writes are in memory. */
 const turnMs = 0.01
-const askedMax = 4_096
+const pendingMax = 4_096
 
 export class InvariantChecker {
   private readonly world: World
@@ -38,9 +38,9 @@ export class InvariantChecker {
   /** Returns true as long as no fault has lost acknowledged data and the ring has not changed. */
   private readonly nothingLost: () => boolean
   /** The pending requests to store, deliver and read hints, keyed by recipient, sender and request number. */
-  private readonly keeping = new Map<string, Pending>()
-  private readonly delivering = new Map<string, Pending>()
-  private readonly questions = new Map<string, Pending>()
+  private readonly pendingStores = new Map<string, Pending>()
+  private readonly pendingDeliveries = new Map<string, Pending>()
+  private readonly pendingFetches = new Map<string, Pending>()
   /** The acknowledged hints, keyed by fallback, owner and key. */
   private readonly kept = new Map<string, Pending[]>()
   private readonly cleared: ClearedKeys
@@ -58,10 +58,10 @@ export class InvariantChecker {
         if (from.kind === 'reaper') this.checkReaped(message, from.node)
         return
       case 'store-hint':
-        return note(this.keeping, wayOf(to, from, request), message)
+        return note(this.pendingStores, requestKey(to, from, request), message)
       case 'replicate':
         if (from.kind === 'hinted-handoff')
-          note(this.delivering, wayOf(to, from, request), { ...message, owner: to.node })
+          note(this.pendingDeliveries, requestKey(to, from, request), { ...message, owner: to.node })
         return
       case 'replicated':
         if (from.kind === 'hinted-handoff') this.noteStored(from, to, request)
@@ -69,9 +69,9 @@ export class InvariantChecker {
         return
       case 'fetch-hint':
         // One read can ask a fallback about several owners.
-        return this.noteFetch(message, to.node, `${wayOf(to, from, request)} ${message.owner}`)
+        return this.noteFetch(message, to.node, `${requestKey(to, from, request)} ${message.owner}`)
       case 'hint-fetched':
-        this.checkFetched(message, from.node, `${wayOf(from, to, request)} ${message.owner}`)
+        this.checkFetched(message, from.node, `${requestKey(from, to, request)} ${message.owner}`)
         return
       default:
     }
@@ -79,11 +79,11 @@ export class InvariantChecker {
 
   /** Reads an object from a node's memory, or from its disk if it was evicted. */
   private held(node: NodeId, partition: number, key: Key, hash: number): StoredObject | undefined {
-    const life = this.world.nodes.get(node)
+    const simNode = this.world.nodes.get(node)
     // A deleted row stays on disk until the next batch.
-    const isDeleted = life?.host?.journal?.isDeleted(key) ?? false
-    const row = isDeleted ? undefined : life?.disk.peek(objectRow(partition, key))
-    const view = life?.storage?.memory.peek(key, hash) ?? row
+    const isDeleted = simNode?.host?.journal?.isDeleted(key) ?? false
+    const row = isDeleted ? undefined : simNode?.disk.peek(objectRow(partition, key))
+    const view = simNode?.storage?.memory.peek(key, hash) ?? row
     if (view === undefined) return undefined
     try {
       return decodeObject(new Uint8Array(view), hash)
@@ -99,7 +99,7 @@ export class InvariantChecker {
   // -- hints --------------------------------------------------------------------------------------------
 
   private noteStored(fallback: Address, asker: Address, request: RequestId): void {
-    const asked = takePending(this.keeping, wayOf(fallback, asker, request))
+    const asked = takePending(this.pendingStores, requestKey(fallback, asker, request))
     if (asked === undefined || !this.nothingLost()) return
     const place = `${fallback.node} ${asked.owner} ${asked.key}`
     const before = this.kept.get(place)
@@ -108,7 +108,7 @@ export class InvariantChecker {
   }
 
   private noteDelivered(owner: Address, fallback: Address, request: RequestId): void {
-    const asked = takePending(this.delivering, wayOf(owner, fallback, request))
+    const asked = takePending(this.pendingDeliveries, requestKey(owner, fallback, request))
     if (asked !== undefined)
       this.world.schedule(turnMs, () => this.checkDelivered(fallback.node, owner.node, asked))
   }
@@ -123,10 +123,10 @@ export class InvariantChecker {
     this.kept.delete(place)
     // An owner does not store keys of a cleared generation.
     if (!this.nothingLost() || this.cleared.has(key)) return
-    const home = this.held(owner, partitionOf(this.world.ring, hash), key, hash)
+    const atOwner = this.held(owner, partitionOf(this.world.ring, hash), key, hash)
     for (const { object } of versions) {
       const version = decodeObject(object, hash)
-      if (isDead(version) || (home !== undefined && has(home, version))) continue
+      if (isDead(version) || (atOwner !== undefined && has(atOwner, version))) continue
       this.fail('a hint is gone before its owner has it', `${key} of node ${owner}, at node ${fallback}`)
       return
     }
@@ -137,20 +137,20 @@ export class InvariantChecker {
    * The sender's next incarnation may reuse the request number for another key. The responses are then
    * indistinguishable, and none is checked.
    */
-  private noteFetch(question: FetchHint, fallback: NodeId, way: string): void {
+  private noteFetch(question: FetchHint, fallback: NodeId, id: string): void {
     const { owner, key, hash } = question
-    const before = this.questions.get(way)
+    const before = this.pendingFetches.get(id)
     if (before?.key === key) return
     const isThere = before === undefined && this.hintAt(fallback, owner, key, hash) !== undefined
-    note(this.questions, way, { owner: isThere ? owner : nobody, key, hash, object: nothing })
+    note(this.pendingFetches, id, { owner: isThere ? owner : nobody, key, hash, object: nothing })
   }
 
   /**
    * Fails if the hint existed at the time of the request and still exists, but the response says that it does
    * not.
    */
-  private checkFetched(message: HintFetched, fallback: NodeId, way: string): void {
-    const asked = this.questions.get(way)
+  private checkFetched(message: HintFetched, fallback: NodeId, id: string): void {
+    const asked = this.pendingFetches.get(id)
     if (asked === undefined || asked.owner === nobody || message.object !== undefined) return
     if (this.hintAt(fallback, asked.owner, asked.key, asked.hash) === undefined) return
     this.fail('a keeper denies its hint', `${asked.key} of node ${asked.owner}, at node ${fallback}`)
@@ -184,11 +184,11 @@ const nobody = 0
 const nothing = new Uint8Array(0)
 
 /** Identifies a request. The key includes the partition, because each vnode numbers its own requests. */
-function wayOf(asked: Address, asker: Address, request: RequestId): string {
-  return `${whoIs(asked)} ${whoIs(asker)} ${request}`
+function requestKey(asked: Address, asker: Address, request: RequestId): string {
+  return `${addressKey(asked)} ${addressKey(asker)} ${request}`
 }
 
-function whoIs({ kind, node, partition }: Address): string {
+function addressKey({ kind, node, partition }: Address): string {
   return `${kind} ${node} ${partition}`
 }
 
@@ -196,18 +196,18 @@ function whoIs({ kind, node, partition }: Address): string {
  * Records a pending request. Beyond `pendingMax`, the oldest is dropped, because responses arrive either soon
  * or never.
  */
-function note(open: Map<string, Pending>, way: string, { owner, key, hash, object }: Pending): void {
-  open.set(way, { owner, key, hash, object })
-  if (open.size <= askedMax) return
+function note(open: Map<string, Pending>, id: string, { owner, key, hash, object }: Pending): void {
+  open.set(id, { owner, key, hash, object })
+  if (open.size <= pendingMax) return
   for (const oldest of open.keys()) {
     open.delete(oldest)
     return
   }
 }
 
-function takePending(open: Map<string, Pending>, way: string): Pending | undefined {
-  const asked = open.get(way)
-  open.delete(way)
+function takePending(open: Map<string, Pending>, id: string): Pending | undefined {
+  const asked = open.get(id)
+  open.delete(id)
   return asked
 }
 

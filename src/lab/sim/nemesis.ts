@@ -21,7 +21,7 @@ import type { FaultKind, SimFault, SimPlan } from './plan.js'
 import type { World } from './world.js'
 
 /** A fault that destroyed data. */
-export interface Damage {
+export interface DataLoss {
   readonly at: Millis
   readonly kind: 'process' | 'power' | 'wipe'
 }
@@ -32,7 +32,7 @@ export interface Damage {
  */
 const lateMsMax: Millis = 4_000
 const lateEveryMs: Millis = 250
-const lateness: ReadonlySet<FaultKind> = new Set([
+const delayingKinds: ReadonlySet<FaultKind> = new Set([
   'ring',
   'tail',
   'clog',
@@ -43,7 +43,7 @@ const lateness: ReadonlySet<FaultKind> = new Set([
 ])
 
 export class Nemesis {
-  readonly damages: Damage[] = []
+  readonly damages: DataLoss[] = []
   readonly counts = new Map<FaultKind, number>()
   /** False once a fault has moved the wall clock. */
   clockIsTrue = true
@@ -70,17 +70,17 @@ export class Nemesis {
     world: () => World,
     { seed, commitMsMax, pageMs }: SimPlan,
   ): (node: NodeId, store: FaultyDisk['inner']) => FaultyDisk {
-    let lives = 0
+    let starts = 0
     return (node, store) => {
-      const random = seededRandom(seed, 30_000 + ++lives)
+      const random = seededRandom(seed, 30_000 + ++starts)
       const faults = nemesis()?.faultsOf(node) ?? noDiskFaults()
-      const life = world().nodes.get(node)
-      const generation = life?.generation
+      const simNode = world().nodes.get(node)
+      const generation = simNode?.generation
       return new FaultyDisk(store, faults, {
         random,
         now: () => world().now(),
         schedule: (delay, run) => world().scheduleFor(node, delay, run),
-        isOver: () => life?.alive !== true || life.generation !== generation,
+        isOver: () => simNode?.alive !== true || simNode.generation !== generation,
         commitMsMax,
         pageMs,
       })
@@ -108,7 +108,7 @@ export class Nemesis {
    * arrive.
    */
   get isOnlyLate(): boolean {
-    return !this.isInterrupted && [...this.counts.keys()].every((kind) => lateness.has(kind))
+    return !this.isInterrupted && [...this.counts.keys()].every((kind) => delayingKinds.has(kind))
   }
 
   /** Whether threads may stall in the middle of a turn. */
@@ -334,11 +334,11 @@ export class Nemesis {
     }
     const next = [...members].sort((a, b) => a - b).map((node) => ({ node, weight: 1, host: '', zone: '' }))
     world.change(rebalance(world.ring.owners, next, world.copies))
-    this.tellLate(fault)
+    this.delayRingUpdates(fault)
   }
 
   /** Makes some nodes learn of new rings later than others during a ring change. */
-  private tellLate({ index, amount }: SimFault): void {
+  private delayRingUpdates({ index, amount }: SimFault): void {
     const { world, plan } = this
     if (amount % 0.1 < 0.04) return
     const random = seededRandom(plan.seed, 40_000 + index)

@@ -141,14 +141,14 @@ export class Network {
   /** Batches acknowledgements into one message, which is sent after all other messages of the turn. */
   private gather(delivery: Delivery): void {
     const { envelope, from, fromGeneration, toGeneration } = delivery
-    const lives = `${from} ${fromGeneration} ${envelope.to.node} ${toGeneration}`
-    let gathered = this.gathered.get(lives)
+    const batchKey = `${from} ${fromGeneration} ${envelope.to.node} ${toGeneration}`
+    let gathered = this.gathered.get(batchKey)
     if (gathered === undefined) {
       const opened = new Acknowledgements()
       gathered = opened
-      this.gathered.set(lives, opened)
+      this.gathered.set(batchKey, opened)
       this.schedule(0, () => {
-        this.gathered.delete(lives)
+        this.gathered.delete(batchKey)
         this.dispatch(delivery, Buffer.from(opened.drain()))
       })
     }
@@ -183,7 +183,7 @@ export class Network {
     this.lastArrival.set(link, arrival)
     const at = damage > 0 && random() < damage ? Math.floor(random() * bytes.length * 8) : undefined
     this.schedule(arrival - now, () => {
-      for (const envelope of at === undefined ? decoded(bytes) : damagedAt(bytes, at))
+      for (const envelope of at === undefined ? decoded(bytes) : corruptedAt(bytes, at))
         this.deliver({ ...delivery, envelope })
     })
   }
@@ -203,7 +203,7 @@ export class Network {
  * with that object corrupted, which the reader must detect. Any other envelope is dropped. The decoder also
  * runs on the corrupt bytes, and must either return a message or throw `Malformed`.
  */
-function damagedAt(bytes: Buffer, bit: number): Envelope[] {
+function corruptedAt(bytes: Buffer, bit: number): Envelope[] {
   const arrived: Envelope[] = []
   for (const whole of decoded(bytes)) {
     const { message } = whole

@@ -32,7 +32,7 @@ import type { SimMembership } from './membership.js'
 /** The sources of randomness for the nodes. */
 export interface NodeDraws {
   /** Returns the incarnation number for a node's nth start. */
-  incarnation(node: NodeId, life: number): Incarnation
+  incarnation(node: NodeId, start: number): Incarnation
   /** Returns the random stream for the actors of one incarnation. */
   random(node: NodeId): Random
 }
@@ -40,9 +40,9 @@ export interface NodeDraws {
 /** `sameIncarnation` plants a bug: a restarted node keeps its previous incarnation number. */
 export function seededDraws(seed: number, sameIncarnation: boolean): NodeDraws {
   return {
-    incarnation: (node, life) => {
+    incarnation: (node, start) => {
       if (sameIncarnation) return node
-      const random = seededRandom(seed, node * 10_000 + life)
+      const random = seededRandom(seed, node * 10_000 + start)
       return Math.floor(random() * 0x1f_ffff) * 0x1_0000_0000 + Math.floor(random() * 0xffff_ffff) + 1
     },
     random: (node) => seededRandom(seed, 500 + node),
@@ -53,19 +53,23 @@ export function seededDraws(seed: number, sameIncarnation: boolean): NodeDraws {
  * The client's thread also creates versions. Their timestamps must be greater than any that the nodes wrote
  * before the process last restarted.
  */
-export function clientLife(draws: NodeDraws, life: number, nodes: ReadonlyMap<NodeId, SimNode>): Life {
+export function clientIncarnation(
+  draws: NodeDraws,
+  start: number,
+  nodes: ReadonlyMap<NodeId, SimNode>,
+): Life {
   return {
-    incarnation: draws.incarnation(supervisorThread, life),
+    incarnation: draws.incarnation(supervisorThread, start),
     get stampFloor() {
-      return stampedBy(nodes)
+      return latestTimestampOf(nodes)
     },
     catchUp: undefined,
   }
 }
 
 /** Returns the greatest timestamp that any node has written. */
-export function stampedBy(nodes: ReadonlyMap<NodeId, SimNode>): Timestamp {
-  return Math.max(0, ...[...nodes.values()].map(({ stamped }) => stamped))
+export function latestTimestampOf(nodes: ReadonlyMap<NodeId, SimNode>): Timestamp {
+  return Math.max(0, ...[...nodes.values()].map(({ stamped: latestTimestamp }) => latestTimestamp))
 }
 
 export interface SimNodeWorld {
@@ -117,7 +121,7 @@ export class SimNode {
   /** The high-water mark that survives a power failure. */
   private highWaterOnDisk: number | undefined
   private newborn = true
-  private lives = 0
+  private starts = 0
   private history: History = emptyHistory
   private closed = true
 
@@ -146,10 +150,10 @@ export class SimNode {
   begin(generation: number, ready: () => void): void {
     this.generation = generation
     this.closed = false
-    const life = ++this.lives
+    const start = ++this.starts
     const { node, world } = this
     this.disk.read([metaRow, membershipRow], (_error, [row, history]) => {
-      if (this.closed || life !== this.lives) return
+      if (this.closed || start !== this.starts) return
       this.history = history instanceof Uint8Array ? decodeHistory(history) : emptyHistory
       this.meta = row instanceof Uint8Array ? decodeMeta(row) : undefined
       const isLeft = this.memory !== undefined
@@ -166,9 +170,9 @@ export class SimNode {
         meta: this.meta,
         highWater: this.highWater,
         peersSaw: world.peersSaw(node),
-        latestStamp: stampedBy(world.nodes),
+        latestStamp: latestTimestampOf(world.nodes),
         wall: world.wall(),
-        incarnation: world.draws.incarnation(node, life),
+        incarnation: world.draws.incarnation(node, start),
         damage: undefined,
         full: undefined,
         begun: (_incarnation: Incarnation, sequence: number) => {
@@ -178,7 +182,7 @@ export class SimNode {
       }
       recover(sources, (outcome) => {
         // If the disk fails here, it has crashed, and this incarnation has died with it.
-        if (this.closed || life !== this.lives || !('life' in outcome)) return
+        if (this.closed || start !== this.starts || !('life' in outcome)) return
         this.run(outcome, memory, !isLeft)
         ready()
       })
@@ -188,8 +192,8 @@ export class SimNode {
   private run({ verdict, life: begun, ...found }: Recovered, memory: ObjectBuffer, logged: boolean): void {
     this.verdict = verdict
     const { world } = this
-    const life = this.lives
-    const current = () => !this.closed && life === this.lives
+    const start = this.starts
+    const current = () => !this.closed && start === this.starts
     const ports: DispatcherPorts = {
       thread: this.node,
       now: () => world.now(),

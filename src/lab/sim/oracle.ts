@@ -6,7 +6,7 @@ import type { Millis } from '../../base/units.js'
 import type { Level } from '../../core/protocol/write.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { exactPrefix, generationOf } from './client.js'
-import type { Damage } from './nemesis.js'
+import type { DataLoss } from './nemesis.js'
 
 export type Fate = 'open' | 'ok' | 'refused' | 'unknown'
 
@@ -48,16 +48,16 @@ export class Oracle {
   /** The latest time that the wall clock has shown. */
   wallMax: Millis = 0
   private readonly byKey = new Map<string, SimWritten[]>()
-  private readonly damages: readonly Damage[]
+  private readonly dataLosses: readonly DataLoss[]
   /** Whether dead objects are purged in this run. */
-  private readonly forgets: boolean
+  private readonly purges: boolean
   /** Returns the current generation of the bucket. */
   private readonly generation: () => number
   private last = 0
 
-  constructor(damages: readonly Damage[], forgets: boolean, generation = () => 0) {
-    this.damages = damages
-    this.forgets = forgets
+  constructor(dataLosses: readonly DataLoss[], purges: boolean, generation = () => 0) {
+    this.dataLosses = dataLosses
+    this.purges = purges
     this.generation = generation
   }
 
@@ -93,7 +93,7 @@ export class Oracle {
   survives(write: SimWritten): boolean {
     if (write.fate !== 'ok' || this.isCleared(write.key)) return false
     let wipes = 0
-    for (const { at, kind } of this.damages) {
+    for (const { at, kind } of this.dataLosses) {
       if (at < write.at) continue
       if (kind === 'wipe') wipes++
       else if (write.dw === 0) return false
@@ -116,7 +116,7 @@ export class Oracle {
   coveredBy(found: Found): Set<string> {
     const covered = new Set<string>()
     for (const id of found.ids) for (const each of this.writes.get(id)?.covered ?? []) covered.add(each)
-    if (!found.isDead && !this.forgets) return covered
+    if (!found.isDead && !this.purges) return covered
     for (const write of this.writesOf(found.key)) {
       if (this.mayBeDead(write)) for (const each of write.covered) covered.add(each)
     }

@@ -246,7 +246,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const kindsDrawn = kindsOf(plan.budget, random, laterRandom)
   const kinds = options.kinds ?? kindsDrawn
   // Some runs start without faults, because the checks are much stricter until the first fault.
-  const peaceMs = random() < 0.25 ? seconds * 500 : 0
+  const faultFreeMs = random() < 0.25 ? seconds * 500 : 0
   const faults = drawFaults(plan, kinds, bursts, 4 + randomBelow(random, 20))
   if (options.kinds === undefined && options.style !== 'application') faults.push(...drawClears(plan, bursts))
   const count = 150 + randomBelow(random, 200)
@@ -260,7 +260,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
     ...plan,
     ...(options.pageMs !== undefined && { pageMs: options.pageMs }),
     exact,
-    faults: faults.filter(({ index, at }) => at >= peaceMs && (options.faults?.has(index) ?? true)),
+    faults: faults.filter(({ index, at }) => at >= faultFreeMs && (options.faults?.has(index) ?? true)),
     operations: operations
       .filter(({ index }) => options.operations?.has(index) ?? true)
       .sort((a, b) => a.at - b.at),
@@ -313,7 +313,7 @@ function drawFaults(
 ): SimFault[] {
   if (kinds.length === 0) return []
   const faults: SimFault[] = []
-  const sick = 1 + randomBelow(seededRandom(plan.seed, 2), plan.nodes)
+  const victim = 1 + randomBelow(seededRandom(plan.seed, 2), plan.nodes)
   for (let index = 0; index < count; index++) {
     const random = seededRandom(plan.seed, 10_000 + index)
     const burst = bursts[randomBelow(random, bursts.length)] as Millis
@@ -326,7 +326,7 @@ function drawFaults(
     const ms = random() < 0.5 ? random() * 500 : random() * random() * 30_000
     // All faults that destroy data or make it unreadable hit the same node.
     const isOne = kind === 'wipe' || kind === 'rot' || kind === 'restore'
-    faults.push({ index, at, kind, node: isOne ? sick : node, other, ms, amount: random() })
+    faults.push({ index, at, kind, node: isOne ? victim : node, other, ms, amount: random() })
   }
   return faults
 }

@@ -65,7 +65,7 @@ export class Ranging {
     this.page(operation, question, { due, begunAt: world.now(), proposed: new Map(), pages: 1 })
   }
 
-  private page(operation: SimOperation, question: Range, asked: Asked): void {
+  private page(operation: SimOperation, question: Range, query: RangeQuery): void {
     const { sessions, checks } = this
     const { world } = sessions
     const { timeoutMs, via } = operation
@@ -84,13 +84,13 @@ export class Ranging {
       this.checkOrder(question, entries)
       for (const entry of entries) {
         const key = keyOf((question.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
-        asked.proposed.set(key, [...(asked.proposed.get(key) ?? []), entry])
+        query.proposed.set(key, [...(query.proposed.get(key) ?? []), entry])
       }
       const last = entries.at(-1)
       if (answer.isCut && last !== undefined) {
         const bounds = isReverse ? { to: last } : { from: `${last}\0` }
-        this.page(operation, { ...question, ...bounds }, { ...asked, pages: asked.pages + 1 })
-      } else this.compare(question, asked)
+        this.page(operation, { ...question, ...bounds }, { ...query, pages: query.pages + 1 })
+      } else this.compare(question, query)
     }
   }
 
@@ -109,7 +109,7 @@ export class Ranging {
    * The entry that the query returned for a key must come from its latest acknowledged write, or from a write
    * that may have replaced it.
    */
-  private compare({ fields }: Range, { due, begunAt, proposed, pages }: Asked): void {
+  private compare({ fields }: Range, { due, begunAt, proposed, pages }: RangeQuery): void {
     const { sessions, checks, places } = this
     const { oracle } = sessions
     checks.noteWall()
@@ -137,7 +137,7 @@ export class Ranging {
   }
 }
 
-interface Asked {
+interface RangeQuery {
   readonly due: ReadonlyMap<string, readonly SimWritten[]>
   readonly begunAt: Millis
   readonly proposed: Map<string, readonly string[]>

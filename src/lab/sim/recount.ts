@@ -21,13 +21,13 @@ const accountFields = Object.keys(new Account()) as (keyof Account)[]
  * Returns all objects of a node, from memory if they are there and otherwise from disk. The bytes are valid
  * until the node's next turn.
  */
-export function objectsOf({ disk, host, storage }: SimNode): ReadonlyMap<Key, Uint8Array> {
+export function objectsOf({ disk, host: dispatcher, storage }: SimNode): ReadonlyMap<Key, Uint8Array> {
   const objects = new Map<Key, Uint8Array>()
   const after = partitionBounds(0).after
   for (const { row, value } of disk.rowsWithin(after, partitionBounds(0xffff).before)) {
     const key = keyOfRow(row)
     // A deleted row stays on disk until the next batch.
-    if (host?.journal?.isDeleted(key) !== true) objects.set(key, value)
+    if (dispatcher?.journal?.isDeleted(key) !== true) objects.set(key, value)
   }
   const visit = (key: Key, _hash: number, value: Uint8Array) => {
     if (!isHintKey(key)) objects.set(key, value)

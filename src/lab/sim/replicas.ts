@@ -9,10 +9,10 @@ import { internalKey } from './client.js'
 import type { World } from './world.js'
 
 /** Stands for a replica that fails its checksum. */
-export const damaged = 'damaged'
+export const corrupt = 'damaged'
 
 /** Returns the object at each replica, read from memory, or from disk if it was evicted. */
-export function copiesOf(world: World, key: string): (StoredObject | undefined | typeof damaged)[] {
+export function copiesOf(world: World, key: string): (StoredObject | undefined | typeof corrupt)[] {
   const internal = internalKey(key)
   const hash = hashOf(world.ring, internal)
   const partition = partitionOf(world.ring, hash)
@@ -28,7 +28,7 @@ export function copiesOf(world: World, key: string): (StoredObject | undefined |
     try {
       return decodeObject(new Uint8Array(view), hash)
     } catch {
-      return damaged
+      return corrupt
     }
   })
 }

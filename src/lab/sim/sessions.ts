@@ -24,23 +24,23 @@ import { throughToken } from './tokens.js'
 import type { World } from './world.js'
 
 /** A client's knowledge of one key. */
-export interface Memory {
+export interface KeyKnowledge {
   readonly context: Context | undefined
   /** The ids that the context certainly covers, and those that it may cover. */
   readonly history: ReadonlySet<string>
   readonly covered: ReadonlySet<string>
 }
 
-export const nothingSeen: Memory = { context: undefined, history: new Set(), covered: new Set() }
+export const nothingSeen: KeyKnowledge = { context: undefined, history: new Set(), covered: new Set() }
 
 /**
  * After a node has lost its data, the latest `rereadsMax` keys are each read `rereadsMax` times, at intervals
  * of `rereadEveryMs`.
  */
-const looksMax = 10
-const lookMs: Millis = 3
+const rereadsMax = 10
+const rereadEveryMs: Millis = 3
 const rereadMsMax: Millis = 60_000
-const looking: SimOperation = {
+const rereadOperation: SimOperation = {
   index: 1,
   at: 0,
   client: 9,
@@ -70,7 +70,7 @@ export interface Writing {
   readonly expires?: Millis
   /** The value's sort position in range queries. */
   readonly place?: number
-  readonly seen: Memory
+  readonly seen: KeyKnowledge
   readonly isExact?: boolean
   /** Whether another host creates the version. */
   readonly isElsewhere?: boolean
@@ -88,7 +88,7 @@ export class Sessions {
   /** The last operation on each exact key. */
   private readonly exactOperations = new Map<string, SimOperation>()
   private readonly checks: Checks
-  private readonly memories = new Map<string, Memory>()
+  private readonly memories = new Map<string, KeyKnowledge>()
   private readonly padding: string
 
   constructor(world: World, oracle: Oracle, checks: Checks, paddingBytes: number) {
@@ -99,7 +99,7 @@ export class Sessions {
     this.otherHost = new OtherHost(world.ring)
   }
 
-  memoryOf(operation: SimOperation, key = operation.key): Memory {
+  memoryOf(operation: SimOperation, key = operation.key): KeyKnowledge {
     return this.memories.get(placeOf(operation, key)) ?? nothingSeen
   }
 
@@ -188,7 +188,7 @@ export class Sessions {
   read(
     operation: SimOperation,
     named: string,
-    then: (object: StoredObject | undefined, seen: Memory) => void,
+    then: (object: StoredObject | undefined, seen: KeyKnowledge) => void,
   ): void {
     const { world, checks } = this
     const { r, isStrict, timeoutMs, via } = operation
@@ -367,13 +367,13 @@ export class Sessions {
     const hash = hashOf(ring, internal)
     sought.pack(internal)
     sought.hash = hash
-    const looked = world.shared.read(sought, world.copies, operation.r)
-    if (looked === undefined) return
+    const result = world.shared.read(sought, world.copies, operation.r)
+    if (result === undefined) return
     this.outcomes.glances++
     const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
     let object: StoredObject | undefined
     try {
-      if (looked !== absent) {
+      if (result !== absent) {
         object = merge(undefined, decodeObject(Buffer.from(world.shared.copy.value), hash), conflicts)
       }
     } catch {
@@ -387,11 +387,11 @@ export class Sessions {
   /** Reads the latest keys repeatedly, so that some reads go to nodes that have just restarted. */
   rereadLatestKeys(): void {
     const { world, oracle } = this
-    const keys = [...oracle.keys].slice(-looksMax)
+    const keys = [...oracle.keys].slice(-rereadsMax)
     const r = Math.max(1, world.copies - 1)
-    const operation = { ...looking, r }
-    for (let look = 1; look <= looksMax; look++) {
-      world.schedule(lookMs * look, () => {
+    const operation = { ...rereadOperation, r }
+    for (let round = 1; round <= rereadsMax; round++) {
+      world.schedule(rereadEveryMs * round, () => {
         for (const key of keys) this.read({ ...operation, key }, key, () => {})
       })
     }

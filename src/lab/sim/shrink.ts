@@ -32,7 +32,7 @@ export function shrink(seed: number, given: PlanOptions = {}, run: RunOptions = 
   for (let nodes = 2; nodes < whole.nodes; nodes++) if (attempt({ ...options, nodes })) break
   const left = (of: 'faults' | 'operations') => planOf(seed, options)[of].map(({ index }) => index)
   for (const of of ['faults', 'operations', 'faults'] as const) {
-    least(left(of), (indexes) => attempt({ ...options, [of]: new Set(indexes) }))
+    minimize(left(of), (indexes) => attempt({ ...options, [of]: new Set(indexes) }))
   }
   const last = Math.max(0, ...planOf(seed, options).operations.map(({ at }) => at))
   attempt({ ...options, seconds: Math.ceil(last / 1_000) + 1 })
@@ -40,7 +40,7 @@ export function shrink(seed: number, given: PlanOptions = {}, run: RunOptions = 
 }
 
 /** Removes halves, then quarters, and so on down to single indexes, as long as the remainder still fails. */
-function least(all: readonly number[], fails: (left: readonly number[]) => boolean): void {
+function minimize(all: readonly number[], fails: (left: readonly number[]) => boolean): void {
   let left = all
   for (let size = Math.ceil(left.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let at = 0; at < left.length; ) {

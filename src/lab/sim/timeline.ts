@@ -169,13 +169,13 @@ export class Threads {
 
 // Presents the incarnations of the simulated nodes through the interface of the shared status table.
 
-export function livesOf(
+export function statusTableOf(
   nodes: ReadonlyMap<NodeId, Pick<SimNode, 'generation' | 'alive'>>,
 ): Pick<StatusTable, 'isFenced' | 'fences'> {
   return {
     isFenced: (node, generation) => {
-      const life = nodes.get(node)
-      return life === undefined || !life.alive || life.generation !== generation
+      const simNode = nodes.get(node)
+      return simNode === undefined || !simNode.alive || simNode.generation !== generation
     },
     // The value changes whenever a node dies or restarts.
     fences: () => {

@@ -24,13 +24,20 @@ import { SimClient, simBucket } from './client.js'
 import { InterruptedDeciders, type Interruption } from './deciders.js'
 import { SimMembership } from './membership.js'
 import { type Delivery, Network, threadNetwork } from './network.js'
-import { clientLife, type NodeDraws, SimNode, type SimNodeWorld, seededDraws, stampedBy } from './node.js'
-import { livesOf, noticeMs, ThreadEnded, Threads, Timeline } from './timeline.js'
+import {
+  clientIncarnation,
+  latestTimestampOf,
+  type NodeDraws,
+  SimNode,
+  type SimNodeWorld,
+  seededDraws,
+} from './node.js'
+import { noticeMs, statusTableOf, ThreadEnded, Threads, Timeline } from './timeline.js'
 import { Transcript } from './transcript.js'
 import type { WorldOptions } from './world-options.js'
 
 /** The wall clock time at which every world starts. */
-export const beginning: Millis = 1_700_000_000_000
+export const wallClockStart: Millis = 1_700_000_000_000
 /** The time from `spawn` to the node's first step. */
 const spawnMs: Millis = 5
 /**
@@ -39,7 +46,7 @@ const spawnMs: Millis = 5
 const fullNoticeMs: Millis = 50
 const fullMs: Millis = 2_000
 /** The time that it takes to write ring.json. */
-const keepMs: Millis = 2
+const fileWriteMs: Millis = 2
 
 export class World implements SimNodeWorld {
   readonly seed: number
@@ -83,7 +90,7 @@ export class World implements SimNodeWorld {
   /** The nodes whose mailboxes are full, with the time until which they stay full. */
   private readonly jammed = new Map<NodeId, Millis>()
   /** Counts the restarts of the process. A node start that was scheduled before a restart is ignored. */
-  private processLife = 0
+  private processRestarts = 0
   private readonly wrap: (node: NodeId, store: Store) => Store
   /** The dispatcher of the clients' thread. */
   host: Dispatcher
@@ -99,7 +106,7 @@ export class World implements SimNodeWorld {
     this.gossipEveryMs = options.gossipEveryMs ?? 0
     this.rarely = options.rarely
     this.transcript = new Transcript(options.transcript ?? 'lines')
-    this.threads = new Threads(this.timeline, (thread) => this.hostOf(thread))
+    this.threads = new Threads(this.timeline, (thread) => this.dispatcherOf(thread))
     this.warms = options.warms ?? true
     this.cores = options.cores ?? 1
     this.wrap = options.wrapStore ?? ((_node, store) => store)
@@ -141,7 +148,7 @@ export class World implements SimNodeWorld {
   private sharedReads(): SharedReads {
     return new SharedReads(this.host.gateway, {
       serving: this.serving,
-      status: livesOf(this.nodes),
+      status: statusTableOf(this.nodes),
       memoryOf: (node) => this.nodes.get(node)?.memory,
       now: () => this.now(),
       isCut: (node) =>
@@ -172,7 +179,7 @@ export class World implements SimNodeWorld {
       reapAfterMs: 0,
       ...(this.gossipEveryMs > 0 && this.members.gossip(supervisorThread)),
       ...(this.rarely && { rarely: this.rarely }),
-      life: clientLife(this.draws, this.processLife + 1, this.nodes),
+      life: clientIncarnation(this.draws, this.processRestarts + 1, this.nodes),
       storage: undefined,
       heard: () => {},
       peers: () => [],
@@ -198,7 +205,7 @@ export class World implements SimNodeWorld {
   }
 
   wall(): Millis {
-    return beginning + this.wallOffset + this.timeline.now * (1 + this.wallDrift)
+    return wallClockStart + this.wallOffset + this.timeline.now * (1 + this.wallDrift)
   }
 
   schedule(delay: Millis, run: () => void): void {
@@ -245,13 +252,13 @@ export class World implements SimNodeWorld {
   }
 
   spawn(node: NodeId): void {
-    const life = this.nodes.get(node) as SimNode
-    const generation = life.generation + 1
-    const { processLife } = this
+    const simNode = this.nodes.get(node) as SimNode
+    const generation = simNode.generation + 1
+    const { processRestarts } = this
     this.schedule(spawnMs, () => {
-      if (life.alive || processLife !== this.processLife) return
-      life.begin(generation, () => {
-        this.note(`node ${node} is up: ${life.verdict?.reason}`)
+      if (simNode.alive || processRestarts !== this.processRestarts) return
+      simNode.begin(generation, () => {
+        this.note(`node ${node} is up: ${simNode.verdict?.reason}`)
         this.tellSupervisor({ type: 'node-ready', node, generation })
       })
     })
@@ -286,7 +293,7 @@ export class World implements SimNodeWorld {
   /** Kills the whole process, which loses its memory. `start` restarts it. */
   crash(kind: 'process' | 'power', keep = 0): void {
     this.note(`the ${kind} fails`)
-    this.processLife++
+    this.processRestarts++
     this.homes.keepFrom(0)
     this.serving.assumeHints([...this.nodes.keys()])
     for (const node of this.nodes.values()) {
@@ -295,7 +302,7 @@ export class World implements SimNodeWorld {
       const gone = { type: 'node-exited', node: node.node, generation, reason: kind, failure: false } as const
       this.tellSupervisor(gone)
     }
-    this.deciders.startAbove(stampedBy(this.nodes))
+    this.deciders.startAbove(latestTimestampOf(this.nodes))
     this.pass(10)
   }
 
@@ -305,11 +312,11 @@ export class World implements SimNodeWorld {
    */
   crashAndRestart(kind: 'process' | 'power', keep: number, awayMs: Millis = 0): void {
     this.note(`the ${kind} fails`)
-    this.processLife++
+    this.processRestarts++
     this.homes.keepFrom(0)
     this.serving.assumeHints([...this.nodes.keys()])
     for (const node of this.nodes.values()) node.loseMemory(kind, keep)
-    this.deciders.startAbove(stampedBy(this.nodes))
+    this.deciders.startAbove(latestTimestampOf(this.nodes))
     this.shareGeneration()
     this.threads.clear()
     this.jammed.clear()
@@ -320,9 +327,10 @@ export class World implements SimNodeWorld {
     this.shared = this.sharedReads()
     this.tellRing()
     this.threads.wake(supervisorThread)
-    const { processLife } = this
+    const { processRestarts } = this
     const begin = () => {
-      if (processLife === this.processLife) for (const node of this.nodes.values()) this.spawn(node.node)
+      if (processRestarts === this.processRestarts)
+        for (const node of this.nodes.values()) this.spawn(node.node)
     }
     if (awayMs === 0) begin()
     else this.schedule(awayMs, begin)
@@ -330,10 +338,10 @@ export class World implements SimNodeWorld {
 
   /** Pauses a node's thread for `ms`. The supervisor notices after a while. */
   pause(node: NodeId, ms: Millis): void {
-    const life = this.nodes.get(node)
-    const generation = life?.generation
+    const simNode = this.nodes.get(node)
+    const generation = simNode?.generation
     this.threads.pause(node, ms, (event) => {
-      if (life?.alive !== true || life.generation !== generation) return
+      if (simNode?.alive !== true || simNode.generation !== generation) return
       this.tellSupervisor({ type: event, node, silentMs: noticeMs })
     })
   }
@@ -413,23 +421,23 @@ export class World implements SimNodeWorld {
       this.ring = message.ring
       this.members.keepRing(message.ring)
       this.serving.setEpoch(message.ring.epoch)
-      if (message.ring.change === undefined) this.schedule(keepMs, () => this.members.act())
+      if (message.ring.change === undefined) this.schedule(fileWriteMs, () => this.members.act())
       const to = singleAddress('claimant', supervisorThread)
       const from = singleAddress('machine', supervisorThread)
       const kept = { type: 'ring-persisted', epoch: message.ring.epoch } as const
       // Writing ring.json takes a moment.
-      this.schedule(keepMs, () => this.deliverHere({ to, from, request: 0, deadline: 0, message: kept }))
+      this.schedule(fileWriteMs, () => this.deliverHere({ to, from, request: 0, deadline: 0, message: kept }))
     }
   }
 
   /** Clears the simulation's bucket as the owning thread does: first on disk, then in shared memory. */
   clear(): void {
-    const { processLife } = this
-    this.schedule(keepMs, () => {
-      if (processLife !== this.processLife) return
+    const { processRestarts } = this
+    this.schedule(fileWriteMs, () => {
+      if (processRestarts !== this.processRestarts) return
       this.storedGeneration++
-      this.schedule(keepMs, () => {
-        if (processLife === this.processLife) this.shareGeneration()
+      this.schedule(fileWriteMs, () => {
+        if (processRestarts === this.processRestarts) this.shareGeneration()
       })
     })
   }
@@ -479,7 +487,7 @@ export class World implements SimNodeWorld {
     this.threads.wake(node.node)
   }
 
-  private hostOf(thread: NodeId): Dispatcher | undefined {
+  private dispatcherOf(thread: NodeId): Dispatcher | undefined {
     return thread === supervisorThread ? this.host : this.nodes.get(thread)?.host
   }
 

@@ -5,7 +5,7 @@ import type { MatrixRow, QuorumMatrix } from './matrix.js'
 import type { Measured } from './measured-cluster.js'
 import { missedTimes, shareAbove } from './predict.js'
 import { isStrict, type Latencies, latenciesOf, type Setting } from './settings.js'
-import type { ReadsSeen } from './stale-reads.js'
+import type { ReadResults } from './stale-reads.js'
 
 interface StaleShare {
   /** The time since the acknowledgement. */
@@ -32,7 +32,7 @@ export function checkOf(setting: Setting, runs: readonly Measured[]): StalenessC
   )
   const times = runs[0]?.reads ?? []
   const shares = times.map(({ dueMs }, at) => {
-    const same = runs.map(({ reads }) => reads[at] as ReadsSeen)
+    const same = runs.map(({ reads }) => reads[at] as ReadResults)
     const beganMs = same.flatMap((reads) => reads.beganMs)
     const stale = same.reduce((sum, reads) => sum + reads.stale, 0)
     return shareOf({ dueMs, beganMs, stale }, missed)
@@ -44,7 +44,7 @@ export function checkOf(setting: Setting, runs: readonly Measured[]): StalenessC
 /**
  * The prediction uses the times at which the reads actually started, not the times at which they were due.
  */
-function shareOf({ dueMs, beganMs, stale }: ReadsSeen, missed: Float64Array): StaleShare {
+function shareOf({ dueMs, beganMs, stale }: ReadResults, missed: Float64Array): StaleShare {
   const reads = beganMs.length
   const predicted = beganMs.reduce((sum, ms) => sum + shareAbove(missed, ms), 0)
   return {
@@ -72,7 +72,7 @@ function intervalOf(hits: number, all: number): readonly [number, number] {
 // Chooses the setting that meets an application's targets. If none does, it reports how close one can get to
 // each target.
 
-export interface Wishes {
+export interface Targets {
   /** The maximum p99.9 latency, for both reads and writes. */
   readonly p999Ms?: Millis | undefined
   /**
@@ -84,11 +84,11 @@ export interface Wishes {
   readonly survive: number
 }
 
-type Wish = keyof Wishes
+type TargetName = keyof Targets
 
 /** The setting that comes closest to one target. */
 export interface Nearest {
-  readonly wish: Wish
+  readonly wish: TargetName
   readonly row: MatrixRow
 }
 
@@ -111,10 +111,15 @@ export interface Choice {
 const nearEnough = 1.25
 
 /** Returns how far a setting is from a target, in the target's unit. 0 means that the target is met. */
-function missing(wish: Wish, row: MatrixRow, wishes: Wishes, staleAfterMs: readonly Millis[]): number {
-  if (wish === 'p999Ms') return Math.max(0, slowest(row) - (wishes.p999Ms ?? Number.POSITIVE_INFINITY))
-  if (wish === 'survive') return Math.max(0, wishes.survive - survivedNodes(row))
-  const { stale } = wishes
+function distanceFrom(
+  wish: TargetName,
+  row: MatrixRow,
+  targets: Targets,
+  staleAfterMs: readonly Millis[],
+): number {
+  if (wish === 'p999Ms') return Math.max(0, slowest(row) - (targets.p999Ms ?? Number.POSITIVE_INFINITY))
+  if (wish === 'survive') return Math.max(0, targets.survive - survivedNodes(row))
+  const { stale } = targets
   if (stale === undefined) return 0
   return Math.max(0, (row.stale[staleAfterMs.indexOf(stale.afterMs)] as number) - stale.share)
 }
@@ -129,17 +134,17 @@ export function survivedNodes({ survived }: MatrixRow): number {
 }
 
 /** The matrix's `staleAfterMs` must include the time of the staleness target. */
-export function choose({ rows, staleAfterMs }: QuorumMatrix, wishes: Wishes): Choice {
-  const given: readonly Wish[] = (['p999Ms', 'stale', 'survive'] as const).filter(
-    (wish) => wishes[wish] !== undefined,
+export function choose({ rows, staleAfterMs }: QuorumMatrix, targets: Targets): Choice {
+  const given: readonly TargetName[] = (['p999Ms', 'stale', 'survive'] as const).filter(
+    (wish) => targets[wish] !== undefined,
   )
-  const meets = (row: MatrixRow, some: readonly Wish[]) =>
-    some.every((wish) => missing(wish, row, wishes, staleAfterMs) === 0)
+  const meets = (row: MatrixRow, some: readonly TargetName[]) =>
+    some.every((wish) => distanceFrom(wish, row, targets, staleAfterMs) === 0)
   const ranked = [...rows].sort(byPreference)
   const row = ranked.find((each) => meets(each, given))
   if (row !== undefined) return { row, nearest: [], keepsOthers: true }
-  const nearestTo = (wish: Wish, some: readonly MatrixRow[]): readonly Nearest[] => {
-    const distances = some.map((each) => missing(wish, each, wishes, staleAfterMs))
+  const nearestTo = (wish: TargetName, some: readonly MatrixRow[]): readonly Nearest[] => {
+    const distances = some.map((each) => distanceFrom(wish, each, targets, staleAfterMs))
     const enough = nearEnough * Math.min(...distances)
     const found = some.find((_, index) => (distances[index] as number) <= enough)
     return found === undefined ? [] : [{ wish, row: found }]

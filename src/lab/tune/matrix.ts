@@ -10,7 +10,7 @@ import {
   inOrder,
   type MeasuredPuts,
   missedTimes,
-  type PutSeen,
+  type PutTiming,
   putsWith,
   settingsToMeasure,
   shareAbove,
@@ -121,7 +121,7 @@ export async function measureMatrix(
   const copies = copiesOf(nodes)
   for (const n of copies) await cluster.prepare(n)
   const chosen = settingsToMeasure(copies, conflicts)
-  const puts: PutSeen[][] = chosen.map(() => [])
+  const puts: PutTiming[][] = chosen.map(() => [])
   const gets = copies.map((n) => Array.from({ length: n }, (): Millis[] => []))
   let failures = 0
   for (let run = 0; run < rounds * chosen.length; run++) {
@@ -134,7 +134,7 @@ export async function measureMatrix(
     failures += measured.failures
     progress?.((run + 1) / rounds / chosen.length)
   }
-  const measured = chosen.map((setting, at) => ({ ...setting, puts: puts[at] as PutSeen[] }))
+  const measured = chosen.map((setting, at) => ({ ...setting, puts: puts[at] as PutTiming[] }))
   return {
     nodes,
     cores: availableParallelism(),
@@ -169,7 +169,7 @@ function rowsOf(
   conflicts: Conflicts,
 ): readonly MatrixRow[] {
   const reads = gets.map((byR) => byR.map(latenciesOf))
-  const known = new Map<string, { puts: readonly PutSeen[]; isMeasured: boolean; writes: Latencies }>()
+  const known = new Map<string, { puts: readonly PutTiming[]; isMeasured: boolean; writes: Latencies }>()
   return settingsOf(nodes).map((setting) => {
     const { n, r, w, dw } = setting
     const name = `${n} ${w} ${dw}`

@@ -14,13 +14,13 @@ import type { Conflicts } from '../../core/versions/object.js'
 import { Cluster } from '../../processes/open.js'
 import { setTimeout } from '../../runtime/threads/clock.js'
 import { createPutTimes, type PutTimes } from '../../runtime/threads/node-thread.js'
-import { AcknowledgedWrites, keys, PutRun, type RunSeen } from './put-run.js'
+import { AcknowledgedWrites, keys, PutRun, type RunTimings } from './put-run.js'
 import type { Setting } from './settings.js'
-import type { ReadsSeen, StaleReadsTask } from './stale-reads.js'
+import type { ReadResults, StaleReadsTask } from './stale-reads.js'
 
-export interface Measured extends RunSeen {
+export interface Measured extends RunTimings {
   /** The results of the reader thread. */
-  readonly reads: readonly ReadsSeen[]
+  readonly reads: readonly ReadResults[]
 }
 
 /**
@@ -77,10 +77,10 @@ export class MeasuredCluster {
     for (const node of measured.ring.nodes) {
       const times = createPutTimes(keys)
       measured.times.set(node, times)
-      const told = cluster.machine
+      const enabling = cluster.machine
         .control(node)
         ?.call((control) => control.timePuts(times.buffer as SharedArrayBuffer), controlMsMax)
-      await told
+      await enabling
     }
     return measured
   }
@@ -126,7 +126,7 @@ export class MeasuredCluster {
       r,
       afterMs: readAfterMs,
     }
-    const reading: Promise<readonly ReadsSeen[]> = this.readers.run(task)
+    const reading: Promise<readonly ReadResults[]> = this.readers.run(task)
     // The task may fail before it is ready.
     await Promise.race([reading, readerIsReady(acknowledged)])
     const run = new PutRun(n, {

@@ -19,14 +19,14 @@ interface WriteSetting {
 }
 
 /** The timing of one put, in milliseconds since its start. */
-export interface PutSeen {
+export interface PutTiming {
   /** When each replica stored the put, in preference list order. */
   readonly stored: readonly Millis[]
   readonly acknowledged: Millis
 }
 
 export interface MeasuredPuts extends WriteSetting {
-  readonly puts: readonly PutSeen[]
+  readonly puts: readonly PutTiming[]
 }
 
 /**
@@ -34,7 +34,7 @@ export interface MeasuredPuts extends WriteSetting {
  * ('direct'), only the coordinator's own ('coordinator'), or those that the coordinator collects
  * ('coordinated').
  */
-function wayOf({ n, w }: WriteSetting, conflicts: Conflicts): 'direct' | 'coordinator' | 'coordinated' {
+function routeOf({ n, w }: WriteSetting, conflicts: Conflicts): 'direct' | 'coordinator' | 'coordinated' {
   if (conflicts === 'last-write-wins' && 2 * w > n) return 'direct'
   return w === 1 ? 'coordinator' : 'coordinated'
 }
@@ -45,12 +45,12 @@ function wayOf({ n, w }: WriteSetting, conflicts: Conflicts): 'direct' | 'coordi
 export function settingsToMeasure(copies: readonly number[], conflicts: Conflicts): readonly WriteSetting[] {
   const chosen: WriteSetting[] = []
   for (const n of copies) {
-    const ways = new Set<string>()
+    const routes = new Set<string>()
     for (let w = 1; w <= n; w++) {
       const setting = { n, w, dw: 0 }
-      const way = wayOf(setting, conflicts)
-      if (!ways.has(way)) chosen.push(setting)
-      ways.add(way)
+      const route = routeOf(setting, conflicts)
+      if (!routes.has(route)) chosen.push(setting)
+      routes.add(route)
     }
   }
   const n = Math.max(...copies)
@@ -63,7 +63,7 @@ export function settingsToMeasure(copies: readonly number[], conflicts: Conflict
 }
 
 interface PredictedPuts {
-  readonly puts: readonly PutSeen[]
+  readonly puts: readonly PutTiming[]
   readonly isMeasured: boolean
 }
 
@@ -75,10 +75,10 @@ export function putsWith(
   const { n, w, dw } = setting
   const same = measured.find((each) => each.n === n && each.w === w && each.dw === dw)
   if (same !== undefined) return { puts: same.puts, isMeasured: true }
-  const way = wayOf(setting, conflicts)
-  const near = measured.find((each) => each.n === n && each.dw === 0 && wayOf(each, conflicts) === way)
+  const route = routeOf(setting, conflicts)
+  const near = measured.find((each) => each.n === n && each.dw === 0 && routeOf(each, conflicts) === route)
   const sameDw = measured.filter((each) => each.dw === dw)
-  const durable = sameDw.find((each) => wayOf(each, conflicts) === way) ?? sameDw[0]
+  const durable = sameDw.find((each) => routeOf(each, conflicts) === route) ?? sameDw[0]
   if (near === undefined || durable === undefined) throw new Error('invariant broken: a way was not measured')
   const puts = near.puts.map((put, index) => {
     const { stored } = put
@@ -99,7 +99,7 @@ export function inOrder(times: readonly Millis[]): readonly Millis[] {
  * checks the first r replicas of the preference list in shared memory. If some of them have the write and
  * others do not, it queries all replicas.
  */
-export function missedTimes(puts: readonly PutSeen[], r: number): Float64Array {
+export function missedTimes(puts: readonly PutTiming[], r: number): Float64Array {
   const first = Array.from({ length: r }, (_, replica) => replica)
   return Float64Array.from(puts, ({ stored, acknowledged }) => missedFor(stored, acknowledged, first)).sort()
 }

@@ -4,27 +4,27 @@ import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
 import type { Bucket, ContextToken } from '../../client/api.js'
 import { now } from '../../runtime/threads/clock.js'
-import type { PutSeen } from './predict.js'
+import type { PutTiming } from './predict.js'
 
 /** The number of keys. A key is rewritten only after all others, long after its last read. */
 export const keys = 1024
 /** The number of puts in flight. */
-const atOnce = 4
+const putsInFlight = 4
 
-export interface RunSeen {
-  readonly puts: PutSeen[]
+export interface RunTimings {
+  readonly puts: PutTiming[]
   /**
    * Every second put, which the reader thread does not read. These puts are used to predict the reader's
    * results.
    */
-  readonly putsNotRead: PutSeen[]
+  readonly putsNotRead: PutTiming[]
   /** The latencies of the gets, indexed by r - 1. */
   readonly gets: Millis[][]
   /** The number of failed requests, for example because a node did not respond in time. */
   failures: number
 }
 
-interface Surroundings {
+interface PutRunPorts {
   readonly bucket: Bucket<number>
   readonly contexts: ContextToken[]
   /** Passes the acknowledged puts to the reader thread. */
@@ -40,27 +40,27 @@ interface OpenPut {
 }
 
 export class PutRun {
-  private readonly measured: RunSeen
+  private readonly measured: RunTimings
   private readonly n: number
-  private readonly around: Surroundings
+  private readonly ports: PutRunPorts
   /** For each key, when its latest put started and was acknowledged. */
   private readonly open = new Map<number, OpenPut>()
   private next = 0
 
-  constructor(n: number, around: Surroundings) {
+  constructor(n: number, ports: PutRunPorts) {
     this.n = n
-    this.around = around
+    this.ports = ports
     this.measured = { puts: [], putsNotRead: [], gets: Array.from({ length: n }, () => []), failures: 0 }
   }
 
   async write(ms: Millis, nextVersion: () => number): Promise<void> {
     const until = now() + ms
-    await Promise.all(Array.from({ length: atOnce }, () => this.writeInTurn(until, nextVersion)))
+    await Promise.all(Array.from({ length: putsInFlight }, () => this.writeInTurn(until, nextVersion)))
   }
 
   private async writeInTurn(until: Millis, nextVersion: () => number): Promise<void> {
     const { n, open, measured } = this
-    const { bucket, contexts, acknowledged } = this.around
+    const { bucket, contexts, acknowledged } = this.ports
     while (now() < until) {
       const key = this.next++ % keys
       this.collect(key)
@@ -74,9 +74,9 @@ export class PutRun {
         if (isRead) acknowledged.note(key, version, ended)
         open.set(key, { begun, ended, isRead })
         const r = 1 + (key % n)
-        const asked = now()
+        const getStartedAt = now()
         await bucket.get(String((key * 31) % keys), { r })
-        measured.gets[r - 1]?.push(now() - asked)
+        measured.gets[r - 1]?.push(now() - getStartedAt)
       } catch {
         measured.failures++
       }
@@ -88,7 +88,7 @@ export class PutRun {
     const put = this.open.get(key)
     if (put === undefined) return
     this.open.delete(key)
-    const stored = this.around.storedAt(key).map((at) => at - put.begun)
+    const stored = this.ports.storedAt(key).map((at) => at - put.begun)
     // Skip the put if a replica was unhealthy, because that replica receives it later as a hint.
     if (!stored.every((ms) => ms > 0)) return
     const seen = { stored, acknowledged: put.ended - put.begun }
@@ -96,7 +96,7 @@ export class PutRun {
     if (!put.isRead) this.measured.putsNotRead.push(seen)
   }
 
-  end(): RunSeen {
+  end(): RunTimings {
     for (const key of [...this.open.keys()]) this.collect(key)
     return this.measured
   }

@@ -16,7 +16,7 @@ export interface StaleReadsTask {
 }
 
 /** The results of the reads that were due `dueMs` after the acknowledgement. */
-export interface ReadsSeen {
+export interface ReadResults {
   readonly dueMs: Millis
   /** When each read started, relative to the acknowledgement. */
   readonly beganMs: Millis[]
@@ -28,23 +28,23 @@ export interface ReadsSeen {
  * The reader busy-polls for acknowledgements so that it can read immediately, and then sleeps so that it does
  * not take a core from the nodes. It skips the reads that fell due while it slept.
  */
-const looksForMs: Millis = 1
-const sleepsForMs: Millis = 3
+const pollMs: Millis = 1
+const sleepMs: Millis = 3
 /** A read is skipped if it is late by more than both this limit and a tenth of its delay. */
 const latenessMsMax: Millis = 0.05
 /** The number of polls between two turns of the event loop, which receives responses and cluster updates. */
-const looksMax = 64
+const pollsMax = 64
 
-export async function countStaleReads(task: StaleReadsTask): Promise<readonly ReadsSeen[]> {
+export async function countStaleReads(task: StaleReadsTask): Promise<readonly ReadResults[]> {
   const cluster = await Cluster.attach(task.handle)
   const writes = new AcknowledgedWrites(task.writes)
   const reader = new StaleReader(cluster.bucket<number>(task.bucket), writes, task)
   writes.setReady()
-  for (let until = now() + looksForMs; !reader.look(); ) {
+  for (let until = now() + pollMs; !reader.poll(); ) {
     if (now() < until) await new Promise((resolve) => setImmediate(resolve))
     else {
-      await new Promise((resolve) => setTimeout(resolve, sleepsForMs))
-      until = now() + looksForMs
+      await new Promise((resolve) => setTimeout(resolve, sleepMs))
+      until = now() + pollMs
     }
   }
   await reader.settled()
@@ -53,7 +53,7 @@ export async function countStaleReads(task: StaleReadsTask): Promise<readonly Re
 }
 
 class StaleReader {
-  readonly seen: readonly ReadsSeen[]
+  readonly seen: readonly ReadResults[]
   private readonly bucket: Bucket<number>
   private readonly writes: AcknowledgedWrites
   private readonly options: { readonly r: number }
@@ -70,9 +70,9 @@ class StaleReader {
   }
 
   /** Performs the reads that are due, for a few microseconds. Returns true when all writes have been read. */
-  look(): boolean {
+  poll(): boolean {
     const { writes, next } = this
-    for (let looks = 0; looks < looksMax; looks++) {
+    for (let polls = 0; polls < pollsMax; polls++) {
       const isLast = writes.hasEnded
       const { count } = writes
       for (const [at, seen] of this.seen.entries()) this.readDue(seen, at, count)
@@ -81,7 +81,7 @@ class StaleReader {
     return false
   }
 
-  private readDue(seen: ReadsSeen, at: number, count: number): void {
+  private readDue(seen: ReadResults, at: number, count: number): void {
     const { writes, next } = this
     const { dueMs } = seen
     while ((next[at] as number) < count) {
@@ -93,7 +93,7 @@ class StaleReader {
     }
   }
 
-  private read(seen: ReadsSeen, write: number, afterMs: Millis): void {
+  private read(seen: ReadResults, write: number, afterMs: Millis): void {
     const { bucket, options, writes, open } = this
     const key = String(writes.keyOf(write))
     const note = (value: number | undefined) => {

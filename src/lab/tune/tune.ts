@@ -2,7 +2,7 @@
 // of every setting, chooses one, and then measures staleness to verify the prediction.
 
 import type { Millis } from '../../base/units.js'
-import { type Choice, checkOf, choose, type StalenessCheck, type Wishes } from './check.js'
+import { type Choice, checkOf, choose, type StalenessCheck, type Targets } from './check.js'
 import {
   type MatrixOptions,
   measureMatrix,
@@ -14,7 +14,7 @@ import { type Measured, MeasuredCluster } from './measured-cluster.js'
 import { isStrict, type Setting } from './settings.js'
 
 interface TuneOptions extends MatrixOptions {
-  readonly wishes: Wishes
+  readonly wishes: Targets
 }
 
 export interface TuneReport {
@@ -38,9 +38,9 @@ const partialQuorums: readonly Setting[] = [
 ]
 
 export async function tune(options: TuneOptions): Promise<TuneReport> {
-  const { dir, nodes, conflicts = 'last-write-wins', wishes, progress } = options
+  const { dir, nodes, conflicts = 'last-write-wins', wishes: targets, progress } = options
   const { durationMs = durationMsDefault } = options
-  const staleAfterMs = withTime(options.staleAfterMs ?? staleAfterMsDefault, wishes.stale?.afterMs)
+  const staleAfterMs = withTime(options.staleAfterMs ?? staleAfterMsDefault, targets.stale?.afterMs)
   const warnings: string[] = []
   const log = (text: string) => warnings.push(text)
   const cluster = await MeasuredCluster.open(dir, nodes, conflicts, log)
@@ -54,7 +54,7 @@ export async function tune(options: TuneOptions): Promise<TuneReport> {
       },
       warnings,
     )
-    const choice = choose(matrix, wishes)
+    const choice = choose(matrix, targets)
     const settings = settingsToCheck(matrix.nodes, choice)
     const runs = settings.map((): Measured[] => [])
     const ms = (durationMs * (1 - matrixShare)) / settings.length / rounds

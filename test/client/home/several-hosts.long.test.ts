@@ -116,7 +116,7 @@ describe('three hosts', () => {
     const [here, there] = [a.bucket<number>('away', lastWrite), b.bucket<number>('away', lastWrite)]
     await here.put('k', 1, waiting)
     home.cutOff('a')
-    onTestFinished(() => home.mend('a'))
+    onTestFinished(() => home.reconnect('a'))
     await here.put('k', 2)
     const late = await errorOf(() => here.put('k', 3, { home: true, timeout: 2_000 }))
     expect(late).toMatchObject({ code: 'home-pending', outcome: 'indeterminate' })
@@ -133,7 +133,7 @@ describe('three hosts', () => {
     await untilIs(here, 'k', 4)
     controller.abort()
     expect(await aborted).toMatchObject({ code: 'aborted-in-flight' })
-    home.mend('a')
+    home.reconnect('a')
     await untilIs(there, 'k', 4)
     await until('nothing is owed', () => a.status().home?.owedKeys === 0)
   }, 60_000)
@@ -148,7 +148,7 @@ test('a host opens again, and carries what its last process owed', async () => {
   await first.close()
   const second = await openHost(home, 'd', { dir })
   expect((await second.bucket<number>('again').get('k')).value).toBe(2)
-  home.mend('d')
+  home.reconnect('d')
   await untilIs(a.bucket<number>('again', lastWrite), 'k', 2)
   await second.close()
   // An earlier version refuses the directory, and this one without the home.

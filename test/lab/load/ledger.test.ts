@@ -5,13 +5,13 @@ import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { Client } from '../../../src/lab/load/client.js'
 import { checkLedgers } from '../../../src/lab/load/ledger/check-all.js'
 import {
+  deleteMark,
   faultOf,
   isCheckable,
   Ledger,
   Marker,
   markOf,
   mergedReport,
-  nothing,
 } from '../../../src/lab/load/ledger/ledger.js'
 import { seeds } from '../../support/runs.js'
 
@@ -58,7 +58,7 @@ function history(seed, most = 12) {
       ended: isUncertain ? never : ended,
       // The clocks of two threads may count the same millisecond differently.
       stamp: isUncertain && random() < 0.5 ? -1 : happens + random(),
-      mark: isDelete ? nothing : number + 1,
+      mark: isDelete ? deleteMark : number + 1,
       ttl: !isDelete && random() < 0.2 ? random() * 1000 : undefined,
       client: randomBelow(random, 3),
     }
@@ -73,7 +73,7 @@ function history(seed, most = 12) {
 }
 
 const marksAt = (last, at) =>
-  last === undefined || last.mark === nothing || (last.ttl !== undefined && last.began + last.ttl <= at)
+  last === undefined || last.mark === deleteMark || (last.ttl !== undefined && last.began + last.ttl <= at)
     ? []
     : [last.mark]
 
@@ -115,7 +115,7 @@ describe('the record of a key', () => {
     expect(faultOf(record, [1], 200)).toMatch(/older value/)
     expect(faultOf(record, [], 200)).toMatch(/missing/)
     // Now it may have been deleted.
-    ledger.note('key', nothing, undefined, 150, never, write('key'))
+    ledger.note('key', deleteMark, undefined, 150, never, write('key'))
     expect(faultOf(record, [], 200)).toBeUndefined()
   })
 

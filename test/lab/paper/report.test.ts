@@ -1,7 +1,7 @@
 // A run of lessons: what it reports of those that fail, and of a machine that had other work.
 
 import { expect, test } from 'vitest'
-import type { Finding, Lesson, ProcessorTime } from '../../../src/lab/paper/lesson.js'
+import type { CpuTime, Finding, Lesson } from '../../../src/lab/paper/lesson.js'
 import { runLessons } from '../../../src/lab/paper/page.js'
 
 const found: Finding = { compared: [], plots: [], settings: {}, holds: true, verdict: 'It holds.' }
@@ -25,7 +25,7 @@ const lessons = [
 /** What each lesson says when this process and others take so much of a second of two processors. */
 async function saidWith(own: number, others: number): Promise<string[]> {
   let second = 0
-  const timeNow = (): ProcessorTime => {
+  const timeNow = (): CpuTime => {
     const busy = (own + others) * second
     return { busy, idle: 2_000 * second - busy, own: own * second++ }
   }

@@ -1,7 +1,7 @@
 // What the simulation sees of a replica, from outside.
 
 import { expect, it } from 'vitest'
-import { copiesOf, damaged } from '../../../src/lab/sim/replicas.js'
+import { copiesOf, corrupt } from '../../../src/lab/sim/replicas.js'
 import { mustPut, startWorld, untilFlushed } from './helpers.js'
 
 it('a key that was forgotten has no value, although its old row goes a moment later', () => {
@@ -12,7 +12,7 @@ it('a key that was forgotten has no value, although its old row goes a moment la
   const seen = new Set<string>()
   world.runUntil(() => {
     const [copy] = copiesOf(world, 'key')
-    const isLive = copy === damaged || copy?.siblings.some(({ deleted }) => !deleted)
+    const isLive = copy === corrupt || copy?.siblings.some(({ deleted }) => !deleted)
     seen.add(copy === undefined ? 'nothing' : isLive ? 'a value' : 'a tombstone')
     return copy === undefined
   })

@@ -1,10 +1,10 @@
 // Which setting is chosen for which wishes, from a matrix with round numbers (round-matrix.ts).
 
 import { describe, expect, it } from 'vitest'
-import { choose, type Wishes } from '../../../src/lab/tune/check.js'
+import { choose, type Targets } from '../../../src/lab/tune/check.js'
 import { matrix } from './round-matrix.js'
 
-const chosen = (wishes: Wishes) => {
+const chosen = (wishes: Targets) => {
   const { row } = choose(matrix, wishes)
   return row && [row.n, row.r, row.w, row.dw]
 }

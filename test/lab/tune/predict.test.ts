@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   missedTimes,
-  type PutSeen,
+  type PutTiming,
   putsWith,
   settingsToMeasure,
   shareAbove,
@@ -45,7 +45,7 @@ describe('the settings', () => {
 })
 
 describe('predicted puts', () => {
-  const puts: readonly PutSeen[] = [
+  const puts: readonly PutTiming[] = [
     { stored: [1, 4, 2], acknowledged: 2.5 },
     { stored: [6, 3, 5], acknowledged: 5.1 },
   ]

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { deflateSync } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { checkBackup, writeWhole } from '../../../dist/cli/backup-file.js'
+import { checkBackup, writeAtomically } from '../../../dist/cli/backup-file.js'
 import { restoreTo } from '../../../dist/cli/restore.js'
 import { createStage } from '../../../dist/cli/restore-directory.js'
 import { backupOf } from '../../../dist/client/operator/backup.js'
@@ -20,7 +20,7 @@ test('a restore fills an empty volume in place, and names what does not fit', as
   await source.bucket('scans').put('passport', Buffer.alloc(3 * MiB), { timeout: 60_000 })
   source.bucket('orders', { n: 3 })
   source.bucket('pool', { memory: 30 * MiB })
-  await writeWhole(file, backupOf(source))
+  await writeAtomically(file, backupOf(source))
   await source.close()
 
   const dir = temporary()

@@ -34,7 +34,7 @@ export function findFaults(
   isMarked: boolean,
   settles: boolean,
 ): Promise<readonly Fault[]> {
-  return findLasting(connection, [...keys.keys()], settles, (key, values, at) => {
+  return findPersistentFaults(connection, [...keys.keys()], settles, (key, values, at) => {
     const record = keys.get(key)
     if (record === undefined) return undefined
     const marks = values.map((value) => markOf(value, isMarked))
@@ -60,7 +60,7 @@ export function findUncontained(
     if (known === undefined) writes.set(write.key, [write])
     else known.push(write)
   }
-  return findLasting(connection, [...writes.keys()], settles, (key, values) => {
+  return findPersistentFaults(connection, [...writes.keys()], settles, (key, values) => {
     const missing = writes
       .get(key)
       ?.filter(({ operation }) => workload.contains?.(values, operation) === false)
@@ -68,7 +68,7 @@ export function findUncontained(
   })
 }
 
-async function findLasting(
+async function findPersistentFaults(
   connection: Connection,
   keys: readonly string[],
   settles: boolean,

@@ -74,10 +74,10 @@ export class Ledger {
       this.keys.set(key, record)
       if (this.keys.size > keysMax) this.halve()
     }
-    const goneFrom = mark === nothing ? 0 : ttl === undefined ? Number.POSITIVE_INFINITY : began + ttl
+    const goneFrom = mark === deleteMark ? 0 : ttl === undefined ? Number.POSITIVE_INFINITY : began + ttl
     // Merged siblings are checked by their contents instead, so they need no candidates.
     if (!this.keepsWrites || !this.deletesMayMiss) {
-      const isCertain = isAcknowledged && (mark !== nothing || !this.deletesMayMiss)
+      const isCertain = isAcknowledged && (mark !== deleteMark || !this.deletesMayMiss)
       if (isCertain) noteWrite(record, mark, ended, goneFrom, began)
       else noteWrite(record, mark, Number.POSITIVE_INFINITY, goneFrom, Number.NEGATIVE_INFINITY)
     }
@@ -152,20 +152,20 @@ interface KeyRecord {
    */
   candidates: Candidate[]
   /** Summarizes the candidates that did not fit: their latest `ended` and their earliest `goneFrom`. */
-  crowd: Omit<Candidate, 'mark'> | undefined
+  overflow: Omit<Candidate, 'mark'> | undefined
 }
 
-export const nothing = 0
+export const deleteMark = 0
 
 /**
  * Last-write-wins uses the clocks of the writing threads. Those count whole milliseconds, so the earlier of
  * two nearly simultaneous writes may win.
  */
-const clockMs: Millis = 5
+const clockToleranceMs: Millis = 5
 const candidatesMax = 64
 
 function newRecord(): KeyRecord {
-  return { latestBegan: Number.NEGATIVE_INFINITY, candidates: [], crowd: undefined }
+  return { latestBegan: Number.NEGATIVE_INFINITY, candidates: [], overflow: undefined }
 }
 
 /**
@@ -176,7 +176,7 @@ function newRecord(): KeyRecord {
 function noteWrite(record: KeyRecord, mark: number, ended: Millis, goneFrom: Millis, began: Millis): void {
   if (began > record.latestBegan) record.latestBegan = began
   const { candidates } = record
-  const from = record.latestBegan - clockMs
+  const from = record.latestBegan - clockToleranceMs
   let kept = 0
   let free: Candidate | undefined
   for (let at = 0; at < candidates.length; at++) {
@@ -205,35 +205,38 @@ function replaceEarliest(record: KeyRecord, mark: number, ended: Millis, goneFro
   let earliest = candidates[0] as Candidate
   for (const each of candidates) if (each.ended < earliest.ended) earliest = each
   if (ended <= earliest.ended) {
-    crowdOut(record, ended, goneFrom)
+    addToOverflow(record, ended, goneFrom)
     return
   }
-  crowdOut(record, earliest.ended, earliest.goneFrom)
+  addToOverflow(record, earliest.ended, earliest.goneFrom)
   earliest.mark = mark
   earliest.ended = ended
   earliest.goneFrom = goneFrom
 }
 
-function crowdOut(record: KeyRecord, ended: Millis, goneFrom: Millis): void {
-  const { crowd } = record
-  if (crowd === undefined) {
-    record.crowd = { ended, goneFrom }
+function addToOverflow(record: KeyRecord, ended: Millis, goneFrom: Millis): void {
+  const { overflow } = record
+  if (overflow === undefined) {
+    record.overflow = { ended, goneFrom }
     return
   }
-  const isOver = !isPossible(record, crowd)
-  if (isOver || ended > crowd.ended) crowd.ended = ended
-  if (isOver || goneFrom < crowd.goneFrom) crowd.goneFrom = goneFrom
+  const isOver = !isPossible(record, overflow)
+  if (isOver || ended > overflow.ended) overflow.ended = ended
+  if (isOver || goneFrom < overflow.goneFrom) overflow.goneFrom = goneFrom
 }
 
-type Crowd = NonNullable<KeyRecord['crowd']>
+type Overflow = NonNullable<KeyRecord['overflow']>
 
-function joined(one: Crowd, other: Crowd): Crowd {
+function mergedOverflow(one: Overflow, other: Overflow): Overflow {
   return { ended: Math.max(one.ended, other.ended), goneFrom: Math.min(one.goneFrom, other.goneFrom) }
 }
 
 /** Whether a candidate may be the last write to the key. */
-function isPossible<C extends Crowd>({ latestBegan }: KeyRecord, candidate: C | undefined): candidate is C {
-  return candidate !== undefined && candidate.ended >= latestBegan - clockMs
+function isPossible<C extends Overflow>(
+  { latestBegan }: KeyRecord,
+  candidate: C | undefined,
+): candidate is C {
+  return candidate !== undefined && candidate.ended >= latestBegan - clockToleranceMs
 }
 
 /**
@@ -241,7 +244,7 @@ function isPossible<C extends Crowd>({ latestBegan }: KeyRecord, candidate: C | 
  * existence can be checked.
  */
 export function isCheckable(record: KeyRecord): boolean {
-  return !isPossible(record, record.crowd)
+  return !isPossible(record, record.overflow)
 }
 
 /** Merges the records of two clients that wrote the same key. */
@@ -249,7 +252,10 @@ function mergedRecord(one: KeyRecord, other: KeyRecord): KeyRecord {
   return {
     latestBegan: Math.max(one.latestBegan, other.latestBegan),
     candidates: [...one.candidates, ...other.candidates],
-    crowd: one.crowd && other.crowd ? joined(one.crowd, other.crowd) : (one.crowd ?? other.crowd),
+    overflow:
+      one.overflow && other.overflow
+        ? mergedOverflow(one.overflow, other.overflow)
+        : (one.overflow ?? other.overflow),
   }
 }
 
@@ -258,15 +264,15 @@ function mergedRecord(one: KeyRecord, other: KeyRecord): KeyRecord {
  * correct.
  */
 export function faultOf(record: KeyRecord, marks: readonly number[], at: Millis): string | undefined {
-  const { latestBegan, candidates, crowd } = record
+  const { latestBegan, candidates, overflow } = record
   const possible = candidates.filter((each) => isPossible(record, each))
   if (marks.length > 0) {
     if (!isCheckable(record) || possible.some(({ mark }) => marks.includes(mark))) return undefined
     return 'has an older value than the last that was acknowledged'
   }
   if (latestBegan === Number.NEGATIVE_INFINITY) return undefined
-  const all = isPossible(record, crowd) ? [...possible, crowd] : possible
-  return all.some(({ goneFrom }) => goneFrom <= at + clockMs) ? undefined : 'is missing'
+  const all = isPossible(record, overflow) ? [...possible, overflow] : possible
+  return all.some(({ goneFrom }) => goneFrom <= at + clockToleranceMs) ? undefined : 'is missing'
 }
 
 // A mark makes each written value unique, so that the verification can tell which write a value came from.

@@ -4,7 +4,7 @@
 import { RingspunError } from '../../../base/errors.js'
 import type { Connection, Found, Target } from './connection.js'
 
-export function connectNowhere(): Connection {
+export function connectToEmpty(): Connection {
   const found: Found = { values: [Buffer.alloc(100, 'x')] }
   return {
     keepsSiblings: false,
@@ -26,7 +26,7 @@ export const emptyTarget: Target = {
   cluster: undefined,
   isTemporary: true,
   prefix: '',
-  connect: async () => connectNowhere(),
+  connect: async () => connectToEmpty(),
   evictions: async () => 0,
   checkEvents: async (events) => {
     if (events.length === 0) return

@@ -28,7 +28,7 @@ export async function openTarget(input: TargetInput): Promise<Target> {
 
 /** Connects to a target from a client thread. */
 export async function connectTo(address: Address, bucket: Partial<BucketProperties>): Promise<Connection> {
-  if (address.type === 'empty') return (await import('./empty.js')).connectNowhere()
+  if (address.type === 'empty') return (await import('./empty.js')).connectToEmpty()
   if (address.type === 'redis') {
     return (await import('./redis/redis.js')).connectToRedis(address.server, address.prefix, bucket)
   }

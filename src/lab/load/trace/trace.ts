@@ -178,41 +178,41 @@ function columnsOfNames(text: string): Columns {
   throw new RingspunError('option-invalid', reason, { option: 'columns' })
 }
 
-type Look = 'empty' | 'operation' | 'date' | 'rising' | 'number' | 'text'
+type ColumnKind = 'empty' | 'operation' | 'date' | 'rising' | 'number' | 'text'
 
 /** Infers the columns of a file without a header. Returns undefined if the cells are ambiguous. */
-function columnsOfLook(rows: readonly Row[]): Columns | undefined {
+function inferColumns(rows: readonly Row[]): Columns | undefined {
   const count = rows[0]?.cells.length ?? 0
   if (count === 1) return { count, key: 0, size: undefined, operation: undefined }
-  const looks = Array.from({ length: count }, (_, i) => lookOf(rows, i))
-  const operation = only(looks, 'operation')
-  const text = only(looks, 'text')
-  if (isTwitter(looks)) return { count, key: 1, size: 3, operation }
-  const numbers = looks.flatMap((look, i) => (look === 'number' ? [i] : []))
+  const kinds = Array.from({ length: count }, (_, i) => columnKindOf(rows, i))
+  const operation = only(kinds, 'operation')
+  const text = only(kinds, 'text')
+  if (isTwitter(kinds)) return { count, key: 1, size: 3, operation }
+  const numbers = kinds.flatMap((kind, i) => (kind === 'number' ? [i] : []))
   const [first, second] = numbers
   if (text !== undefined) return numbers.length > 1 ? undefined : { count, key: text, size: first, operation }
-  if (looks.includes('text') || first === undefined) return undefined
-  if (numbers.length === 1 && looks[0] !== 'rising') return { count, key: first, size: undefined, operation }
+  if (kinds.includes('text') || first === undefined) return undefined
+  if (numbers.length === 1 && kinds[0] !== 'rising') return { count, key: first, size: undefined, operation }
   // If all columns are numeric, they are assumed to be in the order time, key, size.
-  const beginsWithTime = looks[0] === 'rising' || looks[0] === 'date'
+  const beginsWithTime = kinds[0] === 'rising' || kinds[0] === 'date'
   return numbers.length === 2 && beginsWithTime ? { count, key: first, size: second, operation } : undefined
 }
 
 /** Recognizes Twitter's cache traces: time, key, key size, value size, client, operation, time to live. */
-function isTwitter(looks: readonly Look[]): boolean {
+function isTwitter(kinds: readonly ColumnKind[]): boolean {
   return (
-    looks.filter((look) => look !== 'empty').length === 7 &&
-    looks[5] === 'operation' &&
-    only(looks, 'text') === 1
+    kinds.filter((kind) => kind !== 'empty').length === 7 &&
+    kinds[5] === 'operation' &&
+    only(kinds, 'text') === 1
   )
 }
 
-function only(looks: readonly Look[], look: Look): number | undefined {
-  const first = looks.indexOf(look)
-  return first >= 0 && first === looks.lastIndexOf(look) ? first : undefined
+function only(kinds: readonly ColumnKind[], kind: ColumnKind): number | undefined {
+  const first = kinds.indexOf(kind)
+  return first >= 0 && first === kinds.lastIndexOf(kind) ? first : undefined
 }
 
-function lookOf(rows: readonly Row[], column: number): Look {
+function columnKindOf(rows: readonly Row[], column: number): ColumnKind {
   const cells = rows.map((row) => row.cells[column] ?? '').filter((cell) => cell !== '')
   if (cells.length === 0) return 'empty'
   if (cells.every((cell) => operationOf(cell) !== undefined)) return 'operation'
@@ -274,7 +274,7 @@ function findLayout(sample: Sample, named: string | undefined, fault: Fault): Tr
   const table = tables.find(({ header }) => header !== undefined) ?? tables[0]
   if (table === undefined) return oneKeyPerLine(sample)
   const { separator, header, rows, firstLine } = table
-  const found = columns ?? header ?? columnsOfLook(rows)
+  const found = columns ?? header ?? inferColumns(rows)
   if (found === undefined) {
     const reason =
       `the first lines do not tell which of the ${rows[0]?.cells.length} columns has the keys: add a header such as ` +

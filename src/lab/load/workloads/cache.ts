@@ -16,10 +16,10 @@ import {
 import { loadTrace, type Trace } from '../trace/trace.js'
 import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
 import {
+  cachedNames,
   choice,
   decimal,
   integer,
-  keptNames,
   keyNames,
   text,
   Values,
@@ -174,8 +174,8 @@ function make(
 ): Workload {
   const values = new Values(random)
   const popular = zipf(random, keys, exponent)
-  const nameOf = keptNames(keys, (index) => `${index}:`.padEnd(keySize(index), 'k'))
-  const missingNameOf = keptNames(keys, (index) => `${index}-`.padEnd(keySize(index), 'k'))
+  const nameOf = cachedNames(keys, (index) => `${index}:`.padEnd(keySize(index), 'k'))
+  const missingNameOf = cachedNames(keys, (index) => `${index}-`.padEnd(keySize(index), 'k'))
   return {
     marks: true,
     bucket: { conflicts: 'last-write-wins', durability: 'memory' },

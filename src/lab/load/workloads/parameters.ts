@@ -113,13 +113,13 @@ const places = 16
  * Views of larger values are not cached, because creating a view is negligible compared with copying the
  * value.
  */
-const keptBytesMax = 4096
+const cachedBytesMax = 4096
 
 export class Values {
   private readonly random: Random
   private block: Uint8Array = new Uint8Array(0)
   /** The cached views, indexed by size and then by offset. */
-  private readonly views = new Array<Uint8Array[] | undefined>(keptBytesMax + 1)
+  private readonly views = new Array<Uint8Array[] | undefined>(cachedBytesMax + 1)
   private turn = 0
 
   constructor(random: Random) {
@@ -129,7 +129,7 @@ export class Values {
   /** Returns a value of the given size. */
   next(bytes: number): Uint8Array {
     this.turn = (this.turn + 1) % places
-    if (bytes > keptBytesMax) return this.viewAt(this.turn, bytes)
+    if (bytes > cachedBytesMax) return this.viewAt(this.turn, bytes)
     let views = this.views[bytes]
     if (views === undefined) {
       views = Array.from({ length: places }, (_, place) => this.viewAt(place, bytes))
@@ -154,11 +154,11 @@ export class Values {
 // Key names are cached by index, because stores and maps hash a string faster when they have seen it before.
 
 /** The maximum number of cached names. The names with the lowest indexes are cached. */
-const keptMax = 1024 * 1024
+const cachedNamesMax = 1024 * 1024
 
 /** Returns a caching version of `make`. `items` is the approximate number of keys. */
-export function keptNames(items: number, make: (index: number) => string): (index: number) => string {
-  const names = new Array<string | undefined>(Math.min(items, keptMax))
+export function cachedNames(items: number, make: (index: number) => string): (index: number) => string {
+  const names = new Array<string | undefined>(Math.min(items, cachedNamesMax))
   return (index) => {
     if (index >= names.length) return make(index)
     const known = names[index]
@@ -170,7 +170,7 @@ export function keptNames(items: number, make: (index: number) => string): (inde
 }
 
 export function keyNames(prefix: string, items: number): (index: number) => string {
-  return keptNames(items, (index) => prefix + index)
+  return cachedNames(items, (index) => prefix + index)
 }
 
 // Builds a WorkloadKind from a parameter table and a function that receives the parsed values.

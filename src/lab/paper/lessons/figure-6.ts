@@ -31,8 +31,8 @@ export const figure6: Lesson = {
     const days = isQuick ? 5 : 40
     const random = seededRandom(seed, 6)
     const placed = Array.from({ length: days }, () => ({
-      paper: remembered(partitioning(1, { nodes, copies, tokens, random })),
-      ours: remembered(partitioning(3, { nodes, copies, partitions, random })),
+      paper: withCachedLists(partitioning(1, { nodes, copies, tokens, random })),
+      ours: withCachedLists(partitioning(3, { nodes, copies, partitions, random })),
     }))
     const all: HalfHour[] = []
     for (let window = 0; window < windows; window++) {
@@ -40,7 +40,7 @@ export const figure6: Lesson = {
       const load = loadAt((window + 0.5) / windows)
       const requests = Math.round(requestsAtPeak * load)
       const shares = (kind: 'paper' | 'ours') =>
-        100 * meanOf(placed.map((day) => shareOut(day[kind], requests, random)))
+        100 * meanOf(placed.map((day) => shareOutOfBalance(day[kind], requests, random)))
       const hour = (24 * (window + 0.5)) / windows
       all.push({ hour, load, paper: shares('paper'), ours: shares('ours') })
     }
@@ -49,7 +49,7 @@ export const figure6: Lesson = {
 }
 
 /** Caches the preference lists, so that the ring is walked once per range rather than in every window. */
-function remembered(placed: Partitioning): Partitioning {
+function withCachedLists(placed: Partitioning): Partitioning {
   const lists: (readonly NodeId[])[] = []
   return {
     ...placed,
@@ -65,7 +65,7 @@ function loadAt(day: number): number {
   return 1 / 8 + (7 / 8) * ((1 - Math.cos(2 * Math.PI * day)) / 2)
 }
 
-function shareOut(placed: Partitioning, requests: number, random: Random): number {
+function shareOutOfBalance(placed: Partitioning, requests: number, random: Random): number {
   const popular = Array.from({ length: requests / requestsOfKey }, () => Math.floor(random() * 2 ** 32))
   const next = () => popular[Math.floor(random() * popular.length)] as number
   return outOfBalance(requestLoads(placed, copies, requests, next))

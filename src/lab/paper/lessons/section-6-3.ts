@@ -84,11 +84,11 @@ function readsOf({ one, two, more }: Versions): number {
 }
 
 /** Returns the percentage of reads that found several versions, among those that found the cart. */
-function several(versions: Versions): number {
+function percentWithSiblings(versions: Versions): number {
   return (100 * (versions.two + versions.more)) / readsOf(versions)
 }
 
-function told(versions: Versions, percent: number): string {
+function describeShare(versions: Versions, percent: number): string {
   const reads = readsOf(versions)
   return reads < readsMin
     ? `too few reads to tell (${reads.toLocaleString('en')})`
@@ -100,9 +100,12 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
   const seenAt = (share: (typeof robotShares)[number]) => seen[robotShares.indexOf(share)] as Versions
   const usual = seenAt(defaultShare)
   const all = readsOf(usual)
-  const single = 100 - several(usual)
-  const [robots, failures] = [several(seenAt(manyRobots)), several(withFailures.versions)]
-  const shares = seen.map(several)
+  const single = 100 - percentWithSiblings(usual)
+  const [robots, failures] = [
+    percentWithSiblings(seenAt(manyRobots)),
+    percentWithSiblings(withFailures.versions),
+  ]
+  const shares = seen.map(percentWithSiblings)
   const isEnough = seen.every((versions) => readsOf(versions) >= readsMin)
   const { lost, text } = troubleIn([...byRobots, withFailures])
   return {
@@ -140,6 +143,6 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
       'reads at the default share': all,
     },
     holds: isEnough && lost === 0 && single >= 99.94 && robots > failures,
-    verdict: `Reads that find one version: ${told(usual, single)}. Reads that find several: ${told(seenAt(manyRobots), robots)} when robots do 3 % of the operations, several at once; ${told(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run).${text}`,
+    verdict: `Reads that find one version: ${describeShare(usual, single)}. Reads that find several: ${describeShare(seenAt(manyRobots), robots)} when robots do 3 % of the operations, several at once; ${describeShare(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run).${text}`,
   }
 }

@@ -26,7 +26,7 @@ import {
 const nodes = 4
 const requestsPerSecond = 1_000
 const keys = 2_000
-const atOnce = 5_000
+const batchSize = 5_000
 const rebuildSecondsMax = 90
 
 interface Rebuild {
@@ -75,9 +75,11 @@ function withRebuilds<T>(
 ): Promise<T> {
   const fill = async (cluster: LocalCluster) => {
     const ballast = cluster.bucket('ballast', { conflicts: 'last-write-wins' })
-    for (let first = 0; first < objectsOf(laboratory); first += atOnce) {
+    for (let first = 0; first < objectsOf(laboratory); first += batchSize) {
       laboratory.signal.throwIfAborted()
-      await ballast.putMany(Array.from({ length: atOnce }, (_, index) => [`object${first + index}`, value]))
+      await ballast.putMany(
+        Array.from({ length: batchSize }, (_, index) => [`object${first + index}`, value]),
+      )
     }
     await cluster.admin.flush()
     return use((node) => rebuild(laboratory, cluster, node))
@@ -93,7 +95,7 @@ async function rebuild(
   signal.throwIfAborted()
   const shared = { target, workload: getsAndPuts, arrivals: requestsPerSecond, keys, seed }
   const before = await runLoad({ ...shared, seconds: isQuick ? 5 : 10, warmUpSeconds: 2, signal })
-  const isWhole = new AbortController()
+  const rebuilt = new AbortController()
   let begin = () => {}
   let secondsDone = 0
   const hasBegun = new Promise<void>((resolve) => {
@@ -107,13 +109,13 @@ async function rebuild(
       secondsDone = second + 1
       begin()
     },
-    signal: AbortSignal.any([signal, isWhole.signal]),
+    signal: AbortSignal.any([signal, rebuilt.signal]),
   })
   try {
     await Promise.race([hasBegun, running])
     const first = secondsDone
-    const ms = await loseAndWait(target, node, signal)
-    isWhole.abort()
+    const ms = await wipeAndWait(target, node, signal)
+    rebuilt.abort()
     const during = await running
     const rows = during.rows.flatMap((row) =>
       row.second < first ? [] : [{ ...row, second: row.second - first }],
@@ -122,14 +124,14 @@ async function rebuild(
       throw new RingspunError('load-failed', `no request was measured while node ${node} was rebuilt`)
     return { before, during: { ...during, rows }, ms }
   } finally {
-    isWhole.abort()
+    rebuilt.abort()
     // The run must finish before the cluster is closed.
     await running.catch(() => {})
   }
 }
 
 /** Wipes the node, waits until it is rebuilt, and returns the time that this took. */
-async function loseAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSignal): Promise<Millis> {
+async function wipeAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSignal): Promise<Millis> {
   const statusOf = () => cluster.status().nodes[node - 1]
   const before = statusOf()?.generation ?? 0
   const begun = now()

@@ -55,7 +55,7 @@ export const table2: Lesson = {
     ),
 }
 
-const figures = [
+const metrics = [
   { name: 'mean of reads', kind: 'reads', of: typicalMean, paper: { client: 1.55, server: 3.9 } },
   { name: 'mean of writes', kind: 'writes', of: typicalMean, paper: { client: 1.9, server: 4.02 } },
   { name: 'p99.9 of reads', kind: 'reads', of: typicalP999, paper: { client: 30.4, server: 68.9 } },
@@ -65,31 +65,31 @@ const figures = [
 type Routing = 'client' | 'server'
 
 function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
-  const ours = (routing: Routing, { kind, of }: (typeof figures)[number]) => of(found[routing][kind])
-  const lower = figures.filter((figure) => ours('client', figure) < ours('server', figure))
+  const ours = (routing: Routing, { kind, of }: (typeof metrics)[number]) => of(found[routing][kind])
+  const lower = metrics.filter((metric) => ours('client', metric) < ours('server', metric))
   const bars = (routing: Routing, colour: number) => ({
     name: `${routing}-driven`,
     as: 'bars' as const,
     colour,
-    points: drawable(figures.map((figure, at) => [at, ours(routing, figure)])),
+    points: drawable(metrics.map((metric, at) => [at, ours(routing, metric)])),
   })
-  const holds = lower.length === figures.length
+  const holds = lower.length === metrics.length
   const timesAsLong = (kind: 'reads' | 'writes') =>
     rounded(typicalMean(found.server[kind]) / typicalMean(found.client[kind]))
   return {
-    compared: figures.flatMap((figure) =>
+    compared: metrics.flatMap((metric) =>
       (['server', 'client'] as const).map((routing) => ({
-        name: `${figure.name}, ${routing}-driven`,
+        name: `${metric.name}, ${routing}-driven`,
         unit: 'ms' as const,
-        paper: figure.paper[routing],
-        ours: ours(routing, figure),
+        paper: metric.paper[routing],
+        ours: ours(routing, metric),
       })),
     ),
     plots: [
       {
         type: 'series',
         title: 'Latencies of client-driven and server-driven coordination',
-        x: { title: '', scale: 'names', names: figures.map(({ name }) => name.replace(' of', '')) },
+        x: { title: '', scale: 'names', names: metrics.map(({ name }) => name.replace(' of', '')) },
         y: { title: 'latency (ms)', scale: 'log', min: 0.001 },
         series: [bars('server', 2), bars('client', 1)],
       },
@@ -99,6 +99,6 @@ function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
       '(n, r, w)': '(3, 2, 2), one copy on disk before the answer',
     },
     holds,
-    verdict: `Client-driven requests are faster in ${lower.length} of ${figures.length} figures. In the mean, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
+    verdict: `Client-driven requests are faster in ${lower.length} of ${metrics.length} figures. In the mean, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
   }
 }

@@ -54,7 +54,7 @@ export function drawHomeFaults(random: Random): HomeFaults {
 /**
  * For this long after an entry is replaced, `get` may still return it and a second put may replace it again.
  */
-const justMs: Millis = 2_000
+const recentMs: Millis = 2_000
 const retryMs: Millis = 50
 
 interface SimulatedHomeOptions {
@@ -93,7 +93,7 @@ export class SimulatedHome {
     this.cut.add(host)
   }
 
-  mend(host: string): void {
+  reconnect(host: string): void {
     this.cut.delete(host)
   }
 
@@ -113,8 +113,8 @@ export class SimulatedHome {
   }
 
   /** Rolls the home back to a revision, and makes it unreachable for `awayMs`. Revision 0 leaves it empty. */
-  setBack(revision: Revision, awayMs: Millis): void {
-    this.stored.setBack(revision)
+  rollBack(revision: Revision, awayMs: Millis): void {
+    this.stored.rollBack(revision)
     for (const watch of this.watches) watch.isInterrupted = true
     this.silence(awayMs)
   }
@@ -145,13 +145,13 @@ export class SimulatedHome {
   }
 
   /** Runs `run` after a random one-way latency. */
-  afterWay(run: () => void): void {
+  afterLatency(run: () => void): void {
     this.clock.after(this.random() * this.faults.latencyMsMax, run)
   }
 
   /** Simulates a lost connection: the call either fails or never gets a response. */
   fail(reject: (error: Error) => void): void {
-    if (this.random() < 0.5) this.afterWay(() => reject(new Error('no connection to the home')))
+    if (this.random() < 0.5) this.afterLatency(() => reject(new Error('no connection to the home')))
   }
 
   replace(subject: Subject, bytes: Uint8Array, expected: Revision): Revision | 'changed' {
@@ -171,7 +171,7 @@ export class SimulatedHome {
   }
 
   private isNew({ at }: Stored): boolean {
-    return this.clock.wall() - at < justMs
+    return this.clock.wall() - at < recentMs
   }
 
   find(subject: Subject): Stored | undefined {
@@ -207,11 +207,11 @@ class Connection implements Home {
     return new Promise((resolve, reject) => {
       if (this.isClosed) return reject(new Error('the home is closed'))
       if (!home.reaches(host)) return home.fail(reject)
-      home.afterWay(() => {
+      home.afterLatency(() => {
         if (!home.reaches(host) || home.happens('failed')) return home.fail(reject)
         const result = work()
         if (home.happens('lost')) return undefined
-        return home.afterWay(() => {
+        return home.afterLatency(() => {
           if (home.reaches(host)) resolve(result)
         })
       })
@@ -238,11 +238,11 @@ class Connection implements Home {
 
   watch(
     after: Revision,
-    tell: (news: HomeNews) => void | Promise<void>,
+    onUpdate: (news: HomeNews) => void | Promise<void>,
     interrupted: () => void = () => {},
   ): Promise<HomeWatch> {
     return this.call(() => {
-      const watch = new SimulatedWatch(this.home, this.host, after, tell, interrupted)
+      const watch = new SimulatedWatch(this.home, this.host, after, onUpdate, interrupted)
       this.watches.add(watch)
       this.home.follow(watch)
       return watch
@@ -269,7 +269,7 @@ class SimulatedWatch implements HomeWatch {
   isInterrupted = false
   private readonly home: SimulatedHome
   private readonly host: string
-  private readonly tell: (news: HomeNews) => void | Promise<void>
+  private readonly onUpdate: (news: HomeNews) => void | Promise<void>
   private readonly interrupted: () => void
   private after: Revision
   private isBusy = false
@@ -279,13 +279,13 @@ class SimulatedWatch implements HomeWatch {
     home: SimulatedHome,
     host: string,
     after: Revision,
-    tell: (news: HomeNews) => void | Promise<void>,
+    onUpdate: (news: HomeNews) => void | Promise<void>,
     interrupted: () => void,
   ) {
     this.home = home
     this.host = host
     this.after = after
-    this.tell = tell
+    this.onUpdate = onUpdate
     this.interrupted = interrupted
   }
 
@@ -297,7 +297,7 @@ class SimulatedWatch implements HomeWatch {
   wake(): void {
     if (this.isBusy || this.isOver || this.home.stored.after(this.after) === undefined) return
     this.isBusy = true
-    this.home.afterWay(() => void this.deliver())
+    this.home.afterLatency(() => void this.deliver())
   }
 
   private async deliver(): Promise<void> {
@@ -315,7 +315,7 @@ class SimulatedWatch implements HomeWatch {
     const found = home.stored.after(this.after)
     if (found !== undefined) {
       this.after = found.next.revision
-      await this.tell(newsOf(found.next, found.others))
+      await this.onUpdate(newsOf(found.next, found.others))
     }
     this.isBusy = false
     this.wake()
@@ -425,7 +425,7 @@ class StoredHome {
   }
 
   /** Discards everything that was stored after the revision. Revision 0 discards all data. */
-  setBack(revision: Revision): void {
+  rollBack(revision: Revision): void {
     this.latest = Math.min(this.latest, revision)
     if (this.textAt > revision) this.text = undefined
     this.all = this.all.slice(0, this.indexAfter(revision))

@@ -6,7 +6,7 @@ import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import { contextOf } from '../../../core/versions/read.js'
 import { foundOf, Oracle, type SimWritten } from '../oracle.js'
-import { type Memory, nothingSeen } from '../sessions.js'
+import { type KeyKnowledge, nothingSeen } from '../sessions.js'
 import type { SimHost } from './host.js'
 import { clockEntries } from './host.js'
 import type { HostFaults } from './host-faults.js'
@@ -16,7 +16,7 @@ import type { HostOperation } from './plan.js'
 interface Writing {
   readonly isDelete?: boolean
   readonly expires?: Millis
-  readonly seen: Memory
+  readonly seen: KeyKnowledge
 }
 
 const timeoutMs: Millis = 5_000
@@ -28,7 +28,7 @@ export class HostClients {
   private readonly hosts: readonly SimHost[]
   private readonly oracle: Oracle
   private readonly judge: HostJudge
-  private readonly memories = new Map<string, Memory>()
+  private readonly memories = new Map<string, KeyKnowledge>()
   private readonly open = new Map<SimWritten, SimHost>()
 
   constructor(seed: number, hosts: readonly SimHost[], oracle: Oracle, judge: HostJudge, faults: HostFaults) {
@@ -63,7 +63,7 @@ export class HostClients {
     return style === 'expiry' ? Math.floor(world.wall()) + 50 + randomBelow(random, lifetimeMsMax) : 0
   }
 
-  private memoryOf({ client, key }: HostOperation): Memory {
+  private memoryOf({ client, key }: HostOperation): KeyKnowledge {
     return this.memories.get(`${client} ${key}`) ?? nothingSeen
   }
 
@@ -126,7 +126,7 @@ export class HostClients {
     )
   }
 
-  private read(host: SimHost, operation: HostOperation, then: (seen: Memory) => void): void {
+  private read(host: SimHost, operation: HostOperation, then: (seen: KeyKnowledge) => void): void {
     if (!operation.isHomed) return this.readHere(host, operation, [], then)
     const due = this.judge.dueEverywhere(operation.key)
     host.refresh(operation.key)?.then(
@@ -144,7 +144,7 @@ export class HostClients {
     { world }: SimHost,
     { key, client }: HostOperation,
     due: readonly SimWritten[],
-    then: (seen: Memory) => void,
+    then: (seen: KeyKnowledge) => void,
   ): void {
     const { oracle, outcomes } = this
     const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'

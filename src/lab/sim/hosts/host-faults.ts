@@ -23,9 +23,9 @@ const noteMs: Millis = 250
 
 export class HostFaults {
   readonly counts = new Map<HostFaultKind, number>()
-  clockIsTrue = true
+  clockIsAccurate = true
   /** True while the home always returns its latest entries and has lost no data. */
-  homeIsTrue: boolean
+  homeIsReliable: boolean
   isOver = false
   /** Called when a host's process has died. */
   hostDied: (host: SimHost) => void = () => {}
@@ -46,7 +46,7 @@ export class HostFaults {
     this.hosts = hosts
     this.home = home
     this.timeline = timeline
-    this.homeIsTrue = plan.homeFaults.twice === 0 && plan.homeFaults.late === 0
+    this.homeIsReliable = plan.homeFaults.twice === 0 && plan.homeFaults.late === 0
     for (const fault of plan.faults) timeline.schedule(fault.at, () => this.begin(fault))
     if (plan.faults.some(({ kind }) => kind === 'home-set-back')) this.noteRevision()
   }
@@ -90,11 +90,11 @@ export class HostFaults {
       case 'power-fails':
         return this.kill(host, 'power', fault)
       case 'clock-set':
-        this.clockIsTrue = false
+        this.clockIsAccurate = false
         world.wallOffset = clockJumps[Math.floor(amount * clockJumps.length)] as Millis
         return
       case 'clock-drifts':
-        this.clockIsTrue = false
+        this.clockIsAccurate = false
         return setDrift(world, (amount - 0.5) * 0.02)
       default:
     }
@@ -105,7 +105,7 @@ export class HostFaults {
     switch (kind) {
       case 'cut-off':
         home.cutOff(name)
-        timeline.schedule(ms, () => home.mend(name))
+        timeline.schedule(ms, () => home.reconnect(name))
         return true
       case 'home-silent':
         home.silence(ms)
@@ -114,15 +114,15 @@ export class HostFaults {
         home.silence(ms, true)
         return true
       case 'home-confused':
-        this.homeIsTrue = false
+        this.homeIsReliable = false
         home.confuse(ms)
         return true
       case 'home-set-back': {
-        this.homeIsTrue = false
+        this.homeIsReliable = false
         // An older backup would resurrect values whose tombstones all hosts have purged.
         const ageMs = amount * backupAge * this.plan.forgetAfterMs
         const noted = this.revisions.at(-1 - Math.ceil(ageMs / noteMs)) ?? 0
-        home.setBack(amount < 0.2 ? 0 : noted, restoreMsMin + ms / 5)
+        home.rollBack(amount < 0.2 ? 0 : noted, restoreMsMin + ms / 5)
         return true
       }
       default:

@@ -38,7 +38,7 @@ export class HostJudge {
     this.now = now
     this.judge = new Judge(
       oracle,
-      () => faults.clockIsTrue,
+      () => faults.clockIsAccurate,
       (check, text) => this.fail(check, text),
     )
   }
@@ -58,19 +58,19 @@ export class HostJudge {
   /** Whether an acknowledged write must still exist on the hosts. */
   private survives(write: SimWritten): boolean {
     if (write.fate !== 'ok') return false
-    if (this.faults.homeIsTrue && this.inHome.has(write)) return true
+    if (this.faults.homeIsReliable && this.inHome.has(write)) return true
     return this.faults.isKept(this.hostOf.get(write) as SimHost, write)
   }
 
   /** Returns the writes that a read with `home: true` must see on any host, if it starts now. */
   dueEverywhere(key: string): SimWritten[] {
-    if (!this.faults.homeIsTrue) return []
+    if (!this.faults.homeIsReliable) return []
     return this.oracle.writesOf(key).filter((write) => this.inHome.has(write))
   }
 
   checkRead(found: Found, object: StoredObject | undefined, due: readonly SimWritten[]): void {
     this.judge.checkFound(found, object)
-    if (!this.faults.homeIsTrue || !this.faults.nodesAreUp) return
+    if (!this.faults.homeIsReliable || !this.faults.nodesAreUp) return
     for (const write of due)
       if (this.judge.isMissing(write, found))
         this.fail('a read missed what it must see', `${found.key}: ${describe(found)} lacks ${write.id}`)

@@ -35,9 +35,9 @@ interface SimHostOptions {
 }
 
 /** How often the host checks whether its nodes are up. */
-const lookMs: Millis = 50
+const pollMs: Millis = 50
 /** How long the application waits before it reopens its cluster, if the home did not respond. */
-const againMs: Millis = 1_000
+const reopenMs: Millis = 1_000
 
 export class SimHost {
   readonly name: string
@@ -45,7 +45,7 @@ export class SimHost {
   /** Undefined while the cluster is not open. */
   replicator: Replicator | undefined
   private readonly options: SimHostOptions
-  private life: Life
+  private incarnation: SimIncarnation
   /** The contents of home.json. */
   private file: string | undefined
 
@@ -53,7 +53,7 @@ export class SimHost {
     this.options = options
     this.name = options.name
     this.world = options.world
-    this.life = new Life(options.timeline)
+    this.incarnation = new SimIncarnation(options.timeline)
     this.open()
     for (const node of this.world.nodes.keys()) this.world.spawn(node)
   }
@@ -64,15 +64,15 @@ export class SimHost {
 
   /** Opens the cluster as soon as all nodes are up. Clients may use it once the replicator has started. */
   private open(): void {
-    const { world, options, life } = this
+    const { world, options, incarnation } = this
     const { timeline } = options
     const timing = {
       now: () => timeline.now,
-      after: (ms: Millis, run: () => void) => void timeline.after(ms, () => life.wake(run)),
+      after: (ms: Millis, run: () => void) => void timeline.after(ms, () => incarnation.wake(run)),
       every: (ms: Millis, run: () => void) => {
         let isEnded = false
         const next = () => {
-          if (isEnded || life.isOver) return
+          if (isEnded || incarnation.isOver) return
           run()
           timeline.schedule(ms, next)
         }
@@ -82,20 +82,20 @@ export class SimHost {
         }
       },
     }
-    const copies = new WakingCopies(timeline, clusterOf(world, life, timing), timing)
-    const look = () => {
+    const copies = new WakingCopies(timeline, clusterOf(world, incarnation, timing), timing)
+    const poll = () => {
       const areUp = [...world.nodes.values()].every(({ host }) => host !== undefined)
-      if (areUp) void this.begin(life, copies)
-      else timeline.after(lookMs, () => life.wake(look))
+      if (areUp) void this.begin(incarnation, copies)
+      else timeline.after(pollMs, () => incarnation.wake(poll))
     }
-    life.wake(look)
+    incarnation.wake(poll)
   }
 
-  private async begin(life: Life, local: ClusterCopies): Promise<void> {
+  private async begin(incarnation: SimIncarnation, local: ClusterCopies): Promise<void> {
     const { world, options, name, file } = this
     const { timeline, home, random, forgetAfterMs, hostAwayMs } = options
     const replicator = new Replicator({
-      home: whileAlive(life, home.connect(name)),
+      home: whileAlive(incarnation, home.connect(name)),
       local,
       host: name,
       record: file === undefined ? undefined : parseHostText(file),
@@ -105,7 +105,7 @@ export class SimHost {
       clock: {
         now: () => timeline.now,
         wall: () => world.wall(),
-        after: (ms, run) => timeline.after(ms, () => life.wake(run)),
+        after: (ms, run) => timeline.after(ms, () => incarnation.wake(run)),
       },
       random,
       log: (level, text) => world.note(`${level}: ${text}`),
@@ -118,7 +118,7 @@ export class SimHost {
       this.replicator = replicator
     } catch (error) {
       world.note(`the cluster does not open: ${String(error)}`)
-      timeline.after(againMs, () => life.wake(() => void this.begin(life, local)))
+      timeline.after(reopenMs, () => incarnation.wake(() => void this.begin(incarnation, local)))
     }
   }
 
@@ -127,9 +127,9 @@ export class SimHost {
    * reached the disk without being fsynced.
    */
   die(kind: 'process' | 'power', keep: number, awayMs: Millis): void {
-    this.life.isOver = true
+    this.incarnation.isOver = true
     this.replicator = undefined
-    this.life = new Life(this.options.timeline)
+    this.incarnation = new SimIncarnation(this.options.timeline)
     this.world.crashAndRestart(kind, keep, awayMs)
     this.open()
   }
@@ -170,18 +170,18 @@ class WakingCopies extends ClusterCopies {
     missed: (until?: Promise<void>) => void,
   ): { close(): void } {
     const { timeline } = this
-    const hear = (key: HomedKey, stamp: Timestamp) => {
+    const onWrite = (key: HomedKey, stamp: Timestamp) => {
       timeline.wakes()
       wrote(key, stamp)
     }
-    return super.follow(hear, (until) => {
+    return super.follow(onWrite, (until) => {
       timeline.wakes()
       missed(until?.then(() => timeline.wakes()))
     })
   }
 }
 
-class Life implements HostLife {
+class SimIncarnation implements HostIncarnation {
   isOver = false
   private readonly timeline: WaitingTimeline
 
@@ -200,15 +200,15 @@ class Life implements HostLife {
  * Wraps the home so that, once the incarnation has ended, its replicator can neither send calls nor receive
  * responses.
  */
-function whileAlive(life: HostLife, home: Home): Home {
+function whileAlive(incarnation: HostIncarnation, home: Home): Home {
   const passed = <A extends unknown[], R>(call: (...all: A) => Promise<R>) => {
     return (...all: A) =>
       new Promise<R>((resolve, reject) => {
-        if (life.isOver) return
+        if (incarnation.isOver) return
         const pass =
           <T>(settle: (result: T) => void) =>
           (result: T) => {
-            if (!life.isOver) settle(result)
+            if (!incarnation.isOver) settle(result)
           }
         call(...all).then(pass(resolve), pass(reject))
       })
@@ -220,11 +220,11 @@ function whileAlive(life: HostLife, home: Home): Home {
     join: passed((proposed) => home.join(proposed)),
     put: passed((key, bytes, expected) => home.put(key, bytes, expected)),
     get: passed((key) => home.get(key)),
-    watch: passed((after, tell, interrupted) =>
+    watch: passed((after, onUpdate, interrupted) =>
       home.watch(
         after,
-        (news: HomeNews) => (life.isOver ? undefined : tell(news)),
-        () => life.isOver || interrupted?.(),
+        (news: HomeNews) => (incarnation.isOver ? undefined : onUpdate(news)),
+        () => incarnation.isOver || interrupted?.(),
       ),
     ),
     forget: passed((key, revision) => home.forget(key, revision)),
@@ -237,7 +237,7 @@ function whileAlive(life: HostLife, home: Home): Home {
 // code therefore runs here unchanged, with the same requests, events and scans as in production.
 
 /** One run of a host's process. None of its code runs after it has ended. */
-export interface HostLife {
+export interface HostIncarnation {
   readonly isOver: boolean
   /** Runs a callback that may resolve promises of this incarnation. */
   wake(run: () => void): void
@@ -253,7 +253,7 @@ const lateEveryMs: Millis = 10_000
  */
 export const clockEntries = 32
 
-function clusterOf(world: World, life: HostLife, timing: Timing): HostCluster {
+function clusterOf(world: World, incarnation: HostIncarnation, timing: Timing): HostCluster {
   const { ring, generations, homes, copies: n } = world
   const quorum = Math.floor(n / 2) + 1
   const properties: BucketProperties = {
@@ -269,13 +269,13 @@ function clusterOf(world: World, life: HostLife, timing: Timing): HostCluster {
     rOf: () => properties.r,
     timing,
   })
-  world.client.told = (envelope) => life.wake(() => events.receive(envelope))
+  world.client.told = (envelope) => incarnation.wake(() => events.receive(envelope))
   world.news = (message) => {
-    if (message.type === 'nodes-changed') life.wake(() => events.nodesChanged(message))
+    if (message.type === 'nodes-changed') incarnation.wake(() => events.nodesChanged(message))
   }
   const core: Partial<ClusterCore> = {
     ...{ generations, homes, events, propertiesOf, partitions: ring.partitions, shared: world.shared },
-    requests: new SimRequests(world, life) as unknown as ClusterCore['requests'],
+    requests: new SimRequests(world, incarnation) as unknown as ClusterCore['requests'],
     flow: { pass: passAtOnce } as unknown as ClusterCore['flow'],
     hashKey: (words, key) => packAndHash(ring, words, key),
     areRequestsLate: () => timing.now() % lateEveryMs < lateMs,
@@ -297,11 +297,11 @@ const passAtOnce = <R>(
 /** Sends the requests of one incarnation through the gateway of the client's thread. */
 class SimRequests {
   private readonly world: World
-  private readonly life: HostLife
+  private readonly incarnation: HostIncarnation
 
-  constructor(world: World, life: HostLife) {
+  constructor(world: World, incarnation: HostIncarnation) {
     this.world = world
-    this.life = life
+    this.incarnation = incarnation
   }
 
   check(): void {}
@@ -320,12 +320,12 @@ class SimRequests {
     _signal: undefined,
     read: ReadAnswer<M, R>,
   ): Promise<R> {
-    const { world, life } = this
+    const { world, incarnation } = this
     return new Promise((resolve, reject) => {
-      if (life.isOver) return
+      if (incarnation.isOver) return
       const request = world.client.send(message, timeoutMs)
       request.onAnswer = (answer) =>
-        life.wake(() => {
+        incarnation.wake(() => {
           const { code, details } = answer as { readonly code?: ErrorCode; readonly details?: ErrorDetails }
           if (code !== undefined) return reject(failureOf(message, code, details))
           try {

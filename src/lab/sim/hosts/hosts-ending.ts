@@ -7,8 +7,8 @@ import { liveSiblings, sameObject } from '../../../core/versions/read.js'
 import { readEntry } from '../../../replication/entry.js'
 import type { SimulatedHome } from '../home/simulated-home.js'
 import { foundOf, idOf, type Oracle } from '../oracle.js'
-import { copiesOf, damaged } from '../replicas.js'
-import { beginning } from '../world.js'
+import { copiesOf, corrupt } from '../replicas.js'
+import { wallClockStart } from '../world.js'
 import { homedKey, type SimHost } from './host.js'
 import type { HostClients } from './host-clients.js'
 import type { HostFaults } from './host-faults.js'
@@ -19,9 +19,9 @@ const secondsMax = 180
 /** Hosts usually purge their dead objects within this time. */
 const forgetSecondsMax = 40
 /** How long to verify that no host uploads anything while there are no writes. */
-const restMs = 3_000
+const idleMs = 3_000
 
-interface Ended {
+interface HostsRun {
   readonly hosts: readonly SimHost[]
   readonly home: SimulatedHome
   readonly timeline: WaitingTimeline
@@ -31,52 +31,52 @@ interface Ended {
   readonly faults: HostFaults
 }
 
-export async function endHosts(ended: Ended): Promise<void> {
-  const { home, timeline, oracle, judge, faults } = ended
+export async function endHosts(run: HostsRun): Promise<void> {
+  const { home, timeline, oracle, judge, faults } = run
   faults.heal()
-  const difference = await waitWhile(ended, () => differenceOf(ended))
+  const difference = await waitWhile(run, () => differenceOf(run))
   if (difference !== undefined) return judge.fail('hosts do not become equal', difference)
   const { revision } = home.stored
-  await timeline.pass(restMs)
+  await timeline.pass(idleMs)
   const needless = home.stored.entries.filter((entry) => entry.revision > revision)
   if (needless.length > 0) judge.fail('a host carries what the home has', `${needless.length} entries`)
-  checkHistory(ended)
+  checkHistory(run)
   // A clock that was ahead has created tombstones that will not be due for purging in time.
-  if (faults.clockIsTrue) await forget(ended)
-  const later = await waitWhile(ended, () => differenceOf(ended))
+  if (faults.clockIsAccurate) await forget(run)
+  const later = await waitWhile(run, () => differenceOf(run))
   if (later !== undefined) judge.fail('hosts do not become equal', `at the end: ${later}`)
   for (const key of oracle.keys)
-    judge.checkHistory(foundOf(key, heldBy(ended.hosts[0] as SimHost, key)), undefined)
+    judge.checkHistory(foundOf(key, heldBy(run.hosts[0] as SimHost, key)), undefined)
 }
 
-async function forget(ended: Ended): Promise<void> {
-  const look = () => firstDead(ended)
-  if ((await waitWhile(ended, look, forgetSecondsMax)) === undefined) return
+async function forget(run: HostsRun): Promise<void> {
+  const check = () => firstDead(run)
+  if ((await waitWhile(run, check, forgetSecondsMax)) === undefined) return
   // If a host died before it purged an entry from the home, its weekly comparison finds that entry.
-  for (const host of ended.hosts) host.restartToCompare()
-  const dead = await waitWhile(ended, look)
-  if (dead !== undefined) ended.judge.fail('what is dead is never forgotten', dead)
+  for (const host of run.hosts) host.restartToCompare()
+  const dead = await waitWhile(run, check)
+  if (dead !== undefined) run.judge.fail('what is dead is never forgotten', dead)
 }
 
 /**
  * Waits until `wrong` reports no problem, and then returns undefined. Returns the last problem on a timeout.
  */
 async function waitWhile(
-  { timeline, oracle }: Ended,
+  { timeline, oracle }: HostsRun,
   wrong: () => string | undefined,
   seconds = secondsMax,
 ): Promise<string | undefined> {
   let found: string | undefined
   for (let second = 0; second < seconds; second++) {
     await timeline.pass(1_000)
-    oracle.wallMax = Math.max(oracle.wallMax, beginning + timeline.now)
+    oracle.wallMax = Math.max(oracle.wallMax, wallClockStart + timeline.now)
     found = wrong()
     if (found === undefined) return undefined
   }
   return found
 }
 
-function checkHistory({ hosts, oracle, judge }: Ended): void {
+function checkHistory({ hosts, oracle, judge }: HostsRun): void {
   for (const key of oracle.keys) {
     const object = heldBy(hosts[0] as SimHost, key)
     judge.checkHistory(foundOf(key, object), object)
@@ -84,12 +84,12 @@ function checkHistory({ hosts, oracle, judge }: Ended): void {
 }
 
 function heldBy({ world }: SimHost, key: string): StoredObject | undefined {
-  return copiesOf(world, key).find((copy) => copy !== damaged) as StoredObject | undefined
+  return copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
 }
 
 /** Describes the first way in which the hosts and the home have not converged. */
-function differenceOf(ended: Ended): string | undefined {
-  const { hosts, home, oracle, clients } = ended
+function differenceOf(run: HostsRun): string | undefined {
+  const { hosts, home, oracle, clients } = run
   if (clients.unanswered > 0) return `${clients.unanswered} writes have no answer`
   for (const { name, world, status } of hosts) {
     if (!world.whole) return `not all nodes of ${name} are up`
@@ -104,7 +104,7 @@ function differenceOf(ended: Ended): string | undefined {
       const copies = copiesOf(world, key)
       const [first] = copies
       if (
-        copies.includes(damaged) ||
+        copies.includes(corrupt) ||
         !copies.every((copy) => sameObject(copy as StoredObject, first as StoredObject))
       )
         return `the replicas of ${key} differ on ${name}`
@@ -115,7 +115,7 @@ function differenceOf(ended: Ended): string | undefined {
   return undefined
 
   function liveIn(object: StoredObject | undefined): string {
-    const live = object === undefined ? [] : liveSiblings(object, beginning + ended.timeline.now)
+    const live = object === undefined ? [] : liveSiblings(object, wallClockStart + run.timeline.now)
     return `[${live.map(({ value }) => idOf(value)).join(' ')}]`
   }
 }
@@ -130,9 +130,9 @@ function entriesOf({ stored }: SimulatedHome): Map<string, StoredObject> {
 }
 
 /** Describes the first key that has only tombstones or expired values left, on a host or in the home. */
-function firstDead({ hosts, home, oracle, timeline }: Ended): string | undefined {
+function firstDead({ hosts, home, oracle, timeline }: HostsRun): string | undefined {
   const isDead = (object: StoredObject | undefined) =>
-    object !== undefined && liveSiblings(object, beginning + timeline.now).length === 0
+    object !== undefined && liveSiblings(object, wallClockStart + timeline.now).length === 0
   for (const [key, object] of entriesOf(home))
     if (isDead(object)) return `${key.replace('\0', '/')} in the home`
   for (const key of oracle.keys)

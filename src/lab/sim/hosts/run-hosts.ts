@@ -14,7 +14,7 @@ import { type Random, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import { SimulatedHome } from '../home/simulated-home.js'
 import { Oracle } from '../oracle.js'
-import { beginning, World } from '../world.js'
+import { World, wallClockStart } from '../world.js'
 import { SimHost } from './host.js'
 import { HostClients } from './host-clients.js'
 import { HostFaults } from './host-faults.js'
@@ -43,7 +43,7 @@ interface HostsRunOptions {
 }
 
 /** The time in which all hosts complete their handshake with the home, before the first fault. */
-const peaceMs: Millis = 1_500
+const faultFreeMs: Millis = 1_500
 const partitions = 4
 const memoryBytes = 512 * 1024
 
@@ -56,7 +56,7 @@ export async function runHosts(
   const home = new SimulatedHome({
     clock: {
       now: () => timeline.now,
-      wall: () => beginning + timeline.now,
+      wall: () => wallClockStart + timeline.now,
       after: (ms, run) => timeline.after(ms, run),
     },
     random: seededRandom(seed, 2),
@@ -67,7 +67,7 @@ export async function runHosts(
     const random = seededRandom(seed, 100 + at)
     return new SimHost({ name: `host-${at + 1}`, world, timeline, home, random, forgetAfterMs, hostAwayMs })
   })
-  await timeline.pass(peaceMs)
+  await timeline.pass(faultFreeMs)
   home.faults = plan.homeFaults
   const faults = new HostFaults(plan, hosts, home, timeline)
   const oracle = new Oracle([], true)
@@ -95,7 +95,7 @@ export async function runHosts(
     events: timeline.happened,
     faults: faults.counts,
     outcomes: clients.outcomes,
-    lines: trace ? storyOf(hosts) : [],
+    lines: trace ? mergedTranscript(hosts) : [],
   }
 }
 
@@ -119,7 +119,7 @@ function worldOf(
 }
 
 /** Merges the transcripts in time order, and prefixes each line with its host. */
-function storyOf(hosts: readonly SimHost[]): string[] {
+function mergedTranscript(hosts: readonly SimHost[]): string[] {
   const all = hosts.flatMap(({ name, world }) =>
     world.transcript.lines.map((line) => ({ at: Number.parseFloat(line), text: `${name} ${line}` })),
   )

@@ -88,8 +88,8 @@ class RedisConnection implements Connection {
   }
 
   private async scanPage(entries: number): Promise<readonly Buffer[]> {
-    const asked = ['SCAN', this.cursor, 'MATCH', `${this.prefix}*`, 'COUNT', String(entries)]
-    const [cursor, keys] = (await this.pipe.send(asked)) as [Buffer, Buffer[]]
+    const command = ['SCAN', this.cursor, 'MATCH', `${this.prefix}*`, 'COUNT', String(entries)]
+    const [cursor, keys] = (await this.pipe.send(command)) as [Buffer, Buffer[]]
     this.cursor = cursor.toString()
     return keys
   }
@@ -115,8 +115,8 @@ class SiblingsConnection extends RedisConnection {
   /** The time to live is ignored, because RS.PUT does not support one. */
   override put(key: string, value: Uint8Array, _ttl: number | undefined, context?: string): Promise<unknown> {
     this.written.add(key)
-    const asked = ['RS.PUT', siblingsBucket, this.prefix + key, value]
-    return this.pipe.send(context ? [...asked, 'CONTEXT', context] : asked)
+    const command = ['RS.PUT', siblingsBucket, this.prefix + key, value]
+    return this.pipe.send(context ? [...command, 'CONTEXT', context] : command)
   }
 
   override delete(key: string): Promise<unknown> {

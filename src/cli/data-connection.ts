@@ -46,7 +46,7 @@ export const closedOptions: readonly Option[] = [
   { name: 'value-max', value: 'BYTES', help: "for a closed --dir: the application's valueBytesMax" },
 ]
 
-export const wayOptions: readonly Option[] = [
+export const connectionOptions: readonly Option[] = [
   {
     name: 'home',
     value: 'FILE',
@@ -55,7 +55,7 @@ export const wayOptions: readonly Option[] = [
   ...serverOptions,
 ]
 
-export interface WayIn {
+export interface DataConnection {
   /** The bytes of a backup, one frame at a time. If `bucket` is given, the backup holds only that bucket. */
   frames(bucket?: string): AsyncGenerator<Buffer>
   /** Looks up what the bucket accepts. `notes` are sentences about settings that had to be chosen. */
@@ -65,7 +65,7 @@ export interface WayIn {
   close(): Promise<void>
 }
 
-export async function openWayIn(given: Arguments): Promise<WayIn> {
+export async function openDataConnection(given: Arguments): Promise<DataConnection> {
   const server = serverOf(given)
   if (server.dir !== undefined) return openDirectory(server, server.dir, given)
   if (given['home'] !== undefined) throw new UsageError('--home requires --dir: a server knows its own home')
@@ -82,7 +82,7 @@ function refuseClosedOptions(given: Arguments): void {
 }
 
 /** A server may need this long for one batch if a node restarts in the meantime. */
-const silentMsMax: Millis = 120_000
+const replyTimeoutMs: Millis = 120_000
 /** A server with a small --value-max refuses longer arguments. */
 const partBytesMax = 2 * 1024 * 1024
 const lineFeed = Buffer.from('\n')
@@ -106,10 +106,10 @@ function asRingspunError(error: unknown): never {
   throw new RingspunError('server-unreachable', 'the connection to the server was lost', {}, error)
 }
 
-async function openServer(server: Server): Promise<WayIn> {
+async function openServer(server: Server): Promise<DataConnection> {
   // This reports a wrong address or password in the same words as every other command.
   await sendCommand(server, ['RS.NODES'])
-  const pipe = await Pipe.open({ ...server, username: '', database: 0, connections: 1 }, silentMsMax)
+  const pipe = await Pipe.open({ ...server, username: '', database: 0, connections: 1 }, replyTimeoutMs)
   const send = (words: readonly (string | Uint8Array)[]): Promise<Reply> =>
     pipe.send(words).catch(asRingspunError)
   return {
@@ -144,7 +144,7 @@ async function openServer(server: Server): Promise<WayIn> {
 }
 
 /** `holder` is the address of the process that has the directory open, if there is one. */
-async function openDirectory(holder: Server, dir: string, given: Arguments): Promise<WayIn> {
+async function openDirectory(holder: Server, dir: string, given: Arguments): Promise<DataConnection> {
   const stored = readJson(join(dir, ringFile)) as { readonly ring?: { readonly copies?: number } } | undefined
   if (stored === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
   const isClosed = await isUnattended(dir)
