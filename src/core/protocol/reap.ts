@@ -1,19 +1,19 @@
-// Forgetting dead objects: tombstones and expired values. An object may be forgotten only when no store, no hint and no message
-// can bring back an older version of it.
+// The messages for purging dead objects, that is, tombstones and expired values. An object may be purged only
+// when no store, hint or message can resurrect an older version of it.
 //
-//   reaper --request-reap-vote--> vnodes of all nodes     do the replicas hold just this, and the others nothing?
-//          <--reap-voted--
-//          waits travelMsMax                              copies that were under way have arrived, or never will
-//          --check-hints--> hinted handoff of all nodes   is any hint left?
-//          <--hints-checked--
-//          waits travelMsMax                              copies that came out of a hint have arrived, or never will
-//          --reap--> vnodes of all nodes                  delete it, unless it has changed
+//     reaper --request-reap-vote--> vnodes of all nodes    do only the replicas hold it, in this version?
+//            <--reap-voted--
+//            waits travelMsMax                             copies in flight have arrived or expired
+//            --check-hints--> hinted handoff of all nodes  are any hints left?
+//            <--hints-checked--
+//            waits travelMsMax                             copies sent from hints have arrived or expired
+//            --reap--> vnodes of all nodes                 delete it, unless it has changed
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Timestamp } from '../versions/object.js'
 
-/** Reaper to the vnodes of all nodes. Answered by `reap-voted`. */
+/** Reaper to the vnodes of all nodes. The response is `reap-voted`. */
 export interface RequestReapVote {
   readonly type: 'request-reap-vote'
   readonly key: Key
@@ -21,48 +21,59 @@ export interface RequestReapVote {
   /** Signature of the dead object (merkle/tree). */
   readonly high: number
   readonly low: number
-  /** Its latest. The vnode gives every later write a greater one. */
+  /** The object's latest timestamp. The vnode gives every later write a greater one. */
   readonly stamp: Timestamp
-  /** Of the reaper's ring: a vnode with another ring votes `other`. */
+  /** The epoch of the reaper's ring. A vnode with a different ring votes `other`. */
   readonly epoch: number
 }
 
 export interface ReapVoted {
   readonly type: 'reap-voted'
-  /** held: this very object, fsynced. absent: nothing, and a deletion is fsynced. other: anything else, or in doubt. */
+  /**
+   * What the node holds under the key.
+   * - `held`: exactly this object, fsynced.
+   * - `absent`: nothing, and any deletion is fsynced.
+   * - `other`: anything else, or the node is not sure.
+   */
   readonly verdict: 'held' | 'absent' | 'other'
 }
 
-/** Reaper to the vnodes of all nodes; a vnode to itself for a leftover that a replica has. No answer. */
+/**
+ * Reaper to the vnodes of all nodes, or a vnode to itself for a leftover that a replica has stored. There is
+ * no response.
+ */
 export interface Reap {
   readonly type: 'reap'
   readonly key: Key
   readonly hash: number
-  /** Signature of the object to delete; another object under the key stays. */
+  /** The signature of the object to delete. Any other object under the key is kept. */
   readonly high: number
   readonly low: number
 }
 
-/** Reaper to hinted handoff of all nodes. Answered by `hints-checked`. */
+/** Reaper to the hinted handoff actors of all nodes. The response is `hints-checked`. */
 export interface CheckHints {
   readonly type: 'check-hints'
 }
 
 export interface HintsChecked {
   readonly type: 'hints-checked'
-  /** The node keeps no hint for any owner, and the deletion of earlier ones is fsynced. */
+  /** Whether the node stores no hints for any owner, and has fsynced the deletion of earlier ones. */
   readonly noHints: boolean
 }
 
-/** Timer of a reaper: the next step. */
+/** The reaper's timer for its next step. */
 export interface ReapDue {
   readonly type: 'reap-due'
 }
 
-/** With less, a busy machine would refuse good copies as too old. */
+/** The minimum transit time. With less, a busy machine would refuse good copies as too old. */
 const travelMsMin: Millis = 2_000
 
-/** How long a copy may be under way, where dead objects are kept for `reapAfterMs`. The same on every thread of a cluster. */
+/**
+ * Returns how long a copy may be in flight if dead objects are kept for `reapAfterMs`. It is the same on
+ * every thread of a cluster.
+ */
 export function travelMsOf(reapAfterMs: Millis): Millis {
   if (reapAfterMs === 0) return limits.travelMsMax
   return Math.min(limits.travelMsMax, Math.max(travelMsMin, reapAfterMs))

@@ -1,4 +1,5 @@
-// `replicated` as one byte: bits 0 and 1 its level, bit 2 `existed`, bit 3 `overtaken`, bit 4 `astray`. With bit 5 a stamp follows, `before`.
+// Encodes `replicated` in one byte. Bits 0 and 1 hold the level, bit 2 `existed`, bit 3 `overtaken` and bit 4
+// `astray`. If bit 5 is set, the timestamp `before` follows.
 
 import { Malformed, type Reader, type Writer } from '../../base/bytes.js'
 import type { Timestamp } from '../versions/object.js'
@@ -9,7 +10,7 @@ export const levelNumber: Readonly<Record<Level, number>> = { memory: 0, os: 1, 
 
 const hasBefore = 32
 
-/** By their byte: messages with the same content are one object. */
+/** The interned messages, indexed by their byte, so that messages with the same content share one object. */
 const replicatedMessages: readonly (Replicated | undefined)[] = Array.from({ length: 32 }, (_, flags) => {
   const level = levels[flags & 3]
   if (level === undefined) return undefined
@@ -55,7 +56,7 @@ export function flagsOfReplicated(message: Omit<Replicated, 'type'>): number {
   )
 }
 
-/** Throws `Malformed` for an unknown level. */
+/** Returns the message for a byte. Throws `Malformed` for an unknown level. */
 export function replicatedOf(flags: number): Replicated {
   const message = replicatedMessages[flags]
   if (message === undefined) throw new Malformed('unknown level')

@@ -1,5 +1,6 @@
-// What each message is: a request, an answer, a notice, or local to its thread. From this table follow which messages may be refused,
-// which of them a silent node is probed for, which end the suspicion of a node, and which may come from another thread.
+// Classifies each message as a request, a response, a notice, or local to its thread. This table determines
+// which messages may be refused, which cause an unresponsive node to be probed, which clear a node of
+// suspicion, and which may come from another thread.
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Message } from './envelope.js'
@@ -8,13 +9,20 @@ import { emptyReport } from './sync.js'
 export type MessageType = Message['type']
 
 interface Role<M = Message> {
-  /** request: the addressee answers. local: a timer, or what a host has read for its own actor. */
+  /**
+   * A request gets a response from its recipient. A local message is a timer, or data that a dispatcher has
+   * read for one of its own actors.
+   */
   readonly kind: 'request' | 'answer' | 'notice' | 'local'
-  /** The addressee's node answers at once: its silence is a reason to probe it (membership/suspicion). */
+  /**
+   * Whether the recipient's node should respond immediately, so that a missing response is a reason to probe
+   * it (membership/suspicion).
+   */
   readonly isPrompt?: true
   /**
-   * The answer in the addressee's name when its node is down, its mailbox full, or the deadline over. A message without it is never
-   * refused: it waits for room in the mailbox, and is handled after its deadline too. If its node is down, it is lost.
+   * Builds the response that is sent on the recipient's behalf if its node is down, its mailbox is full, or
+   * the deadline has passed. A message without this function is never refused: it waits for space in the
+   * mailbox, and is handled even after its deadline. If its node is down, it is lost.
    */
   readonly refusal?: (code: ErrorCode, message: M) => Message
 }
@@ -56,7 +64,7 @@ const roles: { readonly [T in MessageType]: Role<Extract<Message, { readonly typ
   'page-failed': answer,
   'rows-read': local,
   'catch-up-due': local,
-  // tally.ts
+  // key-list.ts
   tally: { ...request, refusal: (code) => ({ type: 'tally-failed', code, details: {} }) },
   'tally-answered': answer,
   'tally-failed': answer,
@@ -140,7 +148,7 @@ const roles: { readonly [T in MessageType]: Role<Extract<Message, { readonly typ
   // watch.ts
   follow: request,
   following: answer,
-  // With a refusal, so that a client that does not read them costs no memory without bound.
+  // Changes can be refused, so that a client that does not read them cannot use unbounded memory.
   changes: { ...notice, refusal: (code) => ({ type: 'changes-refused', code }) },
   'changes-refused': notice,
   'changes-due': local,
@@ -171,21 +179,27 @@ const roles: { readonly [T in MessageType]: Role<Extract<Message, { readonly typ
   'restart-due': local,
 }
 
-// Sets, because they answer faster than the table: hosts ask for every message.
+// Set lookups are faster than the table, which matters because dispatchers check every message.
 function typesWith(has: (role: Role<never>) => boolean): ReadonlySet<MessageType> {
   return new Set((Object.keys(roles) as MessageType[]).filter((type) => has(roles[type])))
 }
 
-/** Requests whose addressee's node answers at once. */
+/** The requests to which the recipient's node should respond immediately. */
 export const promptRequests = typesWith(({ isPrompt }) => isPrompt === true)
 
-/** They prove that the sender's node has received a message. Anything else may come over a link that fails one way. */
+/**
+ * Only a response proves that its sender's node has received a message. Any other message could arrive over a
+ * link that has failed in the opposite direction.
+ */
 export const answers = typesWith(({ kind }) => kind === 'answer')
 
-/** What may arrive from another thread. */
+/** The message types that may arrive from another thread. */
 export const travellingTypes = typesWith(({ kind }) => kind !== 'local')
 
-/** The answer in the addressee's name to a request that it will not handle; undefined for a message that cannot be refused. */
+/**
+ * Returns the response to send on behalf of a recipient that will not handle the request, or undefined if the
+ * message cannot be refused.
+ */
 export function refusalOf(message: Message, code: ErrorCode): Message | undefined {
   const { refusal } = roles[message.type] as Role
   return refusal?.(code, message)

@@ -1,48 +1,57 @@
-// Anti-entropy, Dynamo 4.7: a vnode compares its objects with those of a peer by hash trees, and repairs what differs. Equal
-// replicas exchange their roots and nothing else.
+// The anti-entropy messages (Dynamo 4.7). A vnode compares its objects with a peer's using hash trees, and
+// repairs the differences. Equal replicas exchange only their roots.
 //
-//   anti-entropy | gateway --sync--> vnode <--synced--
-//   vnode --fetch-hashes--> peer --hashes-fetched-->       level by level, below the nodes that differ
-//   vnode --fetch-listing--> peer --listing-fetched-->     recent keys in the leaves that differ, then all
-//   vnode --fetch--> peer --fetched-->                     objects that the peer alone has, or has in another version
-//   vnode --replicate--> peer                              objects that the peer lacks
+//     anti-entropy | gateway --sync--> vnode <--synced--
+//     vnode --fetch-hashes--> peer --hashes-fetched-->     level by level, below the tree nodes that differ
+//     vnode --fetch-listing--> peer --listing-fetched-->   recent keys in the leaves that differ, then all
+//     vnode --fetch--> peer --fetched-->                   objects that are missing or different locally
+//     vnode --replicate--> peer                            objects that the peer is missing
 //
-//   client --audit--> gateway --sync--> vnode of the partition's first replica, once for each of its peers
+//     client --audit--> gateway --sync--> vnode of the partition's first replica, once for each of its peers
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Key, NodeId, Partition } from '../../base/units.js'
 
-/** Anti-entropy, a gateway, or the vnode itself while it catches up, to a vnode. Answered by `synced`. */
+/**
+ * Sent to a vnode by anti-entropy, by a gateway, or by the vnode itself while it catches up. The response is
+ * `synced`.
+ */
 export interface Sync {
   readonly type: 'sync'
   readonly peer: NodeId
-  /** False: only report what differs. */
+  /** Whether to repair the differences, or only report them. */
   readonly repairs: boolean
-  /** Read every object, verify its checksum and compare its signature, whatever the trees say. */
+  /**
+   * Whether to read every object, verify its checksum and compare its signature, regardless of what the trees
+   * say.
+   */
   readonly deep: boolean
-  /** The comparison is repeated anyway: skip what was written a moment ago. */
+  /** Whether this comparison will be repeated anyway, so that it can skip very recent writes. */
   readonly isRoutine: boolean
-  /** Only objects with at least so many copies; 0: those that both nodes hold by their positions in the preference list. */
+  /**
+   * Compare only objects with at least this replica count. With 0, compare the objects that both nodes should
+   * hold, given their positions in the preference list.
+   */
   readonly copiesMin: number
 }
 
 export interface SyncReport {
-  /** Messages in both directions, without those that carry objects. */
+  /** The number of messages in both directions, excluding those that carry objects. */
   readonly messages: number
-  /** Keys whose signatures were compared one by one. */
+  /** The number of keys whose signatures were compared individually. */
   readonly listed: number
   readonly differing: number
-  /** Objects that came from the peer. */
+  /** The number of objects fetched from the peer. */
   readonly pulled: number
-  /** Objects that went to the peer. */
+  /** The number of objects sent to the peer. */
   readonly pushed: number
-  /** Of both. */
+  /** The total size of the pulled and pushed objects. */
   readonly bytes: number
-  /** Objects with a wrong checksum, on either side; 0 unless `deep`. */
+  /** The number of objects with a bad checksum on either side. Always 0 unless the sync is `deep`. */
   readonly damaged: number
-  /** Objects that the peer could not read. */
+  /** The number of objects that the peer could not read. */
   readonly unread: number
-  /** Leaves of the tree that were not the sum of their objects, and are now. */
+  /** The number of tree leaves that did not match the sum of their objects and were corrected. */
   readonly corrected: number
   /** Some of the keys that differ. */
   readonly keys: readonly Key[]
@@ -52,16 +61,19 @@ export interface Synced {
   readonly type: 'synced'
   readonly peer: NodeId
   readonly report: SyncReport
-  /** Set when the comparison did not reach its end. */
+  /** Set if the comparison did not finish. */
   readonly failure: ErrorCode | undefined
 }
 
-/** Vnode to its peer: the hashes of the children of these tree nodes. Answered by `hashes-fetched` or `comparison-failed`. */
+/**
+ * Vnode to its peer: return the hashes of the children of these tree nodes. The response is `hashes-fetched`
+ * or `comparison-failed`.
+ */
 export interface FetchHashes {
   readonly type: 'fetch-hashes'
-  /** Of the tree over objects with at least so many copies. */
+  /** Selects the tree over the objects with at least this replica count. */
   readonly copiesMin: number
-  /** Of the children: 0 is the root, which has no parent. */
+  /** The level of the children. Level 0 is the root, which has no parent. */
   readonly level: number
   readonly parents: readonly number[]
 }
@@ -70,15 +82,18 @@ export interface HashesFetched {
   readonly type: 'hashes-fetched'
   readonly level: number
   readonly parents: readonly number[]
-  /** Two words a hash, for each parent in order. */
+  /** The children's hashes, two words each, in the order of the parents. */
   readonly hashes: readonly number[]
 }
 
-/** Vnode to its peer: a page of the keys in these leaves. Answered by `listing-fetched` or `comparison-failed`. */
+/**
+ * Vnode to its peer: list a page of the keys in these leaves. The response is `listing-fetched` or
+ * `comparison-failed`.
+ */
 export interface FetchListing {
   readonly type: 'fetch-listing'
   readonly copiesMin: number
-  /** Empty: all leaves. */
+  /** The leaves to list. An empty array means all leaves. */
   readonly leaves: readonly number[]
   readonly after: string
   readonly deep: boolean
@@ -86,18 +101,24 @@ export interface FetchListing {
   readonly keys?: readonly Key[]
 }
 
-/** A page of keys in key order, or named keys. A named key without an object has the signature 0 and 0. */
+/**
+ * Either a page of keys in key order, or specifically requested keys. A requested key without an object has
+ * the signature (0, 0).
+ */
 export interface Listing {
   readonly keys: readonly Key[]
-  /** The number of copies of each object. */
+  /** The replica count of each object. */
   readonly copies: readonly number[]
-  /** Two words a key. */
+  /** Two words per key. */
   readonly signatures: readonly number[]
-  /** Indexes of keys whose object fails its checksum; empty unless `deep`. */
+  /** The indexes of the keys whose objects have bad checksums. Always empty unless the sync is `deep`. */
   readonly damaged: readonly number[]
-  /** `after` of the next page; undefined at the end of the partition. */
+  /** The `after` of the next page, or undefined at the end of the partition. */
   readonly next: string | undefined
-  /** Only with named keys: the hash of each requested leaf without the listed keys, two words each. */
+  /**
+   * The hash of each requested leaf excluding the listed keys, two words each. Present only if specific keys
+   * were requested.
+   */
   readonly remainders?: readonly number[]
 }
 
@@ -105,39 +126,47 @@ export interface ListingFetched extends Listing {
   readonly type: 'listing-fetched'
 }
 
-/** Host to the vnode that asked it for a listing (`turn.list`). `from` of the envelope is the vnode itself. */
+/**
+ * Dispatcher to the vnode that requested a listing with `turn.list`. The envelope's `from` is that vnode
+ * itself.
+ */
 export interface ListingRead extends Listing {
   readonly type: 'listing-read'
   readonly failed: boolean
 }
 
-/** The peer's answer when it can give neither hashes nor a listing. The comparison ends. */
+/** The peer's response if it cannot supply the hashes or the listing. It ends the sync. */
 export interface ComparisonFailed {
   readonly type: 'comparison-failed'
   readonly code: ErrorCode
 }
 
-/** Timer of a comparing vnode: compare again what differed a moment ago, or give up a peer that is silent. */
+/** The timer of a syncing vnode, for comparing again after a pause or giving up on an unresponsive peer. */
 export interface SyncDue {
   readonly type: 'sync-due'
 }
 
-/** Vnode to itself, so that the object is in memory: send it to the peer, unless the peer has this very version. */
+/**
+ * Send an object to the peer, unless the peer has exactly this version. A vnode sends this to itself so that
+ * the object gets loaded into memory.
+ */
 export interface PushObject {
   readonly type: 'push-object'
   readonly key: Key
   readonly hash: number
-  /** Signature of the peer's object; 0 and 0 when it has none. */
+  /** The signature of the peer's object, or (0, 0) if it has none. */
   readonly high: number
   readonly low: number
 }
 
-/** Client to gateway: compare all replicas of a partition. Answered by `audit-answered` or `audit-failed`. */
+/**
+ * Client to gateway: compare all replicas of a partition. The response is `audit-answered` or `audit-failed`.
+ */
 export interface Audit {
   readonly type: 'audit'
   readonly partition: Partition
   readonly n: number
-  /** False: only report what differs. */
+  /** Whether to repair the differences, or only report them. */
   readonly repairs: boolean
   readonly deep: boolean
 }
@@ -145,7 +174,7 @@ export interface Audit {
 export interface AuditAnswered {
   readonly type: 'audit-answered'
   readonly report: SyncReport
-  /** Replicas that were down or did not answer. */
+  /** The replicas that were down or did not respond. */
   readonly missing: readonly NodeId[]
 }
 
@@ -154,14 +183,14 @@ export interface AuditFailed {
   readonly code: ErrorCode
 }
 
-/** Timer of anti-entropy: compare the next pair of replicas. */
+/** Anti-entropy's timer for comparing the next pair of replicas. */
 export interface AntiEntropyDue {
   readonly type: 'anti-entropy-due'
 }
 
 /**
- * Coordinator, gateway or hinted handoff to anti-entropy: `owner` missed a write for which there is no hint. Its replicas are
- * compared first. No answer.
+ * Coordinator, gateway or hinted handoff to anti-entropy: `owner` missed a write for which there is no hint,
+ * so its replicas should be compared first. There is no response.
  */
 export interface WritesMissed {
   readonly type: 'writes-missed'
@@ -181,7 +210,7 @@ export const emptyReport: SyncReport = {
   keys: [],
 }
 
-/** Keys that a report names. */
+/** The maximum number of keys named in a report. */
 const keysMax = 20
 
 export function addReports(a: SyncReport, b: SyncReport): SyncReport {

@@ -1,32 +1,46 @@
-// What nodes tell clients without being asked each time: changes of buckets that a client watches, and messages of channels.
+// The messages that nodes push to clients: changes to watched buckets, and channel messages.
 //
-//   client --follow--> host of every node --following--> client
-//          <--changes--                                           what this replica has stored, and what has expired there
-//   client --publish--> host of one node --channel-message--> every client with subscribers
-//          <--published | channel-failed--
-//   client --count-subscribers--> host of one node --subscribers-counted | channel-failed--> client
+//     client --follow--> dispatcher of every node --following--> client
+//            <--changes--                     what this replica has stored, and what has expired there
+//     client --publish--> dispatcher of one node --channel-message--> every client with subscribers
+//            <--published | channel-failed--
+//     client --count-subscribers--> dispatcher of one node --subscribers-counted | channel-failed--> client
 //
-// All replicas of a key tell its changes, and the client makes one event of them (client/watch/follower.ts). So the death of one
-// node loses no event, and an event comes when reads see the write. The carrier of a home takes what each replica tells as it is ('copies').
+// All replicas of a key report its changes, and the client combines their reports into one event
+// (client/watch/follower.ts). The death of one node therefore loses no event, and an event is emitted once
+// reads can see the write. The replicator for a home instead consumes each replica's reports as they are
+// ('copies').
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 
 export type SubscriptionKind = 'channel' | 'pattern'
 
-/** How many subscribers a client has for a channel or pattern; 0: none any more. Names are binary strings. */
+/**
+ * The number of subscribers that a client has for a channel or pattern, or 0 if none is left. Names are
+ * binary strings.
+ */
 export type SubscriberCount = readonly [kind: SubscriptionKind, name: string, count: number]
 
-/** copies: the client needs to know which keys the node stores, and their stamps; of an expiry, nothing. It can wait some milliseconds. */
+/**
+ * With 'copies', the client needs only the keys that the node stores and their timestamps. It is not notified
+ * of expiry, and can tolerate a delay of a few milliseconds.
+ */
 type WatchedAs = 'events' | 'copies'
 
-/** Client to the host of each node: tell me this from now on. The client repeats it until it is answered by `following`. */
+/**
+ * Client to each node's dispatcher: set this client's watches and subscriptions. The client retries until it
+ * receives `following`.
+ */
 export interface Follow {
   readonly type: 'follow'
-  /** Counts these messages of the client. The answer carries it back. */
+  /** The client's sequence number for these messages, which the response echoes. */
   readonly number: number
-  /** The node forgets the subscribers that it knew before. Otherwise it keeps those that `subscribers` does not name. */
+  /**
+   * Whether `subscribers` replaces all of the client's earlier subscriptions. Otherwise the node keeps those
+   * that it does not name.
+   */
   readonly isWhole: boolean
-  /** All buckets that the client watches, each with a prefix of the keys. */
+  /** All buckets that the client watches, each with a key prefix. */
   readonly watched: readonly (readonly [bucket: string, prefix: string, how: WatchedAs])[]
   readonly subscribers: readonly SubscriberCount[]
 }
@@ -36,27 +50,30 @@ export interface Following {
   readonly number: number
 }
 
-/** Host of a node to a client that watches. */
+/** A node's dispatcher to a watching client. */
 export interface Changes {
   readonly type: 'changes'
-  /** One after the other, in the form of changes-codec.ts. */
+  /** The concatenated changes, encoded by changes-codec.ts. */
   readonly changes: Uint8Array
-  /** Earlier changes found no room in the mailbox, and are lost. */
+  /** Whether earlier changes were lost because the mailbox was full. */
   readonly areSomeLost: boolean
 }
 
-/** In the client's name: its mailbox is full, or its thread has ended. */
+/** Sent on behalf of a client whose mailbox is full or whose thread has exited. */
 export interface ChangesRefused {
   readonly type: 'changes-refused'
   readonly code: ErrorCode
 }
 
-/** Timer of a host: tell the clients whose mailbox was full that changes are lost, and others what has waited for them. */
+/**
+ * The dispatcher's timer for sending buffered changes, and for notifying clients whose mailboxes were full
+ * that changes were lost.
+ */
 export interface ChangesDue {
   readonly type: 'changes-due'
 }
 
-/** Client to the host of the node that handles the channel. */
+/** Client to the dispatcher of the node that handles the channel. */
 export interface Publish {
   readonly type: 'publish'
   /** A binary string. */
@@ -66,11 +83,13 @@ export interface Publish {
 
 export interface Published {
   readonly type: 'published'
-  /** Subscribers to which the message was sent. */
+  /** The number of subscribers to which the message was sent. */
   readonly receivers: number
 }
 
-/** Host of a node to each client with subscribers. It is lost when their mailbox is full. */
+/**
+ * A node's dispatcher to each client with subscribers. The message is lost if the client's mailbox is full.
+ */
 export interface ChannelMessage {
   readonly type: 'channel-message'
   readonly channel: string
@@ -82,17 +101,17 @@ export interface ChannelMessageRefused {
   readonly code: ErrorCode
 }
 
-/** Client to the host of any node. */
+/** Client to any node's dispatcher. */
 export interface CountSubscribers {
   readonly type: 'count-subscribers'
-  /** Undefined: of all channels that have some. */
+  /** The channels to count, or undefined for all channels that have subscribers. */
   readonly channels: readonly string[] | undefined
 }
 
 export interface SubscribersCounted {
   readonly type: 'subscribers-counted'
   readonly channels: readonly (readonly [channel: string, count: number])[]
-  /** Patterns with subscribers. */
+  /** The number of patterns that have subscribers. */
   readonly patterns: number
 }
 

@@ -1,14 +1,14 @@
-// A put, Dynamo 4.5.
+// The messages of a put (Dynamo 4.5).
 //
-//   client --put--> gateway --put--> coordinator --replicate--> replicas
-//          <-- put-answered | put-failed --      <-- replicated | replicate-failed --
+//     client --put--> gateway --put--> coordinator --replicate--> replicas
+//            <-- put-answered | put-failed --      <-- replicated | replicate-failed --
 //
 // A last-write-wins put needs no coordinator while all primaries are healthy:
 //
-//   client --put--> gateway --replicate--> replicas
-//          <-- put-answered --   <-- replicated | replicate-failed --
+//     client --put--> gateway --replicate--> replicas
+//            <-- put-answered --   <-- replicated | replicate-failed --
 //
-// A put that depends on the stored value goes to the node that decides about the partition (actors/deciders.ts).
+// A put that depends on the stored value goes to the partition's decider (actors/deciders.ts).
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Incarnation, Key, Millis, NodeId } from '../../base/units.js'
@@ -18,73 +18,115 @@ import type { Get } from './read.js'
 /** How durable a replica is: in the node's memory, written to its log (`'os'`), or fsynced (`'disk'`). */
 export type Level = 'memory' | 'os' | 'disk'
 
-/** After so long a silence the gateway sends the put to another coordinator too. Longer than a pause of the garbage collector. */
+/**
+ * How long the gateway waits for a coordinator before it also sends the put to another one. This is longer
+ * than a garbage collection pause.
+ */
 export const coordinatorSilentMs: Millis = 400
 
-/** A gateway sends a put to another coordinator when the first is silent. Each time is one attempt. */
+/**
+ * One attempt at a put. A gateway makes another attempt, with a different coordinator, if the first is
+ * unresponsive.
+ */
 export interface Attempt {
-  /** Names the put and the attempts before this one (core/versions/attempts.ts). */
+  /** Identifies the put and this attempt's position among its attempts (core/versions/attempts.ts). */
   readonly number: Incarnation
   /** When the gateway sent the first attempt. */
   readonly begunAt: Millis
-  /** Of a last-write-wins put: greater than every stamp that its gateway knew when the put began. Otherwise 0. */
+  /**
+   * For a last-write-wins put, a timestamp greater than any that its gateway knew when the put started.
+   * Otherwise 0.
+   */
   readonly stamp: Timestamp
 }
 
-/** What the gateway has read before a put that depends on the stored value. */
+/** The result of the gateway's read ahead of a put that depends on the stored value. */
 export interface PriorRead {
-  /** The answers of the replicas, merged and encoded; undefined when none has the key. */
+  /** The replicas' responses, merged and encoded, or undefined if none has the key. */
   readonly object: Uint8Array | undefined
   /**
-   * Until when `object` may be under way (`Turn.travelEnd`). 0: the gateway has read nothing yet, and asks the addressee to become the
-   * decider.
+   * The deadline for messages that carry `object` (`Turn.travelEnd`). With 0, the gateway has not read
+   * anything yet, and is asking the recipient to become the decider.
    */
   readonly travelEnd: Millis
-  /** The stamp of the partition's word before the read began; 0 for a put without a decider. */
+  /**
+   * The timestamp in the partition's ownership word before the read started, or 0 for a put without a
+   * decider.
+   */
   readonly term: Timestamp
-  /** At least w primaries have answered with `object`. Without one: all n have nothing, and no other node kept hints for them. */
+  /**
+   * Whether at least w primaries returned `object`. If there is no object, it means that all n are empty and
+   * no other node stored hints for them.
+   */
   readonly isAgreed: boolean
 }
 
-/** Client to gateway, gateway to coordinator: write a new version. Answered by `put-answered` or `put-failed`. */
+/**
+ * Client to gateway, and gateway to coordinator: write a new version. The response is `put-answered` or
+ * `put-failed`.
+ */
 export interface Put {
   readonly type: 'put'
   readonly key: Key
-  /** Of the key (ring/hash). */
+  /** The key's hash (ring/hash). */
   readonly hash: number
   /**
-   * touch: the same value with another expiry. operation: `value` is an operation (core/crdt/operation.ts), which the coordinator applies
-   * to what the key holds. `expires` then counts only for a value that the operation creates. An empty one reads (`readOperation`).
-   * merge: `value` is an encoded object that another host has made, and the coordinator merges it with its own. The context of the answer
-   * is that of the object.
+   * The kind of write. Besides a plain `value` or `delete`:
+   * - `touch` keeps the value and changes its expiry.
+   * - `operation`: `value` is an operation (core/crdt/operation.ts), which the coordinator applies to the
+   *   key's current value. `expires` then applies only if the operation creates the value. An empty operation
+   *   is a read (`readOperation`).
+   * - `merge`: `value` is an encoded object from another host, which the coordinator merges with its own. The
+   *   response carries the incoming object's context.
    */
   readonly change: 'value' | 'delete' | 'touch' | 'operation' | 'merge'
   readonly value: Uint8Array
   readonly encoding: number
-  /** CRC-32 of the value, seeded with the key's hash. The client makes it, and the replica verifies it before it stores. */
+  /**
+   * The CRC-32 of the value, seeded with the key's hash. The client computes it, and the replica verifies it
+   * before storing the value.
+   */
   readonly checksum: number
   readonly context: Context | undefined
-  /** The preferred coordinator, 0 for none: the replica that answered the client's last read of the key first. */
+  /**
+   * The preferred coordinator, or 0 for none. It is the replica that responded first to the client's last
+   * read of the key.
+   */
   readonly coordinator: NodeId
-  /** Set when the coordinator is a fallback: the primary in whose place it acts. Otherwise 0. */
+  /** If the coordinator is a fallback, the primary that it stands in for. Otherwise 0. */
   readonly fallbackFor: NodeId
   /** When the new version expires, 0 for never. */
   readonly expires: Millis
   readonly keepExpiry: boolean
-  /** unchanged: nothing was written since `context`. */
+  /**
+   * The precondition of the write. 'unchanged' requires that nothing has been written since `context` was
+   * read.
+   */
   readonly condition: 'none' | 'absent' | 'present' | 'unchanged'
   readonly returnPrevious: boolean
-  /** The bucket is exact: `pw = dw = w`, and every answer holds for all later ones, whatever happens to single nodes. */
+  /**
+   * Whether the bucket is exact. Then `pw = dw = w`, and every later response is consistent with this one,
+   * even if individual nodes fail.
+   */
   readonly exact: boolean
   readonly conflicts: Conflicts
   readonly n: number
   readonly w: number
   readonly dw: number
-  /** How many primaries must have stored it; 0: hints count as well. `0 <= pw <= w <= n` and `0 <= dw <= w`. */
+  /**
+   * How many primaries must store the write. With 0, hints count as well. `0 <= pw <= w <= n` and `0 <= dw <=
+   * w`.
+   */
   readonly pw: number
-  /** `dw` replicas must reach this level. With dw 0 one replica still writes that far, and the answer does not wait for it. */
+  /**
+   * The level that `dw` replicas must reach. With dw = 0, one replica still writes to this level, but the
+   * response does not wait for it.
+   */
   readonly level: Level
-  /** Entries that the object's clock and the writer's context keep; the oldest go first (versions/write). */
+  /**
+   * The maximum number of entries in the object's clock and the writer's context. The oldest are pruned first
+   * (versions/write).
+   */
   readonly clockEntriesMax: number
   /** Set when the gateway may send the put to another coordinator. */
   readonly attempt?: Attempt | undefined
@@ -94,7 +136,7 @@ export interface Put {
   readonly r?: number | undefined
 }
 
-/** A put as the client sends it. Made by a constructor for the reason given at `PlainEnvelope`. */
+/** A put as the client sends it. It is a class for the same reason as `PlainEnvelope`. */
 export class ClientPut implements Put {
   readonly type = 'put'
   readonly key: Key
@@ -151,7 +193,10 @@ export class ClientPut implements Put {
   }
 }
 
-/** True when a later read of the bucket may reach none of the replicas that acknowledged this put: `r + w <= n`. */
+/**
+ * True when a later read of the bucket may reach none of the replicas that acknowledged this put: `r + w <=
+ * n`.
+ */
 export function mayReadStale({ n, w, r }: Put): boolean {
   return r !== undefined && r + w <= n
 }
@@ -159,7 +204,10 @@ export function mayReadStale({ n, w, r }: Put): boolean {
 /** Fields that the gateway sets for the coordinator. */
 export type CoordinatorFields = Pick<Put, 'fallbackFor' | 'priorRead' | 'attempt'>
 
-/** The put as the coordinator gets it. Field by field: a spread of so many makes an object that is slow to read. */
+/**
+ * Builds the put that is sent to the coordinator. The fields are copied one by one, because spreading this
+ * many produces an object that is slow to read.
+ */
 export function putForCoordinator(put: Put, { fallbackFor, priorRead, attempt }: CoordinatorFields): Put {
   return {
     type: 'put',
@@ -189,25 +237,31 @@ export function putForCoordinator(put: Put, { fallbackFor, priorRead, attempt }:
   }
 }
 
-/** True when the stored value decides whether or what is written. */
+/** Whether the stored value determines if the put writes, or what it writes. */
 export function isConditional(put: Put): boolean {
   return put.condition !== 'none' || put.change === 'touch' || put.change === 'operation' || put.keepExpiry
 }
 
-/** True when one node decides the put, as all such puts of its partition (actors/deciders.ts). */
+/** Whether the put goes to its partition's decider (actors/deciders.ts). */
 export function isDecided(put: Put): boolean {
   return put.exact || isConditional(put)
 }
 
-/** The value of an operation that leaves the object as it is, and has it as its result: a get of an exact bucket. */
+/**
+ * The operation that changes nothing and returns the object as its result. It implements a get in an exact
+ * bucket.
+ */
 export const readOperation: Uint8Array = Buffer.alloc(0)
 
-/** True for a request of an exact bucket. */
+/** Whether the request is for an exact bucket. */
 export function isExact(message: Get | Put): boolean {
   return message.type === 'get' ? message.w !== undefined : message.exact
 }
 
-/** True when the answer or the new version depends on what is stored: the gateway reads the replicas before. */
+/**
+ * Whether the response or the new version depends on the stored value, so that the gateway must read the
+ * replicas first.
+ */
 export function needsRead(put: Put): boolean {
   return put.returnPrevious || isDecided(put)
 }
@@ -219,13 +273,16 @@ export interface PutAnswered {
   readonly durable: number
   readonly level: Level
   readonly existed: boolean
-  /** The encoded object that the put replaced, with `returnPrevious`. */
+  /** The encoded object that the put replaced, if `returnPrevious` was set. */
   readonly previous: Uint8Array | undefined
-  /** Of an operation (core/crdt/operation.ts). */
+  /** The result of an operation (core/crdt/operation.ts). */
   readonly result?: Uint8Array | undefined
 }
 
-/** The answer to a last-write-wins put, by a constructor too. Its context is made when it is read. */
+/**
+ * The response to a last-write-wins put. It is a class for the same reason as `PlainEnvelope`, and builds its
+ * context on demand.
+ */
 export class StampedAnswer implements PutAnswered {
   readonly type = 'put-answered'
   readonly stored: number
@@ -238,7 +295,7 @@ export class StampedAnswer implements PutAnswered {
   private readonly time: number
   private readonly stamp: Timestamp
 
-  /** `time`: of the stamp, in the unit of clock entries. */
+  /** `time` is the timestamp in seconds, the unit of clock entries. */
   constructor(
     { actor, counter, time }: ClockEntry,
     stamp: Timestamp,
@@ -264,25 +321,31 @@ export interface PutFailed {
   readonly type: 'put-failed'
   readonly code: ErrorCode
   readonly details: ErrorDetails
-  /** No vnode has seen the put: its node is dead (`unavailable`), overloaded, or cannot read what it has stored. */
+  /**
+   * Set if no vnode has seen the put, because its node is dead (`unavailable`), is overloaded, or cannot read
+   * its stored object.
+   */
   readonly isUnseen?: true
 }
 
 /**
- * To a vnode: merge this object with yours. Puts, repairs, delivered hints and handoff all write by it. Idempotent. Answered by `replicated` or
- * `replicate-failed`.
+ * Tells a vnode to merge this object with its own. Puts, repairs, hint deliveries and handoff all write this
+ * way. It is idempotent. The response is `replicated` or `replicate-failed`.
  */
 export interface Replicate {
   readonly type: 'replicate'
   readonly key: Key
   readonly hash: number
-  /** Encoded, with its checksum (versions/object-codec) and its way to merge (versions/mode). */
+  /**
+   * The encoded object, which includes its checksum (versions/object-codec) and its merge mode
+   * (versions/mode).
+   */
   readonly object: Uint8Array
-  /** How durable the object must be before the answer leaves. */
+  /** How durable the object must be before it is acknowledged. */
   readonly level: Level
 }
 
-/** The same, by a constructor: a turn makes and receives a thousand. */
+/** A `replicate` message as a class, because one turn can create and receive a thousand of them. */
 export class Copy implements Replicate {
   readonly type = 'replicate'
   readonly key: Key
@@ -301,13 +364,19 @@ export class Copy implements Replicate {
 export interface Replicated {
   readonly type: 'replicated'
   readonly level: Level
-  /** Only to a gateway: the replica held a live value before. */
+  /** Whether the replica held a live value before. Sent only to a gateway. */
   readonly existed?: boolean
-  /** Only to a gateway that deletes: the stamp of what the replica held before. Of two replicas, the later one knows whether the key existed. */
+  /**
+   * The timestamp of the replica's previous version, sent only to a gateway for a delete. If two replicas
+   * disagree on whether the key existed, the one with the later timestamp is right.
+   */
   readonly before?: Timestamp
-  /** Only to a gateway: the replica holds a later version than the object that came. */
+  /** Whether the replica holds a later version than the one that it was sent. Sent only to a gateway. */
   readonly overtaken?: boolean
-  /** The sender may not be the primary any more that it was asked as. So the copy is none of a primary's. */
+  /**
+   * Set if the sender may no longer be the primary that it was addressed as, so that its copy does not count
+   * as a primary's.
+   */
   readonly astray?: boolean
 }
 
@@ -316,7 +385,7 @@ export interface ReplicateFailed {
   readonly code: ErrorCode
 }
 
-/** Timer of a coordinator: end the puts whose deadline has passed. */
+/** The coordinator's timer for failing puts whose deadline has passed. */
 export interface PutSweepDue {
   readonly type: 'put-sweep-due'
 }

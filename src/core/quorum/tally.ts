@@ -1,6 +1,6 @@
-// Counts answers of replicas until a quorum is certain (Dynamo 4.5). Each of the n primaries has one slot, its position in the
-// preference list, and each field below is a set of slots as bits, so an answer that comes twice counts once. A slot is filled
-// by its primary, or by a fallback that keeps a hint for it.
+// Counts replica responses until the outcome of a quorum is certain (Dynamo 4.5). Each of the n primaries has
+// one slot, its position in the preference list. The tallies are bitmasks of slots, so a duplicate response
+// counts once. A slot is filled either by its primary or by a fallback that stores a hint for it.
 
 export class WriteTally {
   readonly n: number
@@ -16,7 +16,7 @@ export class WriteTally {
   primariesStored = 0
   /** Slots whose primary will not store the write. */
   primariesLost = 0
-  /** Slots that will get no copy any more. */
+  /** Slots that will never get a copy. */
   failed = 0
 
   constructor(n: number, w: number, dw: number, pw = 0) {
@@ -29,25 +29,28 @@ export class WriteTally {
 
 export type WriteVerdict = 'waiting' | 'ok' | 'lost'
 
-/** `durable`: at the level that `dw` counts. */
+/** Records a stored copy. `durable` means that it has reached the level that `dw` counts. */
 export function noteStored(tally: WriteTally, index: number, durable: boolean, atHome = true): void {
   tally.stored |= 1 << index
   if (atHome) tally.primariesStored |= 1 << index
   if (durable) tally.durable |= 1 << index
 }
 
-/** A copy that was stored before still counts as stored, but will not become durable. */
+/**
+ * Records a failed slot. A copy that was stored earlier still counts as stored, but will not become durable.
+ */
 export function noteFailed(tally: WriteTally, index: number): void {
   tally.failed |= 1 << index
 }
 
-/** The primary was not asked, or will not answer; a fallback may fill its slot. */
+/** Records that the primary was not asked or will not respond. A fallback may still fill its slot. */
 export function notePrimaryLost(tally: WriteTally, index: number): void {
   tally.primariesLost |= 1 << index
 }
 
 /**
- * ok: w slots have a copy, dw a durable one, pw at their primary. lost: the slots that are still open cannot make that true.
+ * Returns 'ok' once w slots have a copy, dw have a durable copy, and pw have it on their primary. Returns
+ * 'lost' if the remaining slots can no longer achieve that.
  */
 export function writeVerdict(tally: WriteTally): WriteVerdict {
   const { n, w, dw, pw, stored, durable, primariesStored, primariesLost, failed } = tally
@@ -61,26 +64,32 @@ export function writeVerdict(tally: WriteTally): WriteVerdict {
 export interface ReadTally {
   readonly n: number
   readonly r: number
-  /** How many primaries must have answered themselves. */
+  /** How many primaries must respond themselves. */
   readonly pr: number
-  /** Slots with an answer that lacks nothing. */
+  /** Slots with a complete response, which is missing no writes. */
   complete: number
-  /** Slots with an answer that may lack something. It is merged, but counts only when all n slots have an answer. */
+  /**
+   * Slots with a response that may be missing writes. It is merged, but counts only once all n slots have
+   * responded.
+   */
   incomplete: number
   failed: number
   /**
-   * Slots whose primary may lack a write that a node outside the read keeps as a hint. They count only when no other slot can
-   * answer, or has in time.
+   * Slots whose primary may be missing a write that a node outside the read stores as a hint. They count only
+   * if no other slot can respond, or none does in time.
    */
   mayLackHints: number
-  /** Slots whose primary has answered; and those of them whose answer lacks nothing. */
+  /** Slots whose primary has responded, and the subset whose response was complete. */
   primariesAnswered: number
   primariesComplete: number
-  /** Slots whose primary will not answer. */
+  /** Slots whose primary will not respond. */
   primariesLost: number
   /** Slots for which a fallback has a hint. */
   hintsFound: number
-  /** Of these, one for each fallback: a node with hints for several primaries counts once. */
+  /**
+   * The subset of `hintsFound` that counts, with one slot per fallback. A node with hints for several
+   * primaries counts once.
+   */
   fallbacksCounted: number
 }
 
@@ -117,26 +126,27 @@ export function noteReadFailed(tally: ReadTally, index: number): void {
   tally.primariesLost |= 1 << index
 }
 
-/** A fallback has a hint for this slot. */
+/** Records that a fallback has a hint for this slot. */
 export function noteHintFound(tally: ReadTally, index: number): void {
   tally.hintsFound |= 1 << index
 }
 
-/** The primary of this slot will not answer; a fallback may. */
+/** Records that this slot's primary will not respond. A fallback still may. */
 export function noteReadPrimaryLost(tally: ReadTally, index: number): void {
   tally.primariesLost |= 1 << index
 }
 
 /**
- * The first row that holds decides. An answer is *sure* when it is complete and its primary can lack no hint. A slot is *open* until it has
- * answered or failed. *pr is met* by pr sure answers of primaries, or by answers of all primaries.
+ * Decides a read by the first matching line of the table below. A response is *sure* if it is complete and
+ * its primary cannot be missing a hinted write. A slot is *open* until it has responded or failed. *pr is
+ * met* once pr primaries have given sure responses, or all primaries have responded.
  *
- *     pr is met, and r answers are sure                                         enough
- *     pr is met, all n slots have answered, and a primary or a hint among them  enough
- *     pr cannot be met any more                                                 lost
- *     pr is met, no slot is open, and r have a complete answer or a hint        enough
- *     the open slots can still make it r such answers, or answers of all n      waiting
- *     otherwise                                                                 lost
+ *     pr is met, and r responses are sure                                            enough
+ *     pr is met, and all n slots have responded, including a primary or a hint       enough
+ *     pr can no longer be met                                                        lost
+ *     pr is met, no slot is open, and r slots have a complete response or a hint     enough
+ *     the open slots can still bring r such responses, or responses from all n       waiting
+ *     otherwise                                                                      lost
  */
 export function readVerdict(tally: ReadTally): ReadVerdict {
   const { n, r, pr, complete, incomplete, failed, primariesAnswered, primariesLost } = tally
@@ -145,7 +155,7 @@ export function readVerdict(tally: ReadTally): ReadVerdict {
   const homeSure = tally.primariesComplete & ~tally.mayLackHints
   const isStrictEnough = pr === 0 || countBits(homeSure) >= pr || primariesAnswered === all
   const answered = complete | incomplete
-  // With no answer of a primary and no hint, nothing is known about the key.
+  // Without a primary's response or a hint, nothing is known about the key.
   const isHeard = primariesAnswered !== 0 || tally.hintsFound !== 0
   if (isStrictEnough && (countBits(sure) >= r || (answered === all && isHeard))) return 'enough'
   if (!isStrictEnough) {
@@ -153,15 +163,16 @@ export function readVerdict(tally: ReadTally): ReadVerdict {
     if (countBits(homeSure | openHome) < pr && (primariesAnswered | openHome) !== all) return 'lost'
   }
   const open = all & ~answered & ~failed
-  // Hints hold only writes since their primary failed: they count when no slot can give a complete answer any more.
+  // Hints hold only the writes since their primary failed, so they count only once no slot can give a
+  // complete response.
   if (isStrictEnough && open === 0 && countBits(complete | tally.fallbacksCounted) >= r) return 'enough'
-  // A primary may still answer although a fallback has.
+  // A primary may still respond even though its fallback already has.
   if (open !== 0 && (countBits(complete | tally.fallbacksCounted | open) >= r || (answered | open) === all))
     return 'waiting'
   return 'lost'
 }
 
-/** For exact buckets: r complete answers, and nothing else is enough. */
+/** Decides a read in an exact bucket, for which only r complete responses are enough. */
 export function exactVerdict({ n, r, complete, incomplete, failed }: ReadTally): ReadVerdict {
   if (countBits(complete) >= r) return 'enough'
   const open = ((1 << n) - 1) & ~(complete | incomplete | failed)

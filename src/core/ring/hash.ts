@@ -1,35 +1,43 @@
-// Position of a key on the ring: HalfSipHash-2-4 (Aumasson and Bernstein's SipHash on 32-bit words), with a 64-bit key and 32
-// bits of output. Dynamo 4.2 uses MD5; called from Node, that costs more than a whole read (`md5Position`). The hash has a secret key,
-// because without one a client could choose keys that all fall into one partition.
+// Hashes a key to its position on the ring with HalfSipHash-2-4 (Aumasson and Bernstein's SipHash on 32-bit
+// words), which has a 64-bit key and a 32-bit output. Dynamo 4.2 uses MD5 (see `md5Position`), but calling it
+// from Node.js costs more than a whole read. The hash has a secret key, because a client could otherwise
+// choose keys that all fall into one partition.
 //
-// Invariant: a function of seed and key alone, the same on every thread, engine and byte order.
+// Invariant: the hash depends only on the seed and the key. It is the same on every thread, engine and byte
+// order.
 
 import { createHash } from 'node:crypto'
 
-/** The 64-bit key of the hash: low word, high word; each is an integer, 0 <= x < 2^32. A secret of the cluster. */
+/**
+ * The hash function's 64-bit key, as its low and high words. Each is an integer with 0 <= x < 2^32. The seed
+ * is a cluster secret.
+ */
 export type HashSeed = readonly [number, number]
 
-// The bytes of a key as 32-bit words, lowest byte first, as in the memory of every machine that Node.js runs on. A key is
-// packed once, then hashed and compared with the object buffer four bytes at a time. The prefix that all keys of a bucket share
-// is packed once for all of them.
+// Packed keys. A key's bytes are stored as little-endian 32-bit words, which matches the memory layout of
+// every machine that Node.js runs on. A key is packed once, and then hashed and compared with the object
+// buffer four bytes at a time. The prefix shared by all keys of a bucket (the head) is packed only once.
 
-/** Enough for usual keys; longer ones grow the array. */
+/** The initial capacity, which is enough for typical keys. Longer keys grow the array. */
 const wordsUsual = 32
 
 export class KeyWords {
   readonly head: string
-  /** The last word with a byte in it is padded with zeros. When all words are full, a word of zeros follows. */
+  /** The last word that holds a byte is padded with zeros. If all words are full, a zero word follows. */
   words = new Int32Array(wordsUsual)
-  /** In bytes, with the head. */
+  /** The length in bytes, including the head. */
   length = 0
-  /** Of the key that was packed last; set by the function that hashes it. */
+  /** The hash of the most recently packed key. The function that hashes the key sets it. */
   hash = 0
-  /** The same keys without the generation in their head, by which they are hashed. Undefined when the head has none. */
+  /**
+   * The same keys without the bucket's generation in the head, which is the form that is hashed. Undefined if
+   * the head has no generation.
+   */
   readonly placed: KeyWords | undefined
-  /** The bytes of the head that do not fill a word. */
+  /** The trailing bytes of the head that do not fill a whole word. */
   private readonly headRest: number
 
-  /** `head`: prefix of every key, one byte a character. */
+  /** `head` is the prefix of every key, with one byte per character. */
   constructor(head = '', placed?: KeyWords) {
     this.head = head
     this.placed = placed
@@ -41,8 +49,8 @@ export class KeyWords {
   }
 
   /**
-   * Packs a key, one byte a character. Returns all its character codes or'ed: above 0xff the key is not of bytes, and `words`
-   * is useless.
+   * Packs a key with one byte per character. Returns the bitwise OR of all character codes. If that exceeds
+   * 0xff, the key is not a binary string and `words` is invalid.
    */
   pack(key: string): number {
     const count = key.length
@@ -82,12 +90,15 @@ export class KeyWords {
     return all
   }
 
-  /** The key with its head, one byte a character. */
+  /** The key including its head, with one byte per character. */
   get text(): string {
     return Buffer.from(this.words.buffer, 0, this.length).toString('latin1')
   }
 
-  /** Copies key and hash of another, but not its head: no further key can be packed behind it. */
+  /**
+   * Copies another instance's key and hash. Its head is not copied, so no further key can be packed here
+   * afterwards.
+   */
   copyFrom(other: KeyWords): void {
     const { length } = other
     if (length >= this.words.length * 4) this.makeRoom(length)
@@ -98,7 +109,7 @@ export class KeyWords {
     this.hash = other.hash
   }
 
-  /** One word more than the bytes need. */
+  /** Ensures capacity for the bytes plus one extra word. */
   private makeRoom(bytes: number): void {
     const words = (bytes >>> 2) + 1
     if (words <= this.words.length) return
@@ -110,13 +121,13 @@ export class KeyWords {
 
 const scratch = new KeyWords()
 
-/** `key` has one byte a character. 0 <= hash < 2^32. */
+/** Hashes a key that has one byte per character. 0 <= hash < 2^32. */
 export function hashKey(seed: HashSeed, key: string): number {
   scratch.pack(key)
   return hashWords(seed, scratch)
 }
 
-/** The same for a packed key. */
+/** Like `hashKey`, for a packed key. */
 export function hashWords(seed: HashSeed, { words, length }: KeyWords): number {
   const last = length >>> 2
   let v0 = seed[0] | 0
@@ -163,13 +174,16 @@ export function hashWords(seed: HashSeed, { words, length }: KeyWords): number {
   return (v1 ^ v3) >>> 0
 }
 
-// Position of a key on the ring as in the paper: the first 32 bits of its MD5 (Dynamo 4.1: "MD5 hashing on the key to generate
-// a 128-bit identifier"). 32 bits tell 65,536 partitions apart.
+// The paper's hash: a key's position is the first 32 bits of its MD5 (Dynamo 4.1: "MD5 hashing on the key to
+// generate a 128-bit identifier"). 32 bits are enough to distinguish 65,536 partitions.
 //
-// MD5 has no seed, so a client can choose keys that all fall into one partition: use it for positions that match another
-// Dynamo, not for clients that you do not trust.
+// MD5 has no seed, so a client can choose keys that all fall into one partition. Use it to match the
+// positions of another Dynamo, never with untrusted clients.
 
-/** The first four bytes, big-endian, of the MD5 of a key with one byte a character. 0 <= position < 2^32. */
+/**
+ * Returns the first four bytes, big-endian, of the MD5 of a key that has one byte per character. 0 <=
+ * position < 2^32.
+ */
 export function md5Position(key: string): number {
   return createHash('md5').update(key, 'latin1').digest().readUInt32BE(0)
 }

@@ -1,9 +1,12 @@
-// The first plan of a ring: the owner of each partition (Dynamo 6.2, strategy 3: Q equal partitions, Q/S for each of S nodes).
-// planning/rebalance.ts plans changes.
+// Computes a ring's initial plan, which assigns an owner to each partition (Dynamo 6.2, strategy 3: Q equal
+// partitions, Q/S for each of S nodes). planning/rebalance.ts plans later changes.
 //
-// Invariants: each member gets its share. When span * (share of the largest group) <= Q, no row names a group twice, nor
-// anything within one; a group is a zone, a host or a node. Otherwise as few rows as possible name a node twice
-// (test/core/ring/planning/members.ts has the proof for equal nodes). Same input, same plan.
+// A replica group is a run of `span` adjacent partitions, whose owners are the replicas of the first. A
+// failure domain is a zone, a host or a node. A group is violating if it contains one domain twice.
+//
+// Invariants: each member gets its share. If span * (share of the largest domain) <= Q, no group contains a
+// domain twice, nor anything within that domain. Otherwise, as few groups as possible contain a node twice
+// (test/core/ring/planning/members.ts has the proof for equal nodes). The plan is deterministic.
 
 import { assert } from '../../base/assert.js'
 import { seededRandom } from '../../base/random.js'
@@ -12,22 +15,24 @@ import { Arrangement } from './planning/arrangement.js'
 import { type Crew, chooseShares, crewOf, noMember, totalsOf, violatingRows } from './planning/members.js'
 
 /**
- * Rounds of a block that a large ring repeats. Enough to spread failures, and few enough for the preference lists, of which
- * equal ones are one array: 65,536 partitions on 64 nodes take 6 MB a thread, not 33.
+ * The number of rounds in the block that a large ring repeats. It is large enough to spread the load of
+ * failures, and small enough that many preference lists are equal and share an array. 65,536 partitions on 64
+ * nodes then take 6 MB per thread instead of 33 MB.
  */
 const blockRounds = 64
 
-/** Returns the owner of each partition. `nodes` are distinct, and equal in weight. */
+/** Returns the owner of each partition. `nodes` must be distinct, and all get the same weight. */
 export function placeOwners(partitions: number, nodes: readonly NodeId[], copies: number): Uint16Array {
   const members = nodes.map((node) => ({ node, weight: 1, host: '', zone: '' }))
   const crew = crewOf(members, copies, partitions)
   return placeMembers(crew, partitions).map((member) => crew.nodes[member] as NodeId)
 }
 
-/** Returns the member of each partition. */
+/** Returns the index of the member that owns each partition. */
 export function placeMembers(crew: Crew, partitions: number): Uint16Array {
   const isPlain = crew.labels.length === 1 && new Set(crew.weights).size === 1
-  // All rings of the same equal nodes begin with the same owners, so one can follow another wherever it can follow itself.
+  // All rings of the same equally weighted nodes start with the same owners, so they can be concatenated as
+  // safely as one of them wraps around.
   const blocks = Math.floor(partitions / crew.count / blockRounds) - 1
   const repeats = isPlain && crew.count > crew.span ? Math.max(0, blocks) : 0
   const blockLength = blockRounds * crew.count
@@ -40,14 +45,17 @@ export function placeMembers(crew: Crew, partitions: number): Uint16Array {
   return owners
 }
 
-/** One draft for each kind of label, and what a search makes of it; the one with the fewest violating rows wins. */
+/**
+ * Builds one draft for each kind of failure domain, improves it by local search, and returns the draft with
+ * the fewest violating groups.
+ */
 function placeRing(crew: Crew, partitions: number): Uint16Array {
   const shares = chooseShares(crew, partitions, new Int32Array(crew.count))
   const nobody = new Uint16Array(partitions).fill(noMember)
   const random = seededRandom(partitions, crew.count)
   const free = Array.from({ length: partitions - crew.span }, (_, i) => crew.span + i)
   const drafts: Arrangement[] = []
-  // Zones first: what keeps zones apart keeps apart the hosts in them.
+  // Try zones first, because separating zones also separates the hosts in them.
   for (const groups of crew.labels.toReversed()) {
     const draft = fillGroups(groupSequence(totalsOf(groups, shares), partitions, crew.span), groups, shares)
     if (crew.count > crew.span) {
@@ -62,8 +70,8 @@ function placeRing(crew: Crew, partitions: number): Uint16Array {
 }
 
 /**
- * The plan with the fewest rows that name a node twice. Among equals the first that keeps hosts apart, then zones, then the one with the
- * fewest spoilt rows and moves together.
+ * Returns the plan with the fewest replica groups that contain a node twice. Ties go to a plan that separates
+ * hosts, then to one that separates zones, and then to the smallest sum of violating groups and moves.
  */
 export function bestOf(drafts: readonly Arrangement[]): Arrangement {
   const ranked = drafts.map((draft) => ({
@@ -85,10 +93,14 @@ function rankOf([ofNodes = 0, ...ofGroups]: readonly number[], moves: number): r
 }
 
 /**
- * The group of each partition. There are as many rounds as the largest group has partitions, as equal as possible. If they
- * would be shorter than a row, all but the last are as long as a row. Groups, the largest first, fill the first position of all
- * rounds, then the second. A smaller group has one position in each of some rounds in succession; where it runs over into the next
- * position it has skipped a round. So its gaps are as long as a row where rounds are.
+ * Returns the failure domain of each partition. The ring is divided into one round per partition of the
+ * largest domain, with lengths as equal as possible. If the rounds would be shorter than a replica group, all
+ * but the last get that length instead.
+ *
+ * The domains, largest first, fill the first position of every round, then the second position, and so on. A
+ * smaller domain thus occupies one position in each of several consecutive rounds, and skips a round where it
+ * spills over into the next position. Its partitions are therefore at least a group's length apart wherever
+ * the rounds are that long.
  */
 function groupSequence(totals: Int32Array, partitions: number, span: number): Int32Array {
   const order = [...totals.keys()].sort((a, b) => (totals[b] as number) - (totals[a] as number) || a - b)
@@ -97,7 +109,7 @@ function groupSequence(totals: Int32Array, partitions: number, span: number): In
   const length = fits ? Math.floor(partitions / largest) : span
   const rounds = fits ? largest : Math.floor(partitions / span)
   const rest = partitions - rounds * length
-  // The remaining partitions make rounds longer, or form the last round.
+  // The remaining partitions either lengthen the rounds or form the last round.
   const startOf = (round: number) => round * length + (fits ? Math.min(round, rest) : 0)
   const cellsOf = (column: number) => {
     if (fits) return column < length ? rounds : rest
@@ -116,7 +128,10 @@ function groupSequence(totals: Int32Array, partitions: number, span: number): In
   return sequence
 }
 
-/** Within a group, the member that is furthest behind its share comes next. */
+/**
+ * Assigns each domain's partitions to its members, always choosing the member that is furthest behind its
+ * share.
+ */
 function fillGroups(sequence: Int32Array, groups: Int32Array, shares: Int32Array): Uint16Array {
   const totals = totalsOf(groups, shares)
   const placed = new Int32Array(totals.length)

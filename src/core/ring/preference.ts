@@ -1,16 +1,16 @@
-// Preference lists, Dynamo 4.3: the owner of a partition, then clockwise every other node of the ring, each once. The first n
-// nodes are the primaries of a key, the others its fallbacks (4.6).
+// Preference lists (Dynamo 4.3). A partition's list starts with its owner, followed clockwise by every other
+// node of the ring. The first n nodes are a key's primaries, and the others are its fallbacks (4.6).
 //
-// Invariants: a list names every node of the ring once and begins with the owner; nodes without partitions come last, by
-// number. The lists depend on the ring alone, not on which nodes are up. They are made once for each ring: a call costs a
-// comparison and two array reads.
+// Invariants: a list contains every node of the ring exactly once, and starts with the owner. Nodes without
+// partitions come last, in order of ID. The lists depend only on the ring, not on which nodes are up. They
+// are computed once per ring, so a call costs one comparison and two array reads.
 
 import type { NodeId, Partition } from '../../base/units.js'
 import type { Ring } from './ring.js'
 
 type Lists = readonly (readonly NodeId[])[]
 
-/** The preference list by the next ring; today's when the ring does not change. */
+/** Returns the preference list in the next ring, or the current list if no ring change is in progress. */
 export function preferenceAfter(ring: Ring, partition: Partition): readonly NodeId[] {
   return ring.change === undefined
     ? preferenceList(ring, partition)
@@ -30,11 +30,15 @@ function listsAfter(ring: Ring): Lists {
 }
 
 const listsByRing = new WeakMap<Ring, Lists>()
-// Mostly the ring of the next call too: a WeakMap look-up costs more than the rest.
+// Cache the last ring, which the next call nearly always uses too. A WeakMap lookup would cost more than the
+// rest of the call.
 let recentRing: Ring | undefined
 let recentLists: Lists = []
 
-/** All nodes in the order in which they hold `partition`, 0 <= partition < Q. The array is shared: do not change it. */
+/**
+ * Returns all nodes in order of preference for `partition`, where 0 <= partition < Q. The array is shared and
+ * must not be modified.
+ */
 export function preferenceList(ring: Ring, partition: Partition): readonly NodeId[] {
   if (ring !== recentRing) loadLists(ring)
   return recentLists[partition] as readonly NodeId[]
@@ -58,14 +62,15 @@ function loadLists(ring: Ring): void {
 }
 
 /**
- * From the last partition back: a list is the partition's owner, then the next partition's list without that owner. Equal lists
- * are one array: a periodic ring has few, and 65,536 arrays of 64 nodes would take 33 MB a thread.
+ * Builds the lists backwards from the last partition. Each list is the partition's owner, followed by the
+ * next partition's list without that owner. Equal lists share one array: a periodic ring has few distinct
+ * lists, whereas 65,536 arrays of 64 nodes would take 33 MB per thread.
  */
 function makeLists(ring: Pick<Ring, 'partitions' | 'nodes' | 'owners'>): Lists {
   const lists = new Array<readonly NodeId[]>(ring.partitions)
   const distinct: (readonly NodeId[])[] = []
   const numberByText = new Map<string, number>()
-  // From list number * 2^16 + owner to the number of the list that follows.
+  // Memoizes `list number * 2^16 + owner` to the number of the resulting list.
   const steps = new Map<number, number>()
 
   const intern = (list: readonly NodeId[]): number => {
@@ -93,7 +98,10 @@ function makeLists(ring: Pick<Ring, 'partitions' | 'nodes' | 'owners'>): Lists {
   return lists
 }
 
-/** The list of a walk that begins at partition 0: owners in order, then nodes without partitions. */
+/**
+ * Returns the list of a walk that starts at partition 0: the owners in order, then the nodes without
+ * partitions.
+ */
 function listAtWrap(ring: Pick<Ring, 'nodes' | 'owners'>): readonly NodeId[] {
   const seen = new Set<NodeId>(ring.owners)
   for (const node of ring.nodes) seen.add(node)

@@ -1,8 +1,9 @@
-// The ring: the hashed key space in Q equal partitions, and the owner of each (Dynamo 4.2; 6.2, strategy 3). It is immutable.
-// Each change makes a new ring with a greater epoch, so rings are compared by epoch and can be keys of a cache.
+// The ring divides the hashed key space into Q equal partitions, and assigns an owner to each (Dynamo 4.2;
+// 6.2, strategy 3). A ring is immutable. Each change creates a new ring with a greater epoch, so rings can be
+// compared by epoch and used as cache keys.
 //
-// Invariants: `owners` has Q entries, each one of `nodes`; `nodes` are sorted and distinct; copies <= nodes. Threads that make
-// a ring from the same nodes, in any order, make the same ring.
+// Invariants: `owners` has Q entries, all of them in `nodes`. `nodes` is sorted and has no duplicates, and
+// copies <= nodes. Threads that create a ring from the same nodes, in any order, get the same ring.
 
 import { RingspunError } from '../../base/errors.js'
 import { withoutGeneration } from '../../base/internal-key.js'
@@ -11,35 +12,41 @@ import type { NodeId, Partition } from '../../base/units.js'
 import { type HashSeed, hashKey, hashWords, type KeyWords, md5Position } from './hash.js'
 import { placeOwners } from './placement.js'
 
-/** halfsip: fast, with a secret seed. md5: as in the paper, without a seed (hash.ts says why). */
+/**
+ * The hash function. 'halfsip' is fast and has a secret seed. 'md5' is the paper's choice and has no seed
+ * (hash.ts explains the risk).
+ */
 export type RingHash = 'halfsip' | 'md5'
 
 export interface RingOptions {
-  /** Greater with every ring of a cluster. 0 <= epoch < 2^53. */
+  /** Increases with every ring of a cluster. 0 <= epoch < 2^53. */
   readonly epoch: number
-  /** Q, 1 to 65,536; fixed when the data directory is made. */
+  /** Q, from 1 to 65,536. It is fixed when the data directory is created. */
   readonly partitions: number
-  /** The n that the plan is made for, 1 to 16. Buckets may have another. */
+  /** The n for which the owners were planned, from 1 to 16. Buckets may use a different n. */
   readonly copies: number
   readonly hash: RingHash
-  /** Key of the hash, drawn once for each cluster. 'md5' ignores it. */
+  /** The key of the hash function, chosen at random once per cluster. 'md5' ignores it. */
   readonly seed: HashSeed
   /** 1 to 64 distinct nodes. The ring sorts them. */
   readonly nodes: readonly NodeId[]
 }
 
 export interface Ring extends RingOptions {
-  /** The owner of each partition. Never written after the ring is made. */
+  /** The owner of each partition. It is never modified after the ring is created. */
   readonly owners: Uint16Array
-  /** Set while partitions pass to other nodes (Dynamo 4.9). */
+  /** Set while partitions are moving to other nodes (Dynamo 4.9). */
   readonly change: RingChange | undefined
 }
 
-/** The next ring, while partitions pass to their new owners. Meanwhile `nodes` holds the nodes of both rings. */
+/**
+ * Describes the next ring while partitions are moving to their new owners. During that time, `nodes` holds
+ * the nodes of both rings.
+ */
 interface RingChange {
-  /** The owner of each partition by the next ring. */
+  /** The owner of each partition in the next ring. */
   readonly owners: Uint16Array
-  /** 1 for each partition whose replicas are already those of the next ring. */
+  /** 1 for each partition that has already switched to its replicas in the next ring. */
   readonly moved: Uint8Array
   /** How many positions of a preference list hold objects: the largest n of any bucket. */
   readonly copies: number
@@ -66,13 +73,16 @@ export function createRing(options: RingOptions): Ring {
   return freeze(options, nodes, placeOwners(options.partitions, nodes, options.copies), undefined)
 }
 
-/** Position of a key: 0 <= hash < 2^32. */
+/** Returns a key's position on the ring. 0 <= hash < 2^32. */
 export function hashOf(ring: Pick<Ring, 'hash' | 'seed'>, key: string): number {
   const placed = withoutGeneration(key)
   return ring.hash === 'md5' ? md5Position(placed) : hashKey(ring.seed, placed)
 }
 
-/** Packs a key and hashes it with its head: both results are in `sought`. Returns what `KeyWords.pack` returns. */
+/**
+ * Packs a key and hashes it together with its head, leaving both results in `sought`. Returns the result of
+ * `KeyWords.pack`.
+ */
 export function packAndHash(ring: Ring, sought: KeyWords, key: string): number {
   const all = sought.pack(key)
   const placed = sought.placed ?? sought
@@ -81,13 +91,16 @@ export function packAndHash(ring: Ring, sought: KeyWords, key: string): number {
   return all
 }
 
-/** Partitions are equal ranges of hashes, in order; equal within one hash when Q is no power of two. */
+/**
+ * Returns the partition of a hash. Partitions are consecutive hash ranges of equal size, give or take one
+ * hash if Q is not a power of two.
+ */
 export function partitionOf(ring: Ring, hash: number): Partition {
-  // Exact: the product is below 2^48, and a division by a power of two only changes the exponent.
+  // This is exact: the product is below 2^48, and dividing by a power of two changes only the exponent.
   return Math.floor((hash * ring.partitions) / 0x1_0000_0000)
 }
 
-/** For JSON.stringify. The result holds the seed, which is a secret of the cluster. */
+/** Converts a ring for `JSON.stringify`. The result contains the seed, which is a cluster secret. */
 export function ringToJson(ring: Ring): RingJson {
   return {
     epoch: ring.epoch,
@@ -150,7 +163,7 @@ function checkOwners(ring: RingJson, owners: unknown): void {
   }
 }
 
-/** The ring at the beginning of a change to other owners. `copies`: the largest n of any bucket. */
+/** Returns the first ring of a change to new owners. `copies` is the largest n of any bucket. */
 export function beginChange(ring: Ring, owners: Uint16Array, copies: number): Ring {
   const nodes = [...new Set([...ring.nodes, ...owners])].sort((a, b) => a - b)
   const moved = new Uint8Array(ring.partitions)
@@ -158,8 +171,8 @@ export function beginChange(ring: Ring, owners: Uint16Array, copies: number): Ri
 }
 
 /**
- * The ring after these partitions have arrived at their new nodes. With the last of them the change is over, and nodes that own
- * nothing by the next ring leave.
+ * Returns the ring after these partitions have arrived at their new nodes. The last partition ends the
+ * change, and nodes that own nothing in the next ring are then removed.
  */
 export function withMoved(ring: Ring, partitions: Iterable<Partition>): Ring {
   const { change } = ring
@@ -181,7 +194,7 @@ function notARing(reason: string): RingspunError {
   return new RingspunError('data-dir-invalid', `the stored ring cannot be used: ${reason}`)
 }
 
-/** All rings are made here, so that they have one hidden class on the hot path. */
+/** Creates every ring, so that all rings share one hidden class on the hot path. */
 function freeze(
   options: RingOptions,
   nodes: readonly NodeId[],
@@ -204,7 +217,10 @@ function isInteger(value: unknown, min: number, max: number): boolean {
   return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
 }
 
-/** The first thing wrong with options, which may be of any type; undefined when they are valid. */
+/**
+ * Describes the first problem with the options, which may be values of any type. Returns undefined if they
+ * are valid.
+ */
 function problemOf(options: RingOptions): string | undefined {
   const { epoch, partitions, copies, hash, seed, nodes } = options
   if (!isInteger(epoch, 0, Number.MAX_SAFE_INTEGER)) return 'epoch must be an integer from 0'
@@ -222,7 +238,7 @@ function problemOf(options: RingOptions): string | undefined {
   if (!Array.isArray(nodes) || nodes.length < 1 || nodes.length > limits.nodesMax) {
     return `nodes must be 1 to ${limits.nodesMax} integers`
   }
-  // A Set turns holes of the array into undefined, which is no integer.
+  // A Set turns holes in the array into undefined, which fails the integer check.
   for (const node of new Set<unknown>(nodes)) {
     if (!isInteger(node, 1, limits.nodesMax)) {
       return `a node must be an integer from 1 to ${limits.nodesMax}, got ${String(node)}`

@@ -1,26 +1,27 @@
-// Handoff as the ring sees it (Dynamo 4.9): which node must give its objects of a partition to which other node, before the next
-// ring holds for that partition.
+// Computes the transfers of a handoff (Dynamo 4.9): which nodes must send a partition's objects to which
+// others before the next ring takes effect for that partition.
 
 import type { NodeId, Partition } from '../../base/units.js'
 import { preferenceAfter, preferenceList } from './preference.js'
 import type { Ring } from './ring.js'
 
-/** One position of a preference list that passes from one node to another. */
+/** The transfer of one position in a preference list from a source node (`giver`) to a receiver. */
 export interface Transfer {
   readonly partition: Partition
-  /** Index in the preference list. Objects with more copies than this need the position. */
+  /** The index in the preference list. Objects with a greater replica count need this position. */
   readonly place: number
-  /** Objects with `place < copies <= until` pass from the giver to this receiver. */
+  /** Objects with `place < copies <= until` move from the source to this receiver. */
   readonly until: number
   readonly giver: NodeId
   readonly receiver: NodeId
 }
 
 /**
- * The transfers that must end before the replicas of this partition are those of the next ring. For each n, every node that
- * drops out of the first n gives its objects to one that comes in; the others keep theirs. A write may have been acknowledged
- * by the nodes that drop out alone, and the next quorums must meet it. A giver precedes its receiver in today's list, so
- * transfers form no circle.
+ * Returns the transfers that must finish before this partition switches to its replicas in the next ring. For
+ * each n, every node that drops out of the first n sends its objects to a node that enters, and the other
+ * nodes keep theirs. This is necessary because a write may have been acknowledged only by departing nodes,
+ * and later quorums must still find it. A source precedes its receiver in the current list, so transfers
+ * never form a cycle.
  */
 export function transfersOf(ring: Ring, partition: Partition): Transfer[] {
   const { change } = ring
@@ -28,7 +29,7 @@ export function transfersOf(ring: Ring, partition: Partition): Transfer[] {
   const before = preferenceList(ring, partition)
   const after = preferenceAfter(ring, partition)
   const transfers: Transfer[] = []
-  /** By giver: its transfer for the number of copies looked at so far. */
+  /** Each source's transfer for the replica count considered so far. */
   const pairs = new Map<NodeId, Transfer>()
   for (let place = 0; place < Math.min(change.copies, after.length); place++) {
     const olds = before.slice(0, place + 1)
@@ -41,7 +42,7 @@ export function transfersOf(ring: Ring, partition: Partition): Transfer[] {
     const free = news.filter(
       (node) => !olds.includes(node) && ![...pairs.values()].some(({ receiver }) => receiver === node),
     )
-    // With one more copy, at most one node drops out and one comes in.
+    // Raising the replica count by one adds at most one departing and one entering node.
     const giver = gone.find((node) => !pairs.has(node))
     const receiver = free[0]
     if (giver !== undefined && receiver !== undefined) {

@@ -1,15 +1,16 @@
-// Numbers the attempts at a put. A gateway sends a put to another coordinator when the first one is silent,
-// and each such attempt may create a version of its own. The version's dot records the attempt's number:
+// Numbers the attempts at a put. A gateway sends a put to another coordinator when the first one is
+// unresponsive, and each such attempt may create a version of its own. The version's dot records the
+// attempt's number:
 //
-//   34 bits series | 16 bits position of the put in its series | 3 bits attempt, 0 for the first
+//     34 bits series | 16 bits position of the put in its series | 3 bits attempt, 0 for the first
 //
 // Two kinds of clock entry cover a version by that number (vector.ts). An entry whose actor is the number
-// covers that one attempt. A series entry covers the retries (all attempts but the first) of the puts in
-// its series, up to the position in its counter. A reader cannot know whether the put that it read will be
+// covers that one attempt. A series entry covers the retries (all attempts but the first) of the puts in its
+// series, up to the position in its counter. A reader cannot know whether the put that it read will be
 // retried, so its context always has the series entry. All puts of a series share that one entry.
 //
-// Invariant: a series continues only after its last put has ended without a retry (gateway/put-series.ts).
-// A series entry therefore covers no version other than those of the put that was read.
+// Invariant: a series continues only after its last put has ended without a retry (gateway/put-series.ts). A
+// series entry therefore covers only versions of the put that was read.
 
 import type { Incarnation } from '../../base/units.js'
 import type { ClockEntry, VersionVector } from './object.js'
@@ -17,7 +18,9 @@ import type { ClockEntry, VersionVector } from './object.js'
 const attemptsPerPut = 8
 const numbersPerSeries = attemptsPerPut * 2 ** 16
 const seriesCount = 2 ** 34
-/** Odd, and close to `seriesCount` divided by the golden ratio, which keeps the series of two gateways apart. */
+/**
+ * Odd, and close to `seriesCount` divided by the golden ratio, which keeps the series of two gateways apart.
+ */
 const seriesStep = 10_617_743_077
 
 export function isFirstAttempt(attempt: Incarnation): boolean {

@@ -1,8 +1,9 @@
-// Clock entries as bytes, in objects, contexts and messages. Decoding checks what merges rely on: order, ranges, no NaN.
+// The encoding of clock entries in objects, contexts and messages. Decoding validates what merging relies on:
+// the order, the ranges, and the absence of NaN.
 //
-//   f64 actor, varint counter, varint counter - line + 1 (0: all events of the actor), u32 time
+//     f64 actor, varint counter, varint counter - line + 1 (0: all events of the actor), u32 time
 //
-// Objects and contexts without lines leave the third field out.
+// Objects and contexts without lines omit the third field.
 
 import { Malformed, type Reader, type Writer } from '../../base/bytes.js'
 import type { ClockEntry, VersionVector } from './object.js'
@@ -25,7 +26,7 @@ function readEntry(reader: Reader, hasLines: boolean): ClockEntry {
 
 /** Reads `count` entries. */
 export function readClock(reader: Reader, count: number, hasLines: boolean): VersionVector {
-  // The common case. An array that grows from empty would have room for seventeen.
+  // The common case. An array grown from empty would reserve space for seventeen elements.
   if (count === 1) return [readEntry(reader, hasLines)]
   const clock: ClockEntry[] = []
   let last: ClockEntry | undefined

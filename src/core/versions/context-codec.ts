@@ -1,11 +1,11 @@
-// The context that a read returns, as an opaque, signed text (Dynamo 4.1): which events the reader has seen, and of which key.
-// A context that was changed, or read from another key, is refused: one that claims events that never happened would make later
-// writes vanish.
+// Encodes the context that a read returns as an opaque, signed string (Dynamo 4.1). It records the key and
+// the events that the reader has seen. A context that was tampered with or belongs to another key is refused,
+// because one that claimed events that never happened would make later writes vanish.
 //
-//   u8 version, u32 key hash, f64 stamp, varint entries, the entries (clock-codec.ts), 8 bytes HMAC
+//     u8 version, u32 key hash, f64 timestamp, varint entries, the entries (clock-codec.ts), 8 bytes HMAC
 //
-// Version 1, without lines, is read but not written. Version 3 is that of buckets with a home: it has the secret of the home and a hash
-// that all hosts have for the key.
+// Version 1, which has no lines, is read but not written. Version 3 is for buckets with a home. It is signed
+// with the home's secret, and uses a key hash that is the same on all hosts.
 
 import { createHmac } from 'node:crypto'
 import { Malformed, Reader, Writer } from '../../base/bytes.js'
@@ -18,7 +18,7 @@ import { prune } from './vector.js'
 const version = 2
 const versionOfHomes = 3
 const signatureBytes = 8
-/** More than `siblingsMax`, and within `contextBytesMax` whatever the counters are. */
+/** Greater than `siblingsMax`, yet small enough to fit in `contextBytesMax` with any counters. */
 const entriesMax = 140
 const versionWithoutLines = 1
 const entriesMaxWithoutLines = 200
@@ -32,21 +32,22 @@ interface Issued {
 }
 
 /**
- * Contexts that this thread has issued last, one for each place by the hash of its key. Most come back with the put that follows
- * the read, and need no second signature then.
+ * A direct-mapped cache, indexed by key hash, of the contexts that this thread has issued most recently. Most
+ * come back with the put that follows the read, and their signatures then need not be computed again.
  */
 const issued: (Issued | undefined)[] = Array.from({ length: 1024 }, () => undefined)
-/** Contexts with more entries are not remembered: they would keep much memory. */
+/** Contexts with more entries than this are not cached, because they would retain too much memory. */
 const issuedEntriesMax = 8
 
-/** True for a text of version 3, whatever else it has. */
+/** Whether the token has version 3. The rest of it is not validated. */
 export function isContextOfHome(token: string): boolean {
   return Buffer.from(token.slice(0, 2), 'base64url')[0] === versionOfHomes
 }
 
 /**
- * A clock that is too long loses its oldest entries. A put with the context may then leave siblings beside its own value, which
- * the next put can replace. `isOfHome`: the secret is that of a home.
+ * Encodes and signs a context. A clock that is too long has its oldest entries pruned. A put with such a
+ * context may leave siblings next to its own value, which the next put can replace. `isOfHome` means that the
+ * secret belongs to a home.
  */
 export function encodeContext(
   context: Context,
@@ -84,7 +85,7 @@ export function decodeContext(token: string, keyHash: number, secret: readonly [
   }
   const bytes = Buffer.from(token, 'base64url')
   const body = bytes.subarray(0, Math.max(0, bytes.length - signatureBytes))
-  // Several base64 texts decode to the same bytes; only the original is valid.
+  // Several base64 strings decode to the same bytes, but only the canonical one is valid.
   if (bytes.toString('base64url') !== token || !sign(body, secret).equals(bytes.subarray(body.length))) {
     throw new RingspunError('context-invalid', 'this is not a context of this cluster, or it was changed')
   }

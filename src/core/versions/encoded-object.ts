@@ -1,5 +1,5 @@
-// Reads single facts from an encoded object without decoding it: its only value, whether that is live, its mode. Nothing here
-// verifies the checksum.
+// Reads individual facts from an encoded object without decoding it, such as its only value, whether that
+// value is live, and its mode. Nothing here verifies the checksum.
 
 import { float64At, onlyMalformed, Reader } from '../../base/bytes.js'
 import { latestOf } from './merge.js'
@@ -22,21 +22,23 @@ import {
   stampAt,
 } from './object-layout.js'
 
-/** Where a value lies within its encoded object. A caller makes one, and has it filled again for each object. */
+/**
+ * The location of a value within its encoded object. A caller allocates one, and reuses it for each object.
+ */
 export class ValuePlace {
   encoding = 0
-  /** Where the stamp is, in an object that may have siblings. */
+  /** The offset of the timestamp, in an object that may have siblings. */
   stampAt = 0
   start = 0
   end = 0
 }
 
-/** For the functions of this file. */
+/** The scratch location that the functions in this file share. */
 const found = new ValuePlace()
 
 /**
- * Finds the value of an object that has one value and no expiry, which is nearly every object, and fills `place`.
- * Returns false for any other object.
+ * Finds the value of an object that has one value and no expiry, which is nearly every object, and fills
+ * `place`. Returns false for any other object.
  */
 export function findOnly(bytes: Uint8Array, start: number, end: number, place = found): boolean {
   const kind = bytes[start + 1] as number
@@ -48,7 +50,7 @@ export function findOnly(bytes: Uint8Array, start: number, end: number, place = 
     at = afterVarint(bytes, start + dotCounterAt, end) + 4
   } else {
     const entries = bytes[at++] as number
-    // A count of two bytes: the object is decoded instead.
+    // A count that takes two bytes is left to the full decoder.
     if (entries >= 0x80) return false
     for (let i = 0; i < entries; i++) {
       at = afterVarint(bytes, at + 8, end) + 4
@@ -72,8 +74,8 @@ export function findOnly(bytes: Uint8Array, start: number, end: number, place = 
 }
 
 /**
- * Finds the value of a last-write-wins object, which may have an expiry, and fills `place`. False: it is deleted.
- * Undefined: only decoding can tell.
+ * Finds the value of a last-write-wins object, which may have an expiry, and fills `place`. Returns false if
+ * the value is deleted, and undefined if the object has to be decoded.
  */
 export function findLatest(
   bytes: Uint8Array,
@@ -105,7 +107,7 @@ export interface Located {
   end: number
 }
 
-/** True when both are one last-write-wins value and `newer` has the greater stamp. */
+/** Whether both objects are single last-write-wins values and `newer` has the greater timestamp. */
 export function replaces(newer: Uint8Array, { bytes, start, end }: Located): boolean {
   if (!isLatest(newer, 0, newer.length) || !isLatest(bytes, start, end)) return false
   return stampOfLatest(newer, 0) > stampOfLatest(bytes, start)
@@ -119,24 +121,27 @@ function stampOfLatest(bytes: Uint8Array, start: number): number {
   return float64At(bytes, start + stampAt)
 }
 
-/** True for one last-write-wins value that is a tombstone. */
+/** Whether the object is a single last-write-wins tombstone. */
 export function isTombstone(bytes: Uint8Array): boolean {
   return bytes[1] === latestKind && ((bytes[2] as number) & deletedFlag) !== 0
 }
 
-/** The stamp of one last-write-wins value. */
+/** Returns the timestamp of a single last-write-wins value. */
 export function stampOf({ bytes, start }: Located): Timestamp {
   return stampOfLatest(bytes, start)
 }
 
-/** The greatest stamp of an object whose checksum was verified. */
+/** Returns the greatest timestamp in an object whose checksum has been verified. */
 export function latestStamp(encoded: Uint8Array): Timestamp {
   if (encoded[1] === latestKind) return stampOfLatest(encoded, 0)
   if (findOnly(encoded, 0, encoded.length)) return float64At(encoded, found.stampAt)
   return latestOf(decodeVerified(encoded)).stamp
 }
 
-/** True for one last-write-wins value that is neither deleted nor expired; false for every other kind of object. */
+/**
+ * Whether the object is a single last-write-wins value that is neither deleted nor expired. It is false for
+ * every other kind of object.
+ */
 export function isLive({ bytes, start, end }: Located, wall: number): boolean {
   if (!isLatest(bytes, start, end)) return false
   const flags = bytes[start + 2] as number
@@ -148,32 +153,35 @@ export function isLive({ bytes, start, end }: Located, wall: number): boolean {
   return reader.f64() > wall
 }
 
-/** True for an object of a bucket with durability 'memory'; undefined when only decoding can tell. */
+/**
+ * Whether the object belongs to a bucket with durability 'memory'. Returns undefined if the object has to be
+ * decoded.
+ */
 export function isVolatileEncoded(bytes: Uint8Array): boolean | undefined {
   return bytes[1] === latestKind ? isVolatileEncoding(bytes[3] as number) : undefined
 }
 
 export interface Mode {
-  /** Kept in memory only. */
+  /** Whether the object is kept only in memory. */
   readonly volatile: boolean
-  /** On how many nodes the object belongs. */
+  /** The object's replica count. */
   readonly copies: number
 }
 
-/** By encoding byte. */
+/** Indexed by the encoding byte. */
 const modes: readonly Mode[] = Array.from({ length: 256 }, (_, encoding) => ({
   volatile: isVolatileEncoding(encoding),
   copies: copiesOfEncoding(encoding),
 }))
 
-/** Of a damaged object, any mode. */
+/** Returns the object's mode. For a corrupt object, the result is arbitrary. */
 export function modeOf(bytes: Uint8Array): Mode {
   return modeAt(bytes, 0, bytes.length)
 }
 
-/** The same within a larger array. */
+/** Like `modeOf`, for an object within a larger array. */
 export function modeAt(whole: Uint8Array, start: number, end: number): Mode {
-  // A row that was cut off may end before the byte.
+  // A truncated row may end before this byte.
   if (whole[start + 1] === latestKind) return modes[whole[start + 3] ?? 0] as Mode
   if (findOnly(whole, start, end)) return modes[found.encoding] as Mode
   let volatile = true
@@ -185,12 +193,12 @@ export function modeAt(whole: Uint8Array, start: number, end: number): Mode {
   return { volatile: volatile && isWhole, copies }
 }
 
-/** True when a value is deleted or has an expiry. */
+/** Whether any of the object's values is deleted or has an expiry. */
 export function isMortal(bytes: Uint8Array): boolean {
   return isMortalAt(bytes, 0, bytes.length)
 }
 
-/** The same within a larger array. */
+/** Like `isMortal`, for an object within a larger array. */
 export function isMortalAt(bytes: Uint8Array, start: number, end: number): boolean {
   if (bytes[start + 1] === latestKind) return ((bytes[start + 2] as number) & mortalFlags) !== 0
   if (findOnly(bytes, start, end)) return false
@@ -201,10 +209,13 @@ export function isMortalAt(bytes: Uint8Array, start: number, end: number): boole
   return mortal
 }
 
-/** `stampAt` and `expiresAt` are offsets; the second is valid only when the flags say so. */
+/**
+ * A sibling visitor. `stampAt` and `expiresAt` are offsets, and `expiresAt` is valid only if the expiry flag
+ * is set.
+ */
 type Visit = (flags: number, encoding: number, stampAt: number, expiresAt: number) => void
 
-/** Visits the siblings of an object of kind 0 or 2. Returns false for a damaged one. */
+/** Visits the siblings of an object of kind 0 or 2. Returns false if the object is corrupt. */
 export function eachSibling(bytes: Uint8Array, start: number, end: number, visit: Visit): boolean {
   try {
     const reader = new Reader(bytes, start + 2, end - 4)

@@ -1,5 +1,5 @@
-// When an encoded object ends: when its last value expires or was deleted. Caches evict by it, without decoding. The checksum
-// is not verified.
+// Computes the end of an encoded object's lifetime, which is when its last value expires or was deleted.
+// Caches use it to evict objects without decoding them. The checksum is not verified.
 
 import { float64At } from '../../base/bytes.js'
 import type { Millis } from '../../base/units.js'
@@ -19,26 +19,27 @@ import { timestampMillis } from './timestamp.js'
 const never = Number.POSITIVE_INFINITY
 
 /**
- * Infinity without an end, or for bytes that are no object. A tombstone ends `mourningMs` after its delete: until then it keeps
- * out older values that arrive late.
+ * Returns when the object's lifetime ends, or Infinity if it never does or the bytes are not an object. A
+ * tombstone lasts for `tombstoneGraceMs` after its delete, so that it can block older values that arrive
+ * late.
  */
 export function endOf(bytes: Uint8Array, start: number, end: number, mourningMs: Millis): Millis {
   const kind = bytes[start + 1]
   if (kind === latestKind) return endOfLatest(bytes, start, mourningMs)
   if (kind !== anyKind && kind !== linesKind) return never
-  // Nearly every object.
+  // The fast path, which nearly every object takes.
   if (findOnly(bytes, start, end)) return never
   return endOfAny(bytes, start, end, mourningMs)
 }
 
-/** The common case, without a reader. */
+/** Handles the common last-write-wins case without allocating a reader. */
 function endOfLatest(bytes: Uint8Array, start: number, mourningMs: Millis): Millis {
   const flags = bytes[start + 2] as number
   if ((flags & mortalFlags) === 0) return never
   if ((flags & deletedFlag) !== 0) return timestampMillis(float64At(bytes, start + stampAt)) + mourningMs
   let at = start + dotCounterAt
   while ((bytes[at] as number) >= 0x80) at++
-  // After the counter's last byte and the time.
+  // Skip the counter's last byte and the time.
   const ends = float64At(bytes, at + 5)
   return Number.isNaN(ends) ? never : ends
 }

@@ -1,6 +1,6 @@
-// The merge function of a bucket, and a check of its laws. Replicas and readers merge in any order and any number of times, so
-// a function that is not commutative, associative and idempotent gives them different results for ever. Dynamo 4.4 leaves this
-// merge ("semantic reconciliation") to the application.
+// Applies a bucket's merge function, and checks its laws. Replicas and readers merge in any order and any
+// number of times, so they never converge unless the function is commutative, associative and idempotent.
+// Dynamo 4.4 leaves this merge ("semantic reconciliation") to the application.
 
 import { isDeepStrictEqual } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
@@ -8,7 +8,10 @@ import { RingspunError } from '../../base/errors.js'
 /** Merges two concurrent values into one. */
 export type Merge<T> = (a: T, b: T) => T
 
-/** Undefined would tell a reader that the key is absent, and its next put would overwrite the siblings. */
+/**
+ * Rejects a promise or undefined. Undefined would tell a reader that the key is absent, and its next put
+ * would overwrite the siblings.
+ */
 function checkMerged<T>(merged: T, whose: string): T {
   const isThenable = typeof (merged as { then?: unknown } | undefined)?.then === 'function'
   if (merged !== undefined && !isThenable) return merged
@@ -16,7 +19,7 @@ function checkMerged<T>(merged: T, whose: string): T {
   throw new RingspunError('merge-invalid', `the merge function${whose} returned ${what}`)
 }
 
-/** Merges all values into one. `merge` gets two arguments and no more. */
+/** Merges all values into one. `merge` is called with exactly two arguments. */
 export function mergeAll<T>(merge: Merge<T>, values: readonly T[], bucket: string): T {
   const whose = ` of bucket ${bucket}`
   let merged: T
@@ -63,7 +66,7 @@ export function checkMerge<T>(
   }
 }
 
-/** Characters of a sample in an error text. */
+/** The maximum number of characters of a sample in an error message. */
 const shownMax = 200
 
 const cut = (text: string) => (text.length > shownMax ? `${text.slice(0, shownMax)}…` : text)

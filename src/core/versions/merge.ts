@@ -1,11 +1,13 @@
-// Merges what two replicas hold of a key. Commutative, associative and idempotent, so replicas converge whatever the order and
-// number of merges.
+// Merges two replicas' objects for a key. The merge is commutative, associative and idempotent, so replicas
+// converge regardless of the order and number of merges.
 //
-// A sibling stays when both objects have it, or when the other object's clock has not seen its event. With last-write-wins only
-// the sibling with the greatest (stamp, actor, counter) stays, an order that follows causality. Two copies of one event differ
-// at most in their number of copies (mode.ts); the greater number, and so the greater encoding byte, stays.
+// A sibling survives if both objects have it, or if the other object's clock has not seen its event. With
+// last-write-wins, only the sibling with the greatest (timestamp, actor, counter) survives, and that order
+// respects causality. Two copies of one event can differ only in their replica count (mode.ts). The greater
+// count, which has the greater encoding byte, wins.
 //
-// Values of a data type merge by their type, in every bucket. Beside a value that a put has written, the later one stays.
+// CRDT values are merged according to their type, in every bucket. Between a CRDT value and a plain value,
+// the later one wins.
 
 import { compareOrigins, mergeValues } from '../crdt/merge-values.js'
 import { type DataType, isEmptied, type Origin, originAndExpiry } from '../crdt/typed-value.js'
@@ -14,8 +16,8 @@ import { timestampSeconds } from './timestamp.js'
 import { join, seen } from './vector.js'
 
 /**
- * Returns `local` itself when nothing changes, and `incoming` itself when it replaces `local` entirely, so that their encoded
- * bytes can be used again. Nearly every merge is one of the two.
+ * Merges two objects. Returns `local` itself if nothing changes, and `incoming` itself if it replaces `local`
+ * entirely, so that their encoded bytes can be reused. Nearly every merge is one of these two cases.
  */
 export function merge(
   local: StoredObject | undefined,
@@ -28,7 +30,8 @@ export function merge(
   if (local === undefined) return incoming
   const clock = join(local.clock, incoming.clock)
   const siblings: Sibling[] = []
-  // lost: `local` has a sibling that does not stay as it is. behind: so has `incoming`. gained: `incoming` has a new one.
+  // `lost` means that a sibling of `local` is dropped or changed, and `behind` that a sibling of `incoming`
+  // is outdated. `gained` means that `incoming` has a new sibling.
   let lost = false
   let behind = false
   let gained = false
@@ -49,7 +52,7 @@ export function merge(
     gained = true
   }
   if (!lost && !gained && clock === local.clock) return local
-  // `incoming` has seen everything, so every sibling that stayed is its own.
+  // `incoming` has seen everything, so every surviving sibling is one of its own.
   if (clock === incoming.clock && siblings.length === incoming.siblings.length && !behind) return incoming
   if (gained) siblings.sort(byDot)
   return { clock, siblings }
@@ -64,8 +67,9 @@ function mergeLatest(local: StoredObject | undefined, incoming: StoredObject): S
 }
 
 /**
- * A value of a data type replaces the value that it began with and all earlier ones, and gives way to a later put. Two of the same
- * origin merge. Among siblings, the clock covers what was replaced, so that no late copy brings it back.
+ * Merges objects of which at least one holds a CRDT value. A CRDT value supersedes its origin and all earlier
+ * values, and loses to a later put. Two values with the same origin are merged. In a bucket with siblings,
+ * the clock covers the superseded versions, so that a late copy cannot resurrect them.
  */
 function mergeTyped(local: StoredObject, incoming: StoredObject, conflicts: Conflicts): StoredObject {
   const isLatestOnly = conflicts === 'last-write-wins'
@@ -111,7 +115,10 @@ function contenderOf(object: StoredObject, other: StoredObject): Sibling | undef
   return latest
 }
 
-/** The object without siblings that the other one has replaced. Its latest sibling stays. */
+/**
+ * Returns the object without the siblings that the other object has superseded. Its latest sibling is always
+ * kept.
+ */
 function withoutSeen(object: StoredObject, latest: Sibling, other: StoredObject): StoredObject {
   const clock = join(object.clock, other.clock)
   const siblings = object.siblings.filter((each) => each === latest || !seen(other.clock, each.dot))
@@ -119,7 +126,10 @@ function withoutSeen(object: StoredObject, latest: Sibling, other: StoredObject)
   return { clock, siblings }
 }
 
-/** Exact values are versions of one node that decides, so the latest of them stays. */
+/**
+ * Returns a sibling's origin. An exact value is its own origin, because a single decider orders its versions
+ * and the latest one wins.
+ */
 function originOf({ type, value, stamp, dot }: Sibling): Origin {
   const own = { stamp, actor: dot.actor, counter: dot.counter }
   if (type === undefined) return own
@@ -127,7 +137,7 @@ function originOf({ type, value, stamp, dot }: Sibling): Origin {
   return isExact ? own : origin
 }
 
-/** The sibling with the greatest (stamp, actor, counter). */
+/** Returns the sibling with the greatest (timestamp, actor, counter). */
 export function latestOf(object: StoredObject): Sibling {
   let latest = object.siblings[0] as Sibling
   for (let i = 1; i < object.siblings.length; i++) {
@@ -142,7 +152,7 @@ export function isLater(a: Sibling, b: Sibling): boolean {
   return byDot(a, b) > 0
 }
 
-/** The object with this sibling and its event alone; `object` itself if it is that already. */
+/** Reduces the object to this sibling and its event. Returns `object` itself if it already has that form. */
 function withOnly(object: StoredObject, sibling: Sibling): StoredObject {
   const { clock, siblings } = object
   const { actor, counter } = sibling.dot
@@ -154,7 +164,7 @@ function withOnly(object: StoredObject, sibling: Sibling): StoredObject {
   ) {
     return object
   }
-  // From the stamp: the clock entry may have the time of a later event.
+  // Derive the time from the timestamp, because the clock entry may have the time of a later event.
   const time = timestampSeconds(sibling.stamp)
   return { clock: [{ actor, counter, time }], siblings: [sibling] }
 }

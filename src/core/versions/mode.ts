@@ -1,8 +1,9 @@
-// The mode of an object: how it merges, whether it is stored on disk, and on how many nodes. It travels in six bits of each
-// sibling's encoding byte, because repair and handoff move objects without knowing their buckets. The two lowest bits are the
-// client's.
+// An object's mode says how it is merged, whether it is stored on disk, and how many replicas it has. The
+// mode is carried in six bits of each sibling's encoding byte, because repair and handoff move objects
+// without knowing their buckets. The two lowest bits hold the client's codec.
 //
-// Invariant: after a bucket changes its mode, older versions in the old mode never cost a value written since.
+// Invariant: after a bucket changes its mode, older versions in the old mode never cause the loss of a value
+// written since.
 
 import { isLater, latestOf } from './merge.js'
 import type { Conflicts, StoredObject } from './object.js'
@@ -13,7 +14,10 @@ const codecBits = 0x03
 const copiesShift = 2
 const copiesBits = 0x0f
 
-/** The encoding byte of a new sibling. `codec`: the client's, 0 to 3. `copies`: 1 to 16, the bucket's n. */
+/**
+ * Builds the encoding byte of a new sibling. `codec` is the client's codec (0 to 3), and `copies` is the
+ * bucket's n (1 to 16).
+ */
 export function withMode(codec: number, conflicts: Conflicts, volatile: boolean, copies: number): number {
   return (
     (codec & codecBits) |
@@ -29,8 +33,8 @@ export function codecOf(encoding: number): number {
 }
 
 /**
- * How an object, or two that are merged, resolve conflicts: by the mode of their latest write. So replicas that know this write
- * agree, even while a bucket has objects of both modes.
+ * Returns how an object, or a pair being merged, resolves conflicts. The mode of the latest write decides, so
+ * replicas that have that write agree even while a bucket contains objects of both modes.
  */
 export function conflictsOf(object: StoredObject, other?: StoredObject): Conflicts {
   let latest = latestOf(object)
@@ -38,13 +42,16 @@ export function conflictsOf(object: StoredObject, other?: StoredObject): Conflic
   return (latest.encoding & lastWriteWinsBit) === 0 ? 'siblings' : 'last-write-wins'
 }
 
-/** True when all values belong to a bucket with durability 'memory': the object is never written to the store. */
+/**
+ * Whether all values belong to a bucket with durability 'memory', in which case the object is never written
+ * to the store.
+ */
 export function isVolatile(object: StoredObject): boolean {
   for (const { encoding } of object.siblings) if (!isVolatileEncoding(encoding)) return false
   return true
 }
 
-/** On how many nodes the object belongs: the greatest number of its values. */
+/** Returns the object's replica count, which is the greatest among its values. */
 export function copiesOf(object: StoredObject): number {
   let copies = 1
   for (const { encoding } of object.siblings) copies = Math.max(copies, copiesOfEncoding(encoding))
@@ -55,7 +62,7 @@ export function copiesOfEncoding(encoding: number): number {
   return ((encoding >>> copiesShift) & copiesBits) + 1
 }
 
-/** The same version with at least so many copies; `object` itself when nothing changes. */
+/** Returns the same version with at least this replica count, or `object` itself if nothing changes. */
 export function withCopies(object: StoredObject, copies: number): StoredObject {
   const isEnough = (encoding: number) => copiesOfEncoding(encoding) >= copies
   if (object.siblings.every(({ encoding }) => isEnough(encoding))) return object
@@ -69,8 +76,8 @@ export function withCopies(object: StoredObject, copies: number): StoredObject {
 }
 
 /**
- * The same versions with this place: in memory only or not, and on how many nodes. Each host gives a bucket a place of its own. What the
- * object resolves conflicts by stays.
+ * Returns the same versions with a different volatility and replica count, which each host configures
+ * separately for a bucket. The conflict resolution mode is preserved.
  */
 export function withPlace(
   { clock, siblings }: StoredObject,

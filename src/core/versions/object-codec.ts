@@ -1,6 +1,6 @@
-// Objects as bytes, the same in memory, in the store and between nodes (object-layout.ts has the format). The last four bytes
-// are a CRC-32 over all others, seeded with the key's hash. Decoding verifies it, so neither damaged bytes nor those of another
-// key are taken for an object.
+// Encodes and decodes objects. The encoding is the same in memory, in the store and between nodes, and
+// object-layout.ts defines it. The last four bytes are a CRC-32 of the rest, seeded with the key's hash.
+// Decoding verifies it, so neither corrupt bytes nor another key's bytes are mistaken for the object.
 
 import { Malformed, Reader, Writer } from '../../base/bytes.js'
 import { crc32, crc32Begun, crc32In } from '../../base/crc.js'
@@ -27,11 +27,11 @@ import {
 } from './object-layout.js'
 
 const scratchBytes = 4096
-/** A scratch buffer that one large object made larger than this is released. */
+/** If a large object grows the scratch buffer beyond this size, the buffer is released. */
 const scratchBytesKept = 4 * 1024 * 1024
 const scratch = new Writer(scratchBytes)
 
-/** Returns fresh bytes, and keeps them in `object.encoded`. */
+/** Returns the encoded object, and caches the bytes in `object.encoded`. */
 export function encodeObject(object: StoredObject, keyHash: number): Uint8Array {
   if (object.encoded !== undefined) return object.encoded
   const latest = onlyLatest(object)
@@ -47,9 +47,9 @@ export function encodeObject(object: StoredObject, keyHash: number): Uint8Array 
 }
 
 /**
- * Encodes one last-write-wins value with a clock of its own event, at `time`. `valueSum`: the checksum that came with the
- * value, seeded with the key's hash. The object's checksum is derived from it, so a value that was damaged on its way gives an
- * object with a wrong checksum.
+ * Encodes a single last-write-wins value whose clock holds only its own event, at `time`. `valueSum` is the
+ * checksum that came with the value, seeded with the key's hash. The object's checksum is derived from it, so
+ * a value that was corrupted in transit yields an object with a bad checksum.
  */
 export function encodeFresh(latest: Sibling, time: number, keyHash: number, valueSum?: number): Uint8Array {
   scratch.reset()
@@ -61,7 +61,7 @@ export function encodeFresh(latest: Sibling, time: number, keyHash: number, valu
   return withChecksum(keyHash, crc32Begun(valueSum, keyHash, begin, length))
 }
 
-/** A copy of `scratch` with its checksum. */
+/** Appends the checksum to `scratch`, and returns a copy of its contents. */
 function withChecksum(keyHash: number, sum = crc32(scratch.bytes, keyHash, 0, scratch.length)): Uint8Array {
   scratch.u32(sum)
   const bytes = scratch.copy()
@@ -69,7 +69,10 @@ function withChecksum(keyHash: number, sum = crc32(scratch.bytes, keyHash, 0, sc
   return bytes
 }
 
-/** The sibling of an object that kind 1 can hold: one last-write-wins value, and a clock of its event alone. */
+/**
+ * Returns the object's sibling if the object fits kind 1: a single last-write-wins value whose clock holds
+ * only its own event.
+ */
 function onlyLatest(object: StoredObject): Sibling | undefined {
   const [sibling] = object.siblings
   const [entry] = object.clock
@@ -137,31 +140,34 @@ function encodeSibling(sibling: Sibling, clock: StoredObject['clock']): void {
   scratch.raw(value)
 }
 
-/** Format, kind, one byte, checksum. */
+/** The minimum size of an object: the format, the kind, one byte of body, and the checksum. */
 const wholeBytesMin = 7
 /** The CRC-32 of any bytes followed by their own CRC-32. */
 const residue = 0x2144df1c
 
-/** True when the checksum is right. */
+/** Whether the object's checksum is correct. */
 export function hasValidChecksum(bytes: Uint8Array, keyHash: number): boolean {
   return bytes.length >= wholeBytesMin && crc32(bytes, keyHash) === residue
 }
 
-/** The same through a DataView. */
+/** Like `hasValidChecksum`, for a range of a DataView. */
 export function hasValidChecksumIn(view: DataView, keyHash: number, start: number, end: number): boolean {
   return end - start >= wholeBytesMin && crc32In(view, keyHash, start, end) === residue
 }
 
 /**
- * Values are views of `bytes`, and `encoded` is `bytes`. Throws `Malformed` unless these are the bytes of an object of this
- * key.
+ * Verifies and decodes an object. Its values are views of `bytes`, and `encoded` is `bytes` itself. Throws
+ * `Malformed` unless the bytes are a valid object for this key.
  */
 export function decodeObject(bytes: Uint8Array, keyHash: number): StoredObject {
   if (!hasValidChecksum(bytes, keyHash)) throw new Malformed('wrong checksum')
   return decodeVerified(bytes)
 }
 
-/** For bytes that were verified before. They may lie in shared memory and have changed since: values may be wrong. */
+/**
+ * Decodes bytes that were verified earlier. If they are in shared memory and have changed since, the values
+ * may be wrong.
+ */
 export function decodeVerified(bytes: Uint8Array): StoredObject {
   const reader = new Reader(bytes, 0, bytes.length - 4)
   if (reader.u8() !== format) throw new Malformed('unknown format of an object')
@@ -221,7 +227,7 @@ function typeOf(flags: number): DataType {
 function dotOf(reader: Reader, actor: number, counter: number, flags: number): Dot {
   const back = (flags & lineFlag) === 0 ? undefined : reader.varint()
   const attempt = (flags & attemptFlag) === 0 ? undefined : actorOf(reader)
-  // An event that begins a line is written without one.
+  // An event that starts a line is encoded without one.
   if (back === 0 || (back !== undefined && back >= counter)) throw new Malformed('a line out of range')
   return createDot(actor, counter, back === undefined ? undefined : counter - back, attempt)
 }

@@ -1,16 +1,21 @@
-// The format of an encoded object. Little-endian.
+// The format of an encoded object. All numbers are little-endian.
 //
-//   u8 format, u8 kind, the body of that kind, u32 crc32
-//   kind 0, any object:
-//            varint entries { f64 actor, varint counter, u32 time },
-//            varint siblings { varint 1 + first entry of its actor (0: f64 actor follows), varint counter, f64 stamp,
-//            u8 flags, u8 encoding, by flags: varint counter - line, f64 attempt, f64 expires; varint length, value }
-//   kind 1, one last-write-wins value:
-//            u8 flags, u8 encoding, f64 stamp, f64 actor, varint counter, u32 time, f64 expires by flags, value
-//   kind 2, an object whose clock has entries of lines: as kind 0, but entries { f64 actor, varint counter,
-//            varint counter - line + 1 (0: all events), u32 time }
+//     u8 format, u8 kind, the body for that kind, u32 crc32
 //
-// Nearly every object of a cache or a session store is of kind 1: small, quick to decode, and comparable without decoding.
+//     kind 0, any object:
+//         varint entries { f64 actor, varint counter, u32 time },
+//         varint siblings { varint 1 + first entry of its actor (0: f64 actor follows), varint counter,
+//             f64 timestamp, u8 flags, u8 encoding,
+//             depending on flags: varint counter - line, f64 attempt, f64 expires;
+//             varint length, value }
+//     kind 1, a single last-write-wins value:
+//         u8 flags, u8 encoding, f64 timestamp, f64 actor, varint counter, u32 time,
+//         depending on flags: f64 expires; value
+//     kind 2, an object whose clock has line entries. Like kind 0, but with
+//         entries { f64 actor, varint counter, varint counter - line + 1 (0: all events), u32 time }
+//
+// Nearly every object in a cache or session store is of kind 1, which is small, fast to decode, and
+// comparable without decoding.
 
 import { Malformed, type Reader } from '../../base/bytes.js'
 
@@ -23,19 +28,27 @@ export const deletedFlag = 1
 export const expiresFlag = 2
 export const lineFlag = 4
 export const attemptFlag = 8
-/** Flags 16 to 64 are the data type of a value (core/crdt/typed-value.ts), 0 for none. Flag 128 must be 0. */
+/**
+ * Flags 16 to 64 hold the value's data type (core/crdt/typed-value.ts), or 0 for none. Flag 128 must be 0.
+ */
 export const typeShift = 4
 export const typeFlags = 7 << typeShift
-/** A value with one of these is dead or has an expiry. */
+/** A value with one of these flags is deleted or has an expiry. */
 export const mortalFlags = deletedFlag | expiresFlag
 export const stampAt = 4
-/** In kind 1, after stamp and actor. */
+/** The offset of the dot's counter in kind 1, after the timestamp and the actor. */
 export const dotCounterAt = stampAt + 16
-/** Smallest sizes of a clock entry and of a sibling. They bound a count before anything is allocated for it. */
+/**
+ * The minimum sizes of a clock entry and of a sibling, used to validate a count before allocating anything
+ * for it.
+ */
 export const entryBytesMin = 13
 export const siblingBytesMin = 13
 
-/** Reads a count of items of at least `bytesMin` bytes each. Throws `Malformed` when the remaining bytes are too few. */
+/**
+ * Reads a count of items of at least `bytesMin` bytes each. Throws `Malformed` when the remaining bytes are
+ * too few.
+ */
 export function bounded(reader: Reader, bytesMin: number): number {
   const count = reader.varint()
   if (count * bytesMin > reader.rest) throw new Malformed('cut off')

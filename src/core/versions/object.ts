@@ -1,61 +1,77 @@
-// An object: what is stored under a key. It has a causal clock and the values that no other value supersedes (siblings). Dynamo
-// 4.4, with dots (Preguiça, Baquero et al., "Dotted Version Vectors"): each sibling carries the event that wrote it, so two
-// interleaved writers never leave more than two siblings.
+// An object is everything stored under one key: a causal clock, and the values that no other value supersedes
+// (siblings). This follows Dynamo 4.4, extended with dots (Preguiça, Baquero et al., "Dotted Version
+// Vectors"). Each sibling carries the event that wrote it, so two interleaved writers never leave more than
+// two siblings.
 //
-// Invariants: there is at least one sibling; siblings are sorted by the (actor, counter) of their dots, which differ; the clock
-// covers every dot; the clock is sorted by (actor, line). An object is immutable.
+// Invariants: an object is immutable and has at least one sibling. Siblings have distinct dots, and are
+// sorted by their (actor, counter). The clock covers every dot, and is sorted by (actor, line).
 
 import type { Incarnation, Millis } from '../../base/units.js'
 import type { DataType } from '../crdt/typed-value.js'
 
-/** One write event, unique for ever: an actor (one life of a vnode) and its count. */
+/**
+ * A globally unique write event, identified by an actor (one incarnation of a vnode) and that actor's
+ * counter.
+ */
 export interface Dot {
   readonly actor: Incarnation
-  /** From 1. */
+  /** Starts at 1. */
   readonly counter: number
-  /** Counter of the event that began its line (read.ts); absent for that event itself. */
+  /** The counter of the event that started this event's line (read.ts). It is absent for that first event. */
   readonly line?: number
-  /** Number of the attempt that wrote it (attempts.ts); absent for a put that has only one. */
+  /**
+   * The number of the attempt that wrote this version (attempts.ts). It is absent for a put that cannot be
+   * retried.
+   */
   readonly attempt?: number
 }
 
-/** Fields that are absent are left out by literals: a spread costs several times as much, and each put makes some dots. */
+/**
+ * Creates a dot. Each combination of fields has its own literal, because a spread costs several times as much
+ * and every put creates several dots.
+ */
 export function createDot(actor: Incarnation, counter: number, line?: number, attempt?: number): Dot {
   if (attempt === undefined) return line === undefined ? { actor, counter } : { actor, counter, line }
   return line === undefined ? { actor, counter, attempt } : { actor, counter, line, attempt }
 }
 
 /**
- * Covers the events of `actor` up to `counter`. The actor can also be an attempt at a put, or a series of puts
- * (attempts.ts). `time`, in seconds since the epoch, determines which entry is pruned first.
+ * Covers the events of `actor` up to `counter`. The actor can also be an attempt at a put, or a series of
+ * puts (attempts.ts). `time`, in seconds since the epoch, determines which entry is pruned first.
  */
 export interface ClockEntry {
   readonly actor: Incarnation
   readonly counter: number
-  /** Only the events of this line; absent for all lines. */
+  /** Restricts the entry to the events of this line. If absent, it covers all lines. */
   readonly line?: number
   readonly time: number
 }
 
-/** Sorted by actor and line, the entry without a line first; each (actor, line) once. */
+/** Sorted by actor and line, with an actor's entry without a line first. Each (actor, line) occurs once. */
 export type VersionVector = readonly ClockEntry[]
 
-/** Hybrid logical time: milliseconds * 2048 + count, below 2^53. A write has a greater stamp than every write it has seen. */
+/**
+ * A hybrid logical clock timestamp: `milliseconds * 2048 + count`, below 2^53. A write's timestamp exceeds
+ * those of all writes that it has seen.
+ */
 export type Timestamp = number
 
 export interface Sibling {
   readonly dot: Dot
   readonly stamp: Timestamp
-  /** When the value expires, 0 for never. Part of the version, so repair cannot revive it. */
+  /**
+   * When the value expires, or 0 for never. The expiry is part of the version, so a repair cannot revive an
+   * expired value.
+   */
   readonly expires: Millis
-  /** A tombstone: a version with an empty value. */
+  /** Whether this is a tombstone, which is a version with an empty value. */
   readonly deleted: boolean
   /** How the client encoded the value (client/codec), and the object's mode (mode.ts). 0 to 255. */
   readonly encoding: number
   readonly value: Uint8Array
   /**
-   * Set for a counter, a map or a set, which merges by its type (core/crdt/merge-values.ts). It is the only sibling of its object, in
-   * every bucket. Expiry and deletion follow from its value.
+   * Set for a counter, map or set, which is merged according to its type (core/crdt/merge-values.ts). Such a
+   * value is its object's only sibling, in every bucket. Its expiry and deletion are derived from the value.
    */
   readonly type?: DataType
 }
@@ -63,7 +79,7 @@ export interface Sibling {
 export interface StoredObject {
   readonly clock: VersionVector
   readonly siblings: readonly Sibling[]
-  /** The encoded form, if known; saves encoding the object again. */
+  /** The cached encoding, if known. */
   encoded?: Uint8Array
 }
 
@@ -73,8 +89,8 @@ export interface StoredObject {
 export type Conflicts = 'siblings' | 'last-write-wins'
 
 /**
- * What a reader has seen. A put or delete with it replaces exactly that. `stamp` is the greatest one seen, so that the next
- * write has a greater one on any coordinator.
+ * The versions that a reader has seen. A put or delete with this context replaces exactly those. The context
+ * also has the greatest timestamp seen, so that the next write gets a greater one on any coordinator.
  */
 export interface Context {
   readonly clock: VersionVector

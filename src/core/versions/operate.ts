@@ -1,6 +1,7 @@
-// Makes the version that an operation leaves (core/crdt/apply.ts), from the object that the coordinator holds.
+// Creates the version that results from applying an operation (core/crdt/apply.ts) to the coordinator's
+// object.
 //
-// Invariant: a version of a data type is the only one of its object, in every bucket.
+// Invariant: a CRDT version is its object's only sibling, in every bucket.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { apply, type Made, type Present, type Refused, withExpiry } from '../crdt/apply.js'
@@ -14,14 +15,14 @@ import { contextOf, liveSiblings } from './read.js'
 import { clockTimestamp, timestampSeconds } from './timestamp.js'
 import { write } from './write.js'
 
-/** How the coordinator writes. */
+/** The coordinator's parameters for the new version. */
 export interface OperateOptions {
   readonly node: NodeId
   readonly dot: Dot
-  /** Later than all stamps that the coordinator knows. */
+  /** Later than all timestamps that the coordinator knows. */
   readonly stamp: Timestamp
   readonly wall: Millis
-  /** Of a key that the operation creates; 0 for never. */
+  /** The expiry to use if the operation creates the key, or 0 for never. */
   readonly expires: Millis
   readonly conflicts: Conflicts
   readonly isVolatile: boolean
@@ -33,11 +34,14 @@ export interface OperateOptions {
 
 export interface Operated {
   readonly object: StoredObject
-  /** Encoded (core/crdt/operation.ts). */
+  /** The encoded result (core/crdt/operation.ts). */
   readonly result: Uint8Array | undefined
 }
 
-/** `operation`: 'expire' gives a value of a data type another expiry. The object has one live sibling at most. */
+/**
+ * Applies an operation to an object that has at most one live sibling. The special operation 'expire' changes
+ * a CRDT value's expiry.
+ */
 export function operate(
   local: StoredObject | undefined,
   operation: Operation | 'expire',
@@ -50,7 +54,7 @@ export function operate(
     operation === 'expire' ? expired(present as Present, options) : apply(present, operation, options)
   if ('refused' in made) {
     const { refused, count } = made
-    // The answer rests on this object: it is replicated as it is.
+    // The response depends on this object, so it is replicated unchanged.
     if (refused !== 'unchanged' || local === undefined) return made
     return { object: local, result: encodeResult({ count, parts: [] }) }
   }
@@ -70,9 +74,9 @@ export function operate(
 }
 
 /**
- * Each step that changes the value takes the next timestamp, and only the last version is stored. If the key is
- * absent and stays so, there is no object to answer with. The sequence is then refused as a whole, as
- * 'unchanged' only if that is true of every step.
+ * Applies a sequence. Each step that changes the value takes the next timestamp, and only the last version is
+ * stored. If the key is absent and stays absent, there is no object to respond with. The sequence is then
+ * refused as a whole, and as 'unchanged' only if that applies to every step.
  */
 function operateAll(
   local: StoredObject | undefined,
@@ -104,7 +108,8 @@ function presentOf(local: StoredObject, wall: Millis): Present {
   const { type, encoding, value, expires, deleted, stamp, dot } = live ?? latestOf(local)
   const state = live !== undefined ? 'live' : deleted ? 'deleted' : 'expired'
   const end = clockTimestamp(expires)
-  // All coordinators begin anew from the same instant, whichever version of the expired value they hold.
+  // Use the expiry time as the origin, so that all coordinators start from the same instant, whichever
+  // version of the expired value they hold.
   const isOver = state === 'expired' && end > stamp
   const origin = isOver
     ? { stamp: end, actor: 0, counter: 0 }

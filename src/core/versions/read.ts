@@ -1,5 +1,5 @@
-// What a read returns of an object (Dynamo 4.1, 4.4): its live values, and the context of all versions, so that a write with it
-// replaces deleted and expired ones too.
+// Computes what a read returns for an object (Dynamo 4.1, 4.4): its live values, and a context that covers
+// all versions, so that a write with that context also replaces deleted and expired ones.
 
 import type { Millis } from '../../base/units.js'
 import { seriesEntry } from './attempts.js'
@@ -7,7 +7,7 @@ import type { Context, Dot, Sibling, StoredObject } from './object.js'
 import { timestampSeconds } from './timestamp.js'
 import { join, seen } from './vector.js'
 
-/** Neither deleted nor expired. */
+/** Returns the siblings that are neither deleted nor expired. */
 export function liveSiblings(object: StoredObject, wall: Millis): readonly Sibling[] {
   const { siblings } = object
   for (const sibling of siblings)
@@ -33,7 +33,7 @@ export function contextOf(object: StoredObject): Context {
   return { clock, stamp: latest }
 }
 
-/** When the first live value expires; 0 when none does. */
+/** Returns when the first live value expires, or 0 if none does. */
 export function earliestExpiry(object: StoredObject, wall: Millis): Millis {
   let earliest = 0
   for (const { expires } of liveSiblings(object, wall)) {
@@ -42,7 +42,7 @@ export function earliestExpiry(object: StoredObject, wall: Millis): Millis {
   return earliest
 }
 
-/** Same clock and same siblings, to the byte. */
+/** Whether two objects have the same clock and byte-identical siblings. */
 export function sameObject(a: StoredObject | undefined, b: StoredObject | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.clock.length !== b.clock.length || a.siblings.length !== b.siblings.length) return false
@@ -71,20 +71,24 @@ function sameSibling(a: Sibling, b: Sibling): boolean {
   )
 }
 
-// Gives each new event its line. A line is a sequence of events of one actor in which each writer has seen the event before its
-// own. A writer that left siblings unread has not seen "all events of this actor up to n", but it has seen "the events of this
-// line up to n". With that in its context its next put replaces its last one, whatever others wrote in between and whichever
-// node coordinated.
+// Assigns each new event to a line. A line is a sequence of one actor's events in which each writer has seen
+// the preceding event. A writer that left siblings unread has not seen "all events of this actor up to n",
+// but it has seen "the events of this line up to n". With that in its context, its next put replaces its
+// previous one, whatever others wrote in between and whichever node coordinated.
 //
-// Invariant: an event continues a line only if it follows the line's last event and its writer has seen that event.
+// Invariant: an event continues a line only if it follows the line's last event and its writer has seen that
+// event.
 
-/** Ends of lines that a vnode remembers. Forgetting one costs a context an extra entry. */
+/** The maximum number of line ends that a vnode remembers. Evicting one costs a context an extra entry. */
 const endsMax = 1000
 
-/** The last event of each line, by actor and line, the oldest first. */
+/** The last event of each line, keyed by actor and line, oldest first. */
 export type LineEnds = Map<string, number>
 
-/** Returns `dot` with its line, for a put with this context. `dot` is later than all events of its actor. */
+/**
+ * Returns `dot` with its line, for a put with this context. `dot` must be later than all other events of its
+ * actor.
+ */
 export function inLine(
   ends: LineEnds,
   dot: Dot,

@@ -1,47 +1,62 @@
-// A plan under construction: the owner of each partition, and one cost that says how good it is. After the first draft all
-// planning is exchanges of two owners, so shares do not change.
+// A plan under construction: the owner of each partition, and a single cost that measures the plan's quality.
+// After the first draft, planning only swaps pairs of owners, so the shares do not change.
 //
-// The cost has three parts, each of which outweighs those after it:
+// The cost has three parts, each of which outweighs the following ones:
 //
-// - Clashes of nodes, then of hosts, then of zones. Two partitions clash when they lie in a common row and their owners share a
-//   label, once for each such row.
-// - Moves: partitions whose new owner does not hold the data.
-// - Meetings. Two members meet when one is 1 to `span` positions before the other, which then takes over from it. Even meetings
-//   send the load of a node that fails to all others (Dynamo 4.2).
+// - Clashes of nodes, then of hosts, then of zones. Two partitions clash if their owners share a failure
+//   domain, once for each replica group (`span` adjacent partitions) that contains both.
+// - Moves, which are partitions whose new owner does not hold the data yet.
+// - Adjacencies. Two members are adjacent if one is 1 to `span` positions before the other, which would take
+//   over from it on failure. Even adjacencies spread a failed node's load over all other nodes (Dynamo 4.2).
 //
-// Invariant: randomness is passed in and tries are counted, so the same input gives the same plan.
+// Invariant: the plan is deterministic, because randomness is injected and the search is bounded by a number
+// of attempts.
 
 import { type Random, randomBelow, shuffled } from '../../../base/random.js'
 import type { Partition } from '../../../base/units.js'
 import { type Crew, countsOf, noMember } from './members.js'
 
-/** Of a clash of nodes, of hosts, of zones. */
+/** The cost of a clash of nodes, of hosts and of zones. */
 const clashPrices = [2 ** 44, 2 ** 34, 2 ** 24] as const
 const movePrice = 2 ** 14
-/** Of the first meeting of two members that should meet once. Those that should meet more often pay less. */
+/**
+ * The cost of the first adjacency of two members that are expected to be adjacent once. Pairs expected to be
+ * adjacent more often cost less.
+ */
 const meetingPrice = 16
 
-/** Exchanges to try against clashes, for each partition and in all; a quarter of a microsecond each. */
+/**
+ * The number of swaps to try for removing clashes, per partition and in total. Each takes a quarter of a
+ * microsecond.
+ */
 const clashTries = 1000
 const clashTriesMax = 3_000_000
-/** Partners to try for a partition that clashes, before it exchanges with the best of them. */
+/** The number of swap partners to evaluate for a clashing partition before choosing the best. */
 const partnersMax = 128
-/** For so many steps a partition that has been exchanged because of a clash is no partner. */
+/**
+ * The tabu tenure: the number of steps for which a partition swapped because of a clash cannot be a partner.
+ */
 const restSteps = 4
-/** Exchanges to try against moves and uneven meetings, for each free partition and in all. */
+/** The number of swaps to try for reducing moves and uneven adjacencies, per free partition and in total. */
 const evenTries = 100
 const evenTriesMax = 400_000
 
 export class Arrangement {
   readonly crew: Crew
-  /** Numbers of members, or `noMember`. */
+  /** The member index of each partition's owner, or `noMember`. */
   readonly owners: Uint16Array
-  /** The owners that hold the data now. */
+  /** The owners that currently hold the data. */
   readonly before: Uint16Array
-  /** For pairs of members, at one * count + other: the price of a common row, and of meetings. */
+  /**
+   * The cost of sharing a replica group, and of an adjacency, for each pair of members at index `one * count
+   * + other`.
+   */
   readonly #clash: Float64Array
   readonly #price: Float64Array
-  /** How often the other follows the one; behind that, for all pairs, how often it follows directly: it coordinates then. */
+  /**
+   * For each pair, how often `other` follows `one` within `span`. The second half counts how often it follows
+   * directly, which makes it the next coordinator.
+   */
   readonly #meetings: Int32Array
 
   constructor(crew: Crew, owners: Uint16Array, before: Uint16Array) {
@@ -62,7 +77,8 @@ export class Arrangement {
       }
       const expected = ((shares[one] as number) * (shares[other] as number) * span) / owners.length
       this.#price[pair] = Math.ceil(meetingPrice / Math.max(1 / 4, expected))
-      // A node cannot take over from itself: coming again after `span` positions costs as much as many meetings.
+      // A node cannot take over from itself, so its recurrence after `span` positions costs as much as many
+      // adjacencies.
       if (one === other && count > span + 1)
         this.#meetings[pair] = 2 + Math.ceil((2 * owners.length * span) / pairs)
     }
@@ -73,7 +89,7 @@ export class Arrangement {
     }
   }
 
-  /** Adds or removes a pair, and returns the change of the cost. */
+  /** Adds or removes an adjacency, and returns the change in cost. */
   #meet(one: number, other: number, distance: number, sign: 1 | -1): number {
     const { span, count } = this.crew
     if (one >= count || other >= count) return 0
@@ -81,7 +97,7 @@ export class Arrangement {
     const pair = one * count + other
     const near = meetings[pair] as number
     meetings[pair] = near + sign
-    // The cost of a pair is the square of its meetings.
+    // A pair's cost is the square of its number of adjacencies.
     let growth = 2 * near * sign + 1
     if (distance === 1) {
       const next = meetings[pair + count * count] as number
@@ -91,7 +107,7 @@ export class Arrangement {
     return growth * (this.#price[pair] as number) + sign * (this.#clash[pair] as number) * (span - distance)
   }
 
-  /** Adds or removes all that one partition takes part in, and returns the change of the cost. */
+  /** Adds or removes all of one partition's contributions, and returns the change in cost. */
   #count(at: Partition, sign: 1 | -1): number {
     const { owners } = this
     const { length } = owners
@@ -106,20 +122,23 @@ export class Arrangement {
     return growth
   }
 
-  /** Gives a partition to a member, and returns the change of the cost. */
+  /** Assigns a partition to a member, and returns the change in cost. */
   give(at: Partition, member: number): number {
     const growth = this.#count(at, -1)
     this.owners[at] = member
     return growth + this.#count(at, 1)
   }
 
-  /** Exchanges two owners, and returns the change of the cost. The same call again undoes it. */
+  /** Swaps two owners, and returns the change in cost. Repeating the call undoes it. */
   #exchange(one: Partition, other: Partition): number {
     const owner = this.owners[one] as number
     return this.give(one, this.owners[other] as number) + this.give(other, owner)
   }
 
-  /** The price of the clashes of `member` as owner of `at`, with all neighbours but `except`. */
+  /**
+   * Returns the cost of the clashes that `member` would have as the owner of `at`, with all neighbors other
+   * than `except`.
+   */
   clashAt(at: Partition, member: number, except: Partition = -1): number {
     const { span } = this.crew
     const { length } = this.owners
@@ -149,7 +168,9 @@ export class Arrangement {
     return [...this.owners.keys()].filter((at) => this.hasMoved(at))
   }
 
-  /** Makes the plan cheaper by exchanges, each of which has one of the `free` partitions or one that clashes. */
+  /**
+   * Lowers the plan's cost with swaps, each of which involves one of the `free` partitions or a clashing one.
+   */
   improve(free: readonly Partition[], random: Random): void {
     const isClean = this.#removeClashes(random)
     const { owners, before, crew } = this
@@ -157,7 +178,7 @@ export class Arrangement {
       const one = free[randomBelow(random, free.length)] as Partition
       let other = free[randomBelow(random, free.length)] as Partition
       if (tries % 2 === 0 && before[one] !== noMember) {
-        // Its former owner alone can bring it home.
+        // Only a swap with its former owner can undo this partition's move.
         other = randomBelow(random, owners.length)
         for (let steps = 4 * crew.count; steps > 0 && owners[other] !== before[one]; steps--) {
           other = other + 1 < owners.length ? other + 1 : 0
@@ -165,21 +186,25 @@ export class Arrangement {
       }
       const [a, b] = [owners[one] as number, owners[other] as number]
       if (a === b) continue
-      // Most exchanges would clash, and that is seen faster than the cost is counted.
+      // Most swaps would clash, and checking that is faster than computing the cost.
       if (isClean && (this.clashAt(one, b, other) > 0 || this.clashAt(other, a, one) > 0)) continue
       if (this.#exchange(one, other) > 0) this.#exchange(one, other)
     }
   }
 
-  /** True when an exchange adds no move: both have moved, or the first comes home. */
+  /**
+   * Whether a swap adds no move, because both partitions have already moved or the first returns to its
+   * former owner.
+   */
   #staysClose(at: Partition, other: Partition): boolean {
     return this.hasMoved(at) && (this.hasMoved(other) || this.owners[other] === this.before[at])
   }
 
   /**
-   * Exchanges each partition that clashes with the best of some partners: first where that adds no move, then where it makes the
-   * plan cheaper, then even for the worse, but not back at once (Glover's tabu search). Answers whether no clash is left; if one
-   * is, the plan is the cheapest that was found.
+   * Removes clashes with Glover's tabu search. Each clashing partition is swapped with the best of several
+   * partners: at first only if that adds no move, then if it lowers the cost, and finally even if it raises
+   * the cost, though never straight back. Returns true if no clash is left. Otherwise it restores the
+   * cheapest plan found.
    */
   #removeClashes(random: Random): boolean {
     const { owners, crew } = this
@@ -187,14 +212,15 @@ export class Arrangement {
     let cost = 0
     let least = 0
     let leastAt = 0
-    /** Exchanges since the cheapest plan. */
+    /** The swaps made since the cheapest plan. */
     const since: (readonly [Partition, Partition])[] = []
     const clashes = (at: Partition) => this.clashAt(at, owners[at] as number) > 0
     const clashing = shuffled([...owners.keys()].filter(clashes), random)
     const restUntil = new Int32Array(length)
     const patience = 6 * clashing.length
     const stepsMax = Math.min(clashTriesMax, length * clashTries) / partnersMax
-    // Where some groups must clash, the search finds the cheapest plan early.
+    // If some clashes are unavoidable, the search finds the cheapest plan early, so it can stop once it is
+    // stuck.
     const stuckMax = patience + length
     for (let step = 1; clashing.length > 0; step++) {
       const at = clashing.pop() as Partition

@@ -1,21 +1,23 @@
-// Members in the form that planning uses: numbered from 0 by their node, with labels that keep replicas apart (Dynamo 4.6
-// spreads a preference list over data centers; here over hosts and zones).
+// The members in the form used for planning. They are indexed from 0 in order of node ID, and labeled with
+// the failure domains that keep replicas apart. Dynamo 4.6 spreads a preference list over data centers, and
+// ringspun spreads it over hosts and zones. A replica group is a run of `span` adjacent partitions.
 //
-// Invariants: the order of the input makes no difference. A member without a host is a host of its own, a host without a zone a
-// zone of its own. Hosts, or zones, must differ within a row only when there are enough of them.
+// Invariants: the order of the input does not matter. A member without a host counts as its own host, and a
+// host without a zone as its own zone. Hosts or zones must differ within a replica group only if there are
+// enough of them.
 
 import { assert } from '../../../base/assert.js'
 import { limits } from '../../../base/limits.js'
 import type { NodeId } from '../../../base/units.js'
 
-/** Members by number: 0 <= member < count. */
+/** The members of a plan, indexed so that 0 <= member < count. */
 export interface Crew {
   readonly count: number
   readonly nodes: readonly NodeId[]
   readonly weights: readonly number[]
-  /** Length of a row: `copies`, or fewer where there are fewer members or partitions. */
+  /** The length of a replica group: `copies`, or less if there are fewer members or partitions. */
   readonly span: number
-  /** What must differ within a row, the most important first: members, then hosts, then zones. */
+  /** The labels that must differ within a replica group, in order of importance: members, hosts and zones. */
   readonly labels: readonly Int32Array[]
   /** The kind of each of `labels`. */
   readonly kinds: readonly LabelKind[]
@@ -53,27 +55,27 @@ function hostsOf(members: readonly Member[]): string[] {
   return members.map(({ node, host }) => (host === '' ? `node ${node}` : `host ${host}`))
 }
 
-/** A host without a zone is one of its own. */
+/** Returns each member's zone. A host without a zone counts as its own zone. */
 function zonesOf(members: readonly Member[]): string[] {
   const hosts = hostsOf(members)
   return members.map(({ zone }, i) => (zone === '' ? (hosts[i] as string) : `zone ${zone}`))
 }
 
-/** Nodes as numbers of members, or `noMember`. */
+/** Converts node IDs to member indexes, or to `noMember`. */
 export function membersOf(owners: Uint16Array, crew: Crew): Uint16Array {
   const memberOf = new Uint16Array(0x1_0000).fill(noMember)
   for (let member = 0; member < crew.count; member++) memberOf[crew.nodes[member] as NodeId] = member
   return owners.map((node) => memberOf[node] as number)
 }
 
-/** How many partitions each member has. */
+/** Counts the partitions of each member. */
 export function countsOf(owners: Uint16Array, crew: Crew): Int32Array {
   const counts = new Int32Array(crew.count)
   for (const owner of owners) if (owner < crew.count) counts[owner] = (counts[owner] as number) + 1
   return counts
 }
 
-/** For each kind of label, the rows that name one twice. */
+/** For each kind of label, counts the replica groups that contain the same label twice. */
 export function violatingRows(crew: Crew, owners: Uint16Array): number[] {
   return crew.labels.map((label) => {
     const named = Int32Array.from(owners, (owner) => (owner === noMember ? -1 : (label[owner] as number)))
@@ -81,11 +83,14 @@ export function violatingRows(crew: Crew, owners: Uint16Array): number[] {
   })
 }
 
-/** How many rows of `span` labels name one twice. Labels are small integers; a negative one is none. */
+/**
+ * Counts the runs of `span` adjacent labels that contain a duplicate. Labels are small integers, and a
+ * negative one means no label.
+ */
 function rowsNamingTwice(labels: Int32Array, span: number): number {
   const { length } = labels
   const lastSeen = new Int32Array(1 + labels.reduce((most, label) => Math.max(most, label), 0)).fill(-1)
-  // The latest position whose label comes again within the row.
+  // The latest position whose label has occurred again.
   let repeated = -1
   let count = 0
   for (let at = 0; at < length + span - 1; at++) {
@@ -100,14 +105,15 @@ function rowsNamingTwice(labels: Int32Array, span: number): number {
   return count
 }
 
-// How many partitions each member gets: its weighted share of Q, rounded down or up (Dynamo 4.2: the number of partitions of a
-// node follows its capacity).
+// Shares. Each member gets its weighted share of the Q partitions, rounded down or up (Dynamo 4.2: a node's
+// number of partitions follows its capacity).
 //
-// Invariants: shares sum to Q; floor(exact) <= share <= ceil(exact), with exact = Q * weight / (sum of weights). Rounded up are
-// first members that add no violating row, then those that have the partition already, then those that lose most by rounding
-// down, then the lowest numbers.
+// Invariants: the shares sum to Q, and floor(exact) <= share <= ceil(exact), where exact = Q * weight / (sum
+// of weights). Rounding up goes first to members for which it adds no violating group, then to those that
+// already own that many partitions, then to those that lose most by rounding down, and finally to the lowest
+// indexes.
 
-/** Repairs rounding errors of the division, such as 255.99999999999997. */
+/** Corrects floating-point errors in the division, such as 255.99999999999997. */
 function wholeIfClose(share: number): number {
   const whole = Math.round(share)
   return Math.abs(share - whole) < 1e-9 ? whole : share
@@ -120,7 +126,9 @@ export function chooseShares(crew: Crew, partitions: number, counts: Int32Array)
   const totals = crew.labels.map((label) => totalsOf(label, shares))
   const fitsMax = Math.floor(partitions / crew.span)
 
-  /** What one more partition for this member costs in violating rows; rows of nodes weigh most. */
+  /**
+   * The cost, in violating groups, of giving this member one more partition. Violations by nodes weigh most.
+   */
   const spoils = (member: number): number => {
     let count = 0
     for (const [level, label] of crew.labels.entries()) {
@@ -174,15 +182,15 @@ function sumOf(values: Int32Array): number {
   return values.reduce((total, value) => total + value, 0)
 }
 
-// What the ring knows of a member: its weight (Dynamo 4.2: the number of partitions follows the capacity) and what it fails
-// together with (4.6: the copies of a key lie in several data centres).
+// The properties of a member that matter for placement: its weight (Dynamo 4.2: the number of partitions
+// follows capacity) and its failure domains (4.6: a key's replicas are in several data centers).
 
 export interface Member {
   readonly node: NodeId
-  /** Share of the ring relative to the other members, > 0; usually 1. */
+  /** The member's share of the ring relative to the other members. It is greater than 0, and usually 1. */
   readonly weight: number
-  /** The process or machine that the node runs in. '' when there is only one. */
+  /** The process or machine in which the node runs, or '' if there is only one. */
   readonly host: string
-  /** The rack, room or data centre of the host. '' when there is only one. */
+  /** The host's rack, room or data center, or '' if there is only one. */
   readonly zone: string
 }

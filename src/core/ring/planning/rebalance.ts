@@ -1,9 +1,13 @@
-// Plans new owners when nodes join, leave, are replaced or get another weight (Dynamo 6.2, strategy 3; 4.9). In order of
-// importance: each member has its weighted share of Q, rounded; the fewest rows name a node twice; few partitions move, and few rows name a
-// host or a zone twice; the load of a node that fails goes to all others.
+// Plans new owners when nodes join, leave, are replaced or change their weight (Dynamo 6.2, strategy 3; 4.9).
+// The goals, in order of importance:
 //
-// Invariants: same input, same plan, whatever the order of the members. A plan never moves more partitions than a new one for
-// the same members, unless it has fewer violating rows.
+// - Each member has its weighted share of Q, rounded.
+// - As few replica groups (runs of n adjacent partitions) as possible contain a node twice.
+// - Few partitions move, and few groups contain a host or a zone twice.
+// - A failed node's load is spread over all other nodes.
+//
+// Invariants: the plan is deterministic, and independent of the order of the members. It never moves more
+// partitions than a plan made from scratch for the same members, unless it has fewer violating groups.
 
 import { assert } from '../../../base/assert.js'
 import { type Random, randomBelow, seededRandom, shuffled } from '../../../base/random.js'
@@ -22,7 +26,10 @@ import {
   violatingRows,
 } from './members.js'
 
-/** Returns the new owner of each partition. `before` may name nodes that are no members; 0 is none. */
+/**
+ * Returns the new owner of each partition. `before` may name nodes that are not members, and uses 0 for no
+ * owner.
+ */
 export function rebalance(before: Uint16Array, members: readonly Member[], copies: number): Uint16Array {
   const crew = crewOf(members, copies, before.length)
   const was = membersOf(before, crew)
@@ -38,7 +45,8 @@ function planChange(crew: Crew, was: Uint16Array): Uint16Array {
   draft.improve(draft.moved(), random)
   const isClean = violatingRows(crew, draft.owners).every((rows) => rows === 0)
   if (isClean && draft.moved().length <= fewest) return draft.owners
-  // Rows are spoilt, or much has moved to avoid that. A new plan may be better, and closer to the old one after a search.
+  // Either some groups are violating, or avoiding that took many moves. A plan from scratch may be better,
+  // and a search can bring it closer to the old one.
   const fresh = placeMembers(crew, was.length)
   const closer = new Arrangement(crew, fresh.slice(), was)
   closer.improve(closer.moved(), random)
@@ -46,8 +54,9 @@ function planChange(crew: Crew, was: Uint16Array): Uint16Array {
 }
 
 /**
- * The first draft of a change. Members with too many partitions, and nodes that leave, give some to members with too few, where
- * it clashes least. No plan with these shares moves fewer partitions.
+ * Builds the first draft of a change. Leaving nodes and members with too many partitions give partitions to
+ * members with too few, wherever that causes the fewest clashes. No plan with these shares moves fewer
+ * partitions.
  */
 function moveFewest(crew: Crew, before: Uint16Array, random: Random): Arrangement {
   const counts = countsOf(before, crew)
@@ -56,7 +65,7 @@ function moveFewest(crew: Crew, before: Uint16Array, random: Random): Arrangemen
   const takers = [...missing.keys()].filter((member) => (missing[member] as number) > 0)
   const draft = new Arrangement(crew, before.slice(), before)
   const offered = shuffled([...before.keys()], random)
-  // First only where nothing clashes, then wherever it clashes least.
+  // The first pass allows no clashes, and the second takes the smallest.
   for (const bearable of [0, Number.POSITIVE_INFINITY]) {
     for (const at of offered) {
       const owner = before[at] as number
@@ -81,21 +90,23 @@ function moveFewest(crew: Crew, before: Uint16Array, random: Random): Arrangemen
   return draft
 }
 
-// Describes a plan before it is committed (Dynamo 6.2: strategy 3 costs that "changing the node membership requires
-// coordination"): what moves, how even the shares become, which rows name a node twice.
+// Describes a plan before it is committed: what moves, how even the shares become, and how many replica
+// groups contain a node twice. (Dynamo 6.2 notes the cost of strategy 3: "changing the node membership
+// requires coordination".)
 
 export interface NodeChange {
   readonly node: NodeId
-  /** Partitions of this node by each plan. */
+  /** The number of this node's partitions before and after the change. */
   readonly before: number
   readonly after: number
-  /** Partitions that come to the node, and that leave it. */
+  /** The number of partitions that the node gains and loses. */
   readonly gained: number
   readonly lost: number
 }
 
 /**
- * How many rows of `copies` consecutive partitions name one twice. Hosts and zones count only when there are enough of them.
+ * How many groups of `copies` adjacent partitions contain the same node, host or zone twice. Hosts and zones
+ * count only if there are enough of them.
  */
 export type ViolatingRows = Readonly<Record<LabelKind, number>>
 
@@ -105,14 +116,20 @@ interface BeforeAfter<T> {
 }
 
 export interface PlanReport {
-  /** Partitions whose owner differs. */
+  /** The number of partitions whose owner changes. */
   readonly moved: number
-  /** Every node of either plan, by number. */
+  /** Every node in either plan, sorted by ID. */
   readonly perNode: readonly NodeChange[]
-  /** Mean over maximum of partitions by weight: 1 is perfectly even, 0 is a ring without owners. */
+  /**
+   * The ratio of the mean to the maximum number of partitions per unit of weight. 1 is perfectly even, and 0
+   * means that the ring has no owners.
+   */
   readonly balance: BeforeAfter<number>
   readonly violations: BeforeAfter<ViolatingRows>
-  /** Pairs of partition and node where the node becomes one of the first `copies` of the preference list. */
+  /**
+   * The number of (partition, node) pairs in which the node newly becomes one of the first `copies` on the
+   * preference list.
+   */
   readonly replicaMoves: number
 }
 
@@ -192,7 +209,10 @@ function replicaMoves(
   return moves
 }
 
-/** The first `copies` nodes of every preference list (preference.ts), made from the last partition to the first. */
+/**
+ * Returns the first `copies` nodes of every preference list (preference.ts), computed from the last partition
+ * to the first.
+ */
 function replicasOf(owners: Uint16Array, members: readonly Member[], copies: number): (readonly NodeId[])[] {
   const met = new Set<NodeId>(owners)
   if (met.size > 1 || !met.has(0)) {
