@@ -35,7 +35,9 @@ function namesNoServer(given: unknown): boolean {
 
 type DefaultBackend = Pick<typeof Bullmq, 'getDefaultBackendFactory' | 'setDefaultBackendFactory'>
 
-/** The adapter needs only BullMQ's types, so it also works where it cannot resolve BullMQ, as in some bundles. */
+/**
+ * The adapter needs only BullMQ's types, so it also works where it cannot resolve BullMQ, as in some bundles.
+ */
 function loadBullmq(): DefaultBackend | undefined {
   try {
     return createRequire(import.meta.url)('bullmq')
@@ -45,8 +47,8 @@ function loadBullmq(): DefaultBackend | undefined {
 }
 
 /**
- * Makes BullMQ's default backend emit a warning when it is given `connection: {}`. It does not throw, because a
- * program may use a Redis on the default port on purpose.
+ * Makes BullMQ's default backend emit a warning when it is given `connection: {}`. It does not throw, because
+ * a program may use a Redis on the default port on purpose.
  */
 export function warnOfDefaultRedis(): void {
   const library = loadBullmq()

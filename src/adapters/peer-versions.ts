@@ -24,7 +24,9 @@ type Peer = keyof typeof oldestTested
 
 const checked = new Set<Peer>()
 
-/** Emits a process warning, once per library, if the installed version is older than the oldest tested one. */
+/**
+ * Emits a process warning, once per library, if the installed version is older than the oldest tested one.
+ */
 export function checkPeerVersion(name: Peer): void {
   if (checked.has(name)) return
   checked.add(name)

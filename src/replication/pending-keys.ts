@@ -2,7 +2,7 @@
 // for upload.
 //
 // Invariants: at most one upload per key is in flight, and a write during an upload makes the key pending
-// again. No pending version has a timestamp below `leastStamp`.
+// again. No pending version has a timestamp below `leastTimestamp`.
 
 import { Heap } from '../base/heap.js'
 import type { Millis } from '../base/units.js'
