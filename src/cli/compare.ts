@@ -91,7 +91,7 @@ function render(report: ComparisonReport, isRepair: boolean): string[] {
       : `${differing.toLocaleString('en')} keys differ between replicas (${partitions} partitions, ${duration(ms)})`,
     `  ${messages.toLocaleString('en')} messages, ${listed.toLocaleString('en')} keys compared one by one`,
   ]
-  if (damaged > 0) lines.push(`  ${damaged.toLocaleString('en')} copies with a wrong checksum`)
+  if (damaged > 0) lines.push(`  ${damaged.toLocaleString('en')} corrupt replicas`)
   if (missing > 0) lines.push(`  ${missing} partitions with a replica that could not be reached`)
   if (isRepair)
     lines.push(`  ${mended.toLocaleString('en')} objects copied to repair them, ${bytes(report.bytes)}`)

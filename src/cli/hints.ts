@@ -43,7 +43,7 @@ async function showHints(args: readonly string[]): Promise<number> {
 function render(reports: readonly HintReport[]): string[] {
   if (reports.length === 0) return ['there are no hints']
   return table(
-    ['keeper', 'for node', 'hints', 'size', 'oldest', 'paused'],
+    ['on node', 'for node', 'hints', 'size', 'oldest', 'paused'],
     reports.map(({ keeper, owner, count, bytes: size, ageMs, paused }) => [
       String(keeper),
       String(owner),

@@ -65,36 +65,38 @@ function notesOf(report: LoadReport): string[] {
     )
   }
   if (processor.clients !== undefined) {
-    const all = report.target.startsWith('cluster') ? `, ${processor.process.toFixed(1)} with the nodes` : ''
-    lines.push(`an operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
+    const all = report.target.startsWith('cluster')
+      ? `, ${processor.process.toFixed(1)} µs including the nodes`
+      : ''
+    lines.push(`each operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
   }
-  if (unsent > 0) lines.push(`${unsent.toLocaleString('en-US')} operations were due and never sent`)
+  if (unsent > 0) lines.push(`${unsent.toLocaleString('en-US')} operations were due but never sent`)
   if (lateness !== undefined) {
-    lines.push(`the generator was late by ${milliseconds(lateness.p99)} ms at p99, which latencies include`)
+    lines.push(
+      `the generator was late by ${milliseconds(lateness.p99)} ms at p99; the latencies include this delay`,
+    )
   }
   for (const { second, text, ms, error } of events) {
     lines.push(`at ${second} s: ${text}: ${error ?? outcomeOf(text, ms)}`)
   }
   for (const { text, holds, ms } of sla) {
-    if (holds) lines.push(`${text} holds: ${milliseconds(ms)} ms`)
+    if (holds) lines.push(`${text} is met: ${milliseconds(ms)} ms`)
   }
   if (check !== undefined) lines.push(checkLine(check))
   if (check !== undefined && check.crowded > 0) {
     const keys = check.crowded.toLocaleString('en-US')
-    lines.push(`${keys} more keys had too many writes at once: only their existence was checked`)
+    lines.push(`${keys} more keys had too many concurrent writes: only their existence was checked`)
   }
   if (check !== undefined && check.overwritten > 0) {
     const keys = check.overwritten.toLocaleString('en-US')
-    lines.push(
-      `in ${keys} keys a concurrent writer has overwritten what another had added: siblings prevent it`,
-    )
+    lines.push(`in ${keys} keys, a concurrent write overwrote another writer's change; siblings prevent this`)
   }
   return [...lines, ...problems.map((problem) => `FAILED: ${problem}`)]
 }
 
 /** A stall or an isolation lasts for a while, so it is reported as started rather than done. */
 function outcomeOf(event: string, ms: number): string {
-  return /\b(stall|isolate)\b/i.test(event) ? 'begun' : `done in ${milliseconds(ms)} ms`
+  return /\b(stall|isolate)\b/i.test(event) ? 'started' : `done in ${milliseconds(ms)} ms`
 }
 
 function checkLine({
@@ -106,11 +108,11 @@ function checkLine({
   evictions,
   examples,
 }: NonNullable<LoadReport['check']>): string {
-  const written = `${writes.toLocaleString('en-US')} acknowledged writes with initial keys and warm-up`
+  const written = `${writes.toLocaleString('en-US')} acknowledged writes (incl. setup and warm-up)`
   const all = `${written}, ${keys.toLocaleString('en-US')} keys read back`
   if (lost > 0 || unreadable > 0) return all
   if (uncertain === 0) return `${all}: none is missing`
-  const reason = evictions > 0 ? `the target dropped ${evictions} values to make room` : (examples[0] ?? '')
+  const reason = evictions > 0 ? `the target evicted ${evictions} values` : (examples[0] ?? '')
   return `${all}: ${uncertain} uncertain (${reason})`
 }
 
@@ -174,7 +176,7 @@ export class LoadProgress {
    */
   showPhase(target: number, phase: Phase, keys: number): void {
     if (phase === 'measure') return
-    const shown = phase === 'write' ? `writes up to ${perSecond(keys)} keys` : 'verifying the written keys'
+    const shown = phase === 'write' ? `writing up to ${perSecond(keys)} keys` : 'verifying the written keys'
     this.say(this.targets.length === 1 ? shown : `${this.targets[target]}  ${shown}`)
   }
 

@@ -128,9 +128,9 @@ function render(
   return [
     ...table(['CORES', 'CLIENT THREADS', 'NODES', 'MEASURED', 'CALCULATED', 'LIMITED BY'], rows),
     '',
-    `measured here: an operation takes ${costs.client.toFixed(1)} µs of CPU time in client threads and ` +
+    `measured here: each operation takes ${costs.client.toFixed(1)} µs of CPU time in client threads and ` +
       `${costs.nodes.toFixed(1)} µs in nodes,`,
-    `and ${copies.toFixed(2)} copies; the busiest node has ${costs.imbalance.toFixed(2)} times the mean`,
+    `and involves ${copies.toFixed(2)} replicas; the busiest node has ${costs.imbalance.toFixed(2)} times the mean load`,
     'calculated: an upper bound that ignores contention for memory, disk and CPU caches',
     ...measured.flatMap(({ report }) => report.problems.map((problem) => `FAILED: ${problem}`)),
   ]

@@ -31,16 +31,16 @@ import { canShowProgress, clearProgress, print, printError, printJson, showProgr
 import { duration, table } from './table.js'
 
 const options: readonly Option[] = [
-  { name: 'quick', help: 'shorter measurements: 3 minutes in all instead of 20' },
-  { name: 'only', value: 'LIST', help: `some of ${lessons.map(({ id }) => id).join(', ')}` },
-  { name: 'out', value: 'FILE', help: 'the page with the plots', default: 'ringspun-paper.html' },
+  { name: 'quick', help: 'shorter measurements: 3 minutes in total instead of 20' },
+  { name: 'only', value: 'LIST', help: `run only some of ${lessons.map(({ id }) => id).join(', ')}` },
+  { name: 'out', value: 'FILE', help: 'the HTML page with the plots', default: 'ringspun-paper.html' },
   {
     name: 'figures',
     value: 'DIR',
-    help: 'also write each plot as a picture (SVG), and the machine as run.txt',
+    help: 'also write each plot as an SVG file, and a description of the machine as run.txt',
   },
   { name: 'dir', value: 'DIR', help: 'directory on the disk to measure (default: the temporary directory)' },
-  { name: 'seed', value: 'S', help: 'seed of keys, arrivals and rings', default: '1' },
+  { name: 'seed', value: 'S', help: 'random seed for keys, arrivals and rings', default: '1' },
   { name: 'json', help: 'print JSON' },
 ]
 
@@ -60,7 +60,9 @@ function chosenLessons(given: Arguments): readonly Lesson[] {
     .map((name) => name.trim())
   for (const name of names) {
     if (!ids.includes(name))
-      throw new UsageError(`--only: there is no lesson ${JSON.stringify(name)}; there are ${ids.join(', ')}`)
+      throw new UsageError(
+        `--only: there is no experiment ${JSON.stringify(name)}; the experiments are ${ids.join(', ')}`,
+      )
   }
   return lessons.filter(({ id }) => names.includes(id))
 }
@@ -96,7 +98,7 @@ function checkOutput(out: string, figures: string | undefined, parent: string): 
     // The file is removed again, so that an aborted run does not leave an empty page behind.
     if (isNew) rmSync(out)
   } catch (error) {
-    throw new UsageError(`cannot write there: ${(error as Error).message}`)
+    throw new UsageError(`cannot write the output: ${(error as Error).message}`)
   }
 }
 
@@ -179,7 +181,7 @@ function render(report: PaperReport): string[] {
       )
     }
   }
-  if (report.missing.length > 0) lines.push(`ended early; not run: ${report.missing.join(', ')}`)
+  if (report.missing.length > 0) lines.push(`stopped early; not run: ${report.missing.join(', ')}`)
   return lines
 }
 

@@ -239,7 +239,7 @@ function render(report: Report): string[] {
   return [
     ...failed,
     `${seeds} seeds, ${failures.length} failed, in ${duration(ms)}: ${duration(virtualMs)} of virtual time,` +
-      ` ${Math.round(rate)} virtual seconds per second and job`,
+      ` ${Math.round(rate)} virtual seconds per second per job`,
     '',
     ...table(
       ['FAULT', 'TIMES'],

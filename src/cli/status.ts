@@ -11,15 +11,15 @@ import { sendCommand, serverOf, serverOptions } from './send-command.js'
 import { bytes, duration, table } from './table.js'
 
 const options: readonly Option[] = [
-  { name: 'verbose', help: 'show the last thousand decisions of all threads too, each with its reason' },
+  { name: 'verbose', help: 'also show the last 1,000 decisions of all threads, with their reasons' },
   ...serverOptions,
 ]
 
 const help = `Usage: ringspun status [OPTIONS]
 
 Shows the nodes of a running application or server: state, number of starts, partitions, whether their data is complete,
-objects and bytes in memory, bytes not yet in the store, hints for other nodes, messages that wait, operations
-during one second, and the longest delay of the event loop. Also shows the BullMQ queues, with their jobs by state.
+objects and bytes in memory, bytes not yet in the store, hints for other nodes, queued messages, operations
+per second, and the longest event loop delay. Also shows the BullMQ queues, with their jobs by state.
 
 Options:
 ${optionLines(options)}`
@@ -94,9 +94,9 @@ function homeLines({
   clockSkewMs,
   lastError,
 }: HomeStatus): string[] {
-  const since = owedKeys === 0 ? '' : ` for ${duration(oldestOwedMs)}`
-  const behind = `this host is ${behindMs} ms behind, its clock ${Math.abs(clockSkewMs)} ms ${clockSkewMs < 0 ? 'behind' : 'ahead'}`
-  const line = `home ${connected ? 'connected' : 'away'}  lacks ${owedKeys.toLocaleString('en')} keys${since}  ${behind}`
+  const since = owedKeys === 0 ? '' : ` (oldest ${duration(oldestOwedMs)})`
+  const behind = `this host is ${behindMs} ms behind, its clock is ${Math.abs(clockSkewMs)} ms ${clockSkewMs < 0 ? 'behind' : 'ahead'}`
+  const line = `home ${connected ? 'connected' : 'unreachable'}  ${owedKeys.toLocaleString('en')} keys to upload${since}  ${behind}`
   return lastError === undefined ? [line] : [line, `home: ${lastError}`]
 }
 

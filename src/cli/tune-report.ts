@@ -36,21 +36,21 @@ export function renderReport({ matrix, choice, checks }: TuneReport, targets: Ta
       ? noSetting(choice, targets, matrix)
       : recommended(choice.row, targets, matrix)),
     '',
-    'Staleness: reads that miss a write, by time since its acknowledgement. One thread reads every second write of another;',
-    'the remaining writes give the prediction:',
+    'Staleness: reads that miss a write, by time since its acknowledgement. A second thread reads half of the writes;',
+    'the prediction is based on the other half:',
     '',
     ...checksTable(checks),
     '',
-    `Reads with n = ${copies}, by r, and how many nodes may be down:`,
+    `Read latency with n = ${copies}, and how many nodes may be down:`,
     '',
     ...readsTable(rows),
     '',
-    `Writes, and the reads that miss one ${since(afterMs)} its acknowledgement, by their r:`,
+    `Write latency, and for each r the share of reads that miss a write ${since(afterMs)} its acknowledgement:`,
     '',
     ...writesTable(rows, matrix.staleAfterMs.indexOf(afterMs)),
     '',
     `Measured: ${counts}, four at a time, on ${count(nodes, 'node')} and ${count(cores, 'core')}, in ${disk.dir}. "~" is predicted.`,
-    `One way: a put needs ${time(matrix.oneWay.write.p50)} to a replica, and its answer ${time(matrix.oneWay.acknowledge.p50)} back. A read needs no message.`,
+    `One-way delay: a put takes ${time(matrix.oneWay.write.p50)} to reach a replica, and its acknowledgement ${time(matrix.oneWay.acknowledge.p50)} to return. Reads need no messages.`,
     ...notes(matrix, disk),
   ]
 }
@@ -66,13 +66,13 @@ function brokenGuarantee(broken: readonly StalenessCheck[]): string[] {
 
 function recommended(row: MatrixRow, targets: Targets, { conflicts, staleAfterMs }: QuorumMatrix): string[] {
   const { n, r, w, dw, reads, writes, survived } = row
-  const allowed = targets.p999Ms === undefined ? '' : ` You allow ${time(targets.p999Ms)}.`
+  const allowed = targets.p999Ms === undefined ? '' : ` Your target is ${time(targets.p999Ms)}.`
   return [
     `Use ${quorumsOf(row)}:`,
     '',
     `    cluster.bucket('NAME', { conflicts: '${conflicts}', n: ${n}, r: ${r}, w: ${w}, dw: ${dw} })`,
     '',
-    `- Latency: 99.9 % of reads take up to ${time(reads.p999)}, of writes up to ${time(writes.p999)}.${allowed}`,
+    `- Latency: p99.9 is ${time(reads.p999)} for reads and ${time(writes.p999)} for writes.${allowed}`,
     `- Staleness: ${stalenessOf(row, targets, staleAfterMs)}`,
     `- Availability: reads succeed with ${down(survived.reads)}, writes with ${down(survived.writes)}.`,
     `- Durability: ${durabilityOf(dw)}`,
@@ -80,23 +80,23 @@ function recommended(row: MatrixRow, targets: Targets, { conflicts, staleAfterMs
 }
 
 function quorumsOf({ n, r, w, dw }: Setting): string {
-  if (n === 1) return `one copy${dw === 0 ? '' : ', which is on disk before a write is acknowledged'}`
-  const disk = dw === 0 ? 'and for no disk' : `${dw} of them on disk`
-  return `${n} copies. A read asks ${r} of them, and a write waits for ${w}, ${disk}`
+  if (n === 1) return `one replica${dw === 0 ? '' : ', which is on disk before a write is acknowledged'}`
+  const disk = dw === 0 ? 'but not for the disk' : `${dw} of them on disk`
+  return `${n} replicas. A read waits for ${r} of them, and a write waits for ${w}, ${disk}`
 }
 
 function stalenessOf(row: MatrixRow, { stale }: Targets, staleAfterMs: readonly Millis[]): string {
   if (isStrict(row)) return 'no read misses an acknowledged write, because r + w > n.'
   const afterMs = stale?.afterMs ?? 0
   const share = percent(row.stale[staleAfterMs.indexOf(afterMs)] as number)
-  const allowed = stale === undefined ? '' : ` You allow ${percent(stale.share)}.`
+  const allowed = stale === undefined ? '' : ` Your target is ${percent(stale.share)}.`
   return `${share} of reads miss a write ${since(afterMs)} its acknowledgement.${allowed}`
 }
 
 function durabilityOf(dw: number): string {
   return dw === 0
-    ? 'kill -9 loses about the last 20 ms, a power cut the last second. A write with dw: 1 loses nothing, and waits for the disk.'
-    : 'an acknowledged write survives kill -9 and a power cut.'
+    ? 'kill -9 loses about the last 20 ms of writes, and a power failure the last second. A write with dw: 1 waits for the disk and is not lost.'
+    : 'an acknowledged write survives kill -9 and a power failure.'
 }
 
 function noSetting({ nearest, keepsOthers }: Choice, targets: Targets, matrix: QuorumMatrix): string[] {
@@ -119,7 +119,7 @@ function targetText(wish: Nearest['wish'], { p999Ms = 0, stale, survive }: Targe
 function nearestText({ wish, row }: Nearest, targets: Targets, { staleAfterMs }: QuorumMatrix): string {
   const at = staleAfterMs.indexOf(targets.stale?.afterMs ?? 0)
   const reached = {
-    p999Ms: `99.9 % take up to ${time(slowest(row))}`,
+    p999Ms: `p99.9 is ${time(slowest(row))}`,
     survive: `requests succeed with ${down(survivedNodes(row))}`,
     stale: `${percent(row.stale[at] as number)} of reads are stale`,
   }
@@ -183,9 +183,9 @@ function notes(
     load > cores / 2 &&
       `Other programs kept this machine busy (a load of ${load.toFixed(1)} on ${count(cores, 'core')}): measure again when it is idle.`,
     warnings.length > 0 &&
-      `The cluster gave ${count(warnings.length, 'warning')}: nodes waited for a CPU or for the disk.`,
+      `The cluster logged ${count(warnings.length, 'warning')}: nodes waited for a CPU or for the disk.`,
     each < putsMin &&
-      `A p99.9 rests on about ${each.toLocaleString('en')} puts: raise --seconds for a more reliable figure.`,
+      `Each p99.9 is based on about ${each.toLocaleString('en')} puts: raise --seconds for a more reliable result.`,
     failures > 0 && `${failures.toLocaleString('en')} requests failed.`,
   ].filter((note) => note !== false)
 }

@@ -27,20 +27,20 @@ describe('the report', () => {
   it('begins with the setting in words, and the line of code for it', () => {
     const text = printed({ survive: 1, p999Ms: 10 })
     expect(text.split('\n').slice(0, 8)).toEqual([
-      'Use 3 copies. A read asks 2 of them, and a write waits for 2, 1 of them on disk:',
+      'Use 3 replicas. A read waits for 2 of them, and a write waits for 2, 1 of them on disk:',
       '',
       "    cluster.bucket('NAME', { conflicts: 'last-write-wins', n: 3, r: 2, w: 2, dw: 1 })",
       '',
-      '- Latency: 99.9 % of reads take up to 0.2 ms, of writes up to 7 ms. You allow 10 ms.',
+      '- Latency: p99.9 is 0.2 ms for reads and 7 ms for writes. Your target is 10 ms.',
       '- Staleness: no read misses an acknowledged write, because r + w > n.',
       '- Availability: reads succeed with 1 node down, writes with 2 nodes down.',
-      '- Durability: an acknowledged write survives kill -9 and a power cut.',
+      '- Durability: an acknowledged write survives kill -9 and a power failure.',
     ])
   })
 
   it('says how near one can come to a wish when not all can be met', () => {
     const text = printed({ survive: 1, p999Ms: 0.5, stale: { share: 0, afterMs: 0 } })
-    expect(text).toContain('- --p99.9 0.5ms: 99.9 % take up to 2 ms with n 3, r 2, w 2, dw 0')
+    expect(text).toContain('- --p99.9 0.5ms: p99.9 is 2 ms with n 3, r 2, w 2, dw 0')
     expect(printed({ survive: 4, p999Ms: 0.5 })).toContain(
       '- --survive 4: requests succeed with 3 nodes down with n 4',
     )
@@ -58,7 +58,7 @@ describe('the report', () => {
   })
 
   it('tells a busy machine', () => {
-    expect(printed({ survive: 1 }, [], { warnings: ['node 1 is slow'] })).toContain('gave 1 warning')
+    expect(printed({ survive: 1 }, [], { warnings: ['node 1 is slow'] })).toContain('logged 1 warning')
     const choice = choose(matrix, { survive: 1 })
     const report = (load: number) =>
       renderReport({ matrix, choice, checks: [] }, { survive: 1 }, { ...disk, load }).join('\n')

@@ -130,7 +130,7 @@ export class Schedule {
 
 const perSecondMax = 10_000_000
 const form =
-  '5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000 or sine:1000..8000/60s, each also as fixed:5000'
+  '5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000 or sine:1000..8000/60s, with the prefix fixed: for even intervals'
 
 function refuse(reason: string): never {
   throw new RingspunError('option-invalid', `${reason}; rates are ${form}`, { option: 'arrivals' })
@@ -138,7 +138,7 @@ function refuse(reason: string): never {
 
 function parseArrivals(text: string): Arrivals {
   const [, fixed, rest = ''] = /^(fixed:)?(.*)$/.exec(text.trim().replaceAll(/\/s$/g, '')) ?? []
-  const rate = parseRate(rest) ?? refuse(`there is no rate ${JSON.stringify(text)}`)
+  const rate = parseRate(rest) ?? refuse(`invalid rate ${JSON.stringify(text)}`)
   return { rate, spacing: fixed === undefined ? 'random' : 'even' }
 }
 
@@ -165,9 +165,9 @@ export function checkArrivals(given: number | string | Arrivals): Arrivals {
   if (typeof given === 'number') return checkArrivals({ rate: given })
   const rates = ratesOf(given.rate)
   if (rates.length === 0 || !rates.every((each) => each >= 0 && each <= perSecondMax)) {
-    refuse(`a rate must be a number from 0 to ${perSecondMax} a second`)
+    refuse(`a rate must be a number from 0 to ${perSecondMax} per second`)
   }
-  if (Math.max(...rates) === 0) refuse('a rate must be above 0 at some time')
+  if (Math.max(...rates) === 0) refuse('the rate must be above 0 for part of the run')
   const { rate } = given
   if (
     typeof rate === 'object' &&

@@ -86,7 +86,7 @@ export class Client implements ClientControl {
     const random = randomOf(settings, client)
     this.workload = await makeWorkload({ random, keys, client, clients, parameters })
     if (typeof this.workload?.draw !== 'function') {
-      throw workloadError('make must return an object with the function draw')
+      throw workloadError('make must return an object with a draw function')
     }
     const bucket = { ...this.workload.bucket, ...settings.bucket }
     this.connection = await connect(bucket)
@@ -142,7 +142,7 @@ export class Client implements ClientControl {
         if (this.isEnding) return
         if (tries === triesMax) {
           if (error instanceof RingspunError) throw error
-          const reason = `the target takes no entries: ${(error as Error).message}`
+          const reason = `cannot write the initial keys to the target: ${(error as Error).message}`
           throw new RingspunError('load-failed', reason, {}, error)
         }
         await new Promise((resolve) => setTimeout(resolve, tries * 10))

@@ -48,8 +48,8 @@ export function parseEvent(text: string): LoadEvent {
     throw new RingspunError('option-invalid', all, { option: 'events' })
   }
   const words = text.trim().toLowerCase().split(/\s+/)
-  const atMs = parseDuration(words[0] ?? '') ?? refuse('it must begin with a time, such as 10s')
-  const verb = words[1] ?? refuse('it says no action')
+  const atMs = parseDuration(words[0] ?? '') ?? refuse('it must start with a time, such as 10s')
+  const verb = words[1] ?? refuse('the action is missing')
   if (!verbs.includes(verb)) {
     const near = closest(verb, verbs)
     refuse(`there is no action ${JSON.stringify(verb)}${near === undefined ? '' : `, did you mean ${near}?`}`)

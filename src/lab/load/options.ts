@@ -153,7 +153,7 @@ function checkWorkload(
     return { workload: workload as Workload, parameters }
   throw invalidOption(
     'workload',
-    'a name, the path of a module, or an object with the function draw or make',
+    'a name, the path of a module, or an object with a draw or make function',
     workload,
   )
 }

@@ -176,7 +176,7 @@ function keyFault({ type, key }: { readonly type: string; readonly key: unknown 
 
 function changeFault(change: unknown): string | undefined {
   if (typeof change === 'function') return undefined
-  return `an update needs change, a function that makes the new value of those it gets, got ${describe(change)}`
+  return `an update needs a change function that computes the new value from the current values, got ${describe(change)}`
 }
 
 function ttlFault(ttl: unknown): string | undefined {
@@ -185,7 +185,7 @@ function ttlFault(ttl: unknown): string | undefined {
 
 function numberFault(name: string, value: unknown): string | undefined {
   if (typeof value === 'number' && value >= 0) return undefined
-  return `${name} must be a number from 0, got ${describe(value)}`
+  return `${name} must be a non-negative number, got ${describe(value)}`
 }
 
 function notAnOperation(drawn: unknown): string {

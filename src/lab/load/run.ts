@@ -190,7 +190,7 @@ export class LoadRun {
     }
     if (failure === undefined) return undefined
     if (!isClean) await this.cleanUpHere().catch(() => {})
-    return `keys that begin with ${this.target.prefix} may be left on the target: ${failure.message}`
+    return `keys that start with ${this.target.prefix} may be left on the target: ${failure.message}`
   }
 
   private async cleanUpHere(): Promise<void> {
@@ -365,7 +365,7 @@ function startClientThreads(
     // The task completes normally only after `close`.
     const died = new Promise<never>((_, reject) => {
       pool.run(task, { transferList }).catch((cause: Error) => {
-        const reason = `a client thread of the load generator has failed: ${cause.message}`
+        const reason = `a client thread of the load generator failed: ${cause.message}`
         reject(new RingspunError('load-failed', reason, {}, cause))
       })
     })

@@ -173,7 +173,7 @@ export function problemsOf(report: Omit<LoadReport, 'problems'>): string[] {
   const { check, wrong, wrongExamples, events, sla, operations, failed } = report
   const problems: string[] = []
   if (check !== undefined && check.lost > 0) {
-    problems.push(`${check.lost} keys lack an acknowledged write: ${check.examples[0]}`)
+    problems.push(`${check.lost} keys are missing an acknowledged write: ${check.examples[0]}`)
   }
   if (check !== undefined && check.unreadable > 0) {
     problems.push(`${check.unreadable} keys could not be read back: ${check.examples[0]}`)
@@ -183,8 +183,8 @@ export function problemsOf(report: Omit<LoadReport, 'problems'>): string[] {
   for (const { text, holds, ms, perSecond } of sla) {
     if (holds) continue
     const latency =
-      ms === Number.POSITIVE_INFINITY ? 'too many requests failed' : `it was ${ms.toFixed(3)} ms`
-    problems.push(`${text} does not hold: ${latency} at ${Math.round(perSecond)} a second`)
+      ms === Number.POSITIVE_INFINITY ? 'too many requests failed' : `the latency was ${ms.toFixed(3)} ms`
+    problems.push(`${text} is not met: ${latency} at ${Math.round(perSecond)} operations per second`)
   }
   if (operations === failed) problems.push('no operation succeeded')
   return problems
@@ -213,14 +213,14 @@ export function parseServiceLevel(text: string): ServiceLevel {
   }
   const shape = /^(?:([a-z]+):)?(p\d+(?:\.\d+)?|max)(?:=|<=|<)([\d.]+\w*)(?:@(\d+(?:\.\d+)?)(?:rps|\/s)?)?$/
   const [, kind, point = '', most = '', rate] =
-    shape.exec(text.replaceAll(' ', '')) ?? refuse('it has another form')
+    shape.exec(text.replaceAll(' ', '')) ?? refuse('the format is invalid')
   if (kind !== undefined && !kinds.includes(kind as Kind)) {
     const near = closest(kind, kinds)
     refuse(`there is no operation ${kind}${near === undefined ? '' : `, did you mean ${near}?`}`)
   }
   const percentile = point === 'max' ? 100 : Number(point.slice(1))
-  if (!(percentile > 0 && percentile <= 100)) refuse('a percentile is above 0 and at most 100')
-  const msMax = parseDuration(most) ?? refuse(`${most} is no latency`)
+  if (!(percentile > 0 && percentile <= 100)) refuse('a percentile must be above 0 and at most 100')
+  const msMax = parseDuration(most) ?? refuse(`${most} is not a valid latency`)
   const perSecondMin = rate === undefined ? undefined : Number(rate)
   return { kind: kind as Kind | undefined, percentile, msMax, perSecondMin, text }
 }

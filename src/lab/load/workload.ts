@@ -114,7 +114,7 @@ export interface Workload {
 const code = 'load-failed'
 
 export function workloadError(reason: string, cause?: unknown): RingspunError {
-  return new RingspunError(code, `the workload has failed: ${reason}`, {}, cause)
+  return new RingspunError(code, `the workload failed: ${reason}`, {}, cause)
 }
 
 /**

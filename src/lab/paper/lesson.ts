@@ -269,9 +269,9 @@ export function troubleIn(reports: readonly Outcome[]): Trouble {
   const lost = sum(({ check }) => check?.lost ?? 0)
   const all = sum(({ operations }) => operations) + unsent
   const text = [
-    failed > 0 ? ` Requests that failed: ${failed.toLocaleString('en')} of ${all.toLocaleString('en')}.` : '',
-    unsent > 0 ? ` Requests that were due and never sent: ${unsent.toLocaleString('en')}.` : '',
-    lost > 0 ? ` Keys that lack an acknowledged write: ${lost.toLocaleString('en')}.` : '',
+    failed > 0 ? ` Failed requests: ${failed.toLocaleString('en')} of ${all.toLocaleString('en')}.` : '',
+    unsent > 0 ? ` Requests that were due but never sent: ${unsent.toLocaleString('en')}.` : '',
+    lost > 0 ? ` Keys missing an acknowledged write: ${lost.toLocaleString('en')}.` : '',
   ].join('')
   return { share: (failed + unsent) / Math.max(1, all), lost, text }
 }
@@ -283,7 +283,7 @@ export function troubleIn(reports: readonly Outcome[]): Trouble {
 export function judged(finding: Finding, reports: readonly Outcome[]): Finding {
   const { share, lost, text } = troubleIn(reports)
   const isMeasured = share <= 0.001 && finding.compared.every(({ ours }) => Number.isFinite(ours))
-  const verdict = isMeasured ? finding.verdict : 'Too few requests were answered to compare latencies.'
+  const verdict = isMeasured ? finding.verdict : 'Too few requests succeeded to compare latencies.'
   return { ...finding, holds: finding.holds && isMeasured && lost === 0, verdict: `${verdict}${text}` }
 }
 
@@ -332,5 +332,5 @@ export function busyMachineNote(from: CpuTime, to: CpuTime): string {
   const others = to.busy - from.busy - (to.own - from.own)
   const share = others / Math.max(1, to.busy - from.busy + to.idle - from.idle)
   if (share < shareMin) return ''
-  return ` The machine was busy: other programs had ${Math.round(share * 100)} % of its processors. Run the lesson again when they rest.`
+  return ` The machine was busy: other programs used ${Math.round(share * 100)} % of its CPU time. Run the experiment again when it is idle.`
 }

@@ -56,10 +56,10 @@ export function renderPage(report: PaperReport): string {
 </head>
 <body>
 <h1>The Dynamo paper, measured with ringspun</h1>
-<p>What Amazon learned from Dynamo in production (DeCandia et al., SOSP 2007, section 6), beside the numbers of this system.</p>
+<p>What Amazon learned from Dynamo in production (DeCandia et al., SOSP 2007, section 6), compared with the results of ringspun.</p>
 <p class="quiet">${escaped(describeRun(report))}</p>
 ${summary(lessons)}
-${missing.length === 0 ? '' : `<p>The run was ended early. Not run: ${escaped(missing.join(', '))}.</p>`}
+${missing.length === 0 ? '' : `<p>The run was stopped early. Not run: ${escaped(missing.join(', '))}.</p>`}
 ${lessons.map(section).join('\n')}
 </body>
 </html>
@@ -67,15 +67,15 @@ ${lessons.map(section).join('\n')}
 }
 
 export function describeRun({ version, date, machine, isQuick, seed }: PaperReport): string {
-  return `${isQuick ? 'Quick run' : 'Whole run'} of ringspun ${version} on ${date.slice(0, 10)}, seed ${seed}. ${machine}.`
+  return `${isQuick ? 'Quick run' : 'Full run'} of ringspun ${version} on ${date.slice(0, 10)}, seed ${seed}. ${machine}.`
 }
 
 function summary(lessons: readonly LessonReport[]): string {
   const rows = lessons.map(({ id, title, section: number, finding, error }) => {
-    const found = error === undefined ? (finding?.holds ? 'as in the paper' : 'not in this run') : 'failed'
+    const found = error === undefined ? (finding?.holds ? 'as in the paper' : 'not reproduced') : 'failed'
     return `<tr><td>${escaped(number)}</td><td><a href="#${escaped(id)}">${escaped(title)}</a></td><td>${found}</td></tr>`
   })
-  return `<table><thead><tr><th>Section</th><th>Lesson</th><th>Found</th></tr></thead><tbody>${rows.join('')}</tbody></table>`
+  return `<table><thead><tr><th>Section</th><th>Experiment</th><th>Result</th></tr></thead><tbody>${rows.join('')}</tbody></table>`
 }
 
 function section({ id, title, section: number, question, method, finding, error }: LessonReport): string {
@@ -83,7 +83,7 @@ function section({ id, title, section: number, question, method, finding, error 
 <h2>${escaped(title)}</h2>
 <p class="quiet">Section ${escaped(number)} of the paper · ${escaped(method)} · ${escaped(id)}</p>
 <p>${escaped(question)}</p>
-${finding === undefined ? `<p class="verdict not">This lesson failed: ${escaped(error ?? '')}</p>` : body(finding)}
+${finding === undefined ? `<p class="verdict not">This experiment failed: ${escaped(error ?? '')}</p>` : body(finding)}
 </section>`
 }
 

@@ -9,7 +9,7 @@
 // - in ending.ts, for the state after all faults have ended
 //
 // Then plant a bug that violates it (test/lab/sim/planted/), to show that the check can fail. If some faults
-// suspend the invariant, consult the nemesis (`isFaultFree`, `ringIsFixed`, `dataLosses`).
+// suspend the invariant, consult the nemesis (`isCalm`, `ringIsFixed`, `damages`).
 
 import { errorTable } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -129,7 +129,7 @@ export class Checks {
     const missing = due.filter((write) => this.oracle.survives(write) && this.isMissing(write, found))
     if (missing.length === 0) return
     const names = missing.map(({ id }) => id).join(' ')
-    this.fail('a read missed what it must see', `${found.key}: ${describe(found)} lacks ${names}`)
+    this.fail('a read missed what it must see', `${found.key}: found ${describe(found)}, missing ${names}`)
   }
 
   /**

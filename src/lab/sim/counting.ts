@@ -143,7 +143,8 @@ export class Counting {
     const known = this.numbers.get(key) ?? new Set()
     this.numbers.set(key, known)
     for (let number = count; number > count - BigInt(amount); number--) {
-      if (known.has(number)) this.checks.fail('a count is wrong', `${key}: two additions have got ${number}`)
+      if (known.has(number))
+        this.checks.fail('a count is wrong', `${key}: two additions both returned ${number}`)
       known.add(number)
     }
   }
@@ -161,18 +162,19 @@ export class Counting {
       const found = live === undefined ? 0 : Number(numberOfCounter(live.value))
       const [least, most] = [sum(changes.filter(isCertain)), sum(changes.filter(mayBe))]
       if (found >= least && found <= most) return
-      return checks.fail('a count is wrong', `${key} is ${found}, and must be from ${least} to ${most}`)
+      return checks.fail('a count is wrong', `${key} is ${found}, but must be from ${least} to ${most}`)
     }
     const members = new Set(live === undefined ? [] : namesOf(live.value))
     for (const change of changes) {
       const { member, isRemoval } = change
       const removals = changes.filter((each) => each.isRemoval && each.member === member)
       if (!isRemoval && isCertain(change) && !removals.some(mayBe) && !members.has(member))
-        checks.fail('a count is wrong', `${key} lacks ${member}`)
+        checks.fail('a count is wrong', `${key} is missing ${member}`)
     }
     for (const member of members) {
       const added = changes.filter((each) => !each.isRemoval && each.member === member)
-      if (!added.some(mayBe)) checks.fail('a count is wrong', `${key} has ${member} from nowhere`)
+      if (!added.some(mayBe))
+        checks.fail('a count is wrong', `${key} contains ${member}, which was never added`)
     }
   }
 }

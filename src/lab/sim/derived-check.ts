@@ -55,5 +55,5 @@ function wrongPartition(disk: MemoryStore, ring: Ring, partition: Partition, sto
   const { after, before } = expiryBounds(partition)
   const indexed = disk.rowsWithin(after, before).map(({ row }) => row)
   if (indexed.join() === entries.sort().join()) return undefined
-  return `the expiry index has ${indexed.length} entries, which do not match the ${entries.length} mortal rows`
+  return `the expiry index has ${indexed.length} entries, which do not match the ${entries.length} rows that expire`
 }

@@ -66,7 +66,7 @@ export class Ending {
       if (via === 0)
         checks.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
-    let wrong: string | undefined = 'not looked at'
+    let wrong: string | undefined = 'not checked yet'
     for (let waited = 0; waited < settleMsMax && wrong !== undefined; waited += checkEveryMs) {
       world.pass(checkEveryMs)
       checks.checkLimits()
@@ -108,10 +108,10 @@ export class Ending {
     world.runUntil(() => request.answer !== undefined, 10_000)
     const { answer } = request
     if (answer?.type !== 'tally-answered')
-      return checks.fail('an account is wrong', `no answer: ${answer?.type}`)
+      return checks.fail('an account is wrong', `the count failed: ${answer?.type}`)
     const { keys, unknown } = answer
     const live = this.countLive(prefix, unknown)
-    if (keys !== live) checks.fail('an account is wrong', `${keys} keys are counted, and ${live} live`)
+    if (keys !== live) checks.fail('an account is wrong', `${keys} keys were counted, but ${live} are live`)
   }
 
   /** Counts the keys that are live `ms` from now, excluding the `unknown` partitions. */
@@ -228,7 +228,10 @@ export class Ending {
       for (const write of oracle.writesOf(key)) {
         if (!oracle.survives(write)) continue
         if (checks.isMissing(write, found)) {
-          checks.fail('an acknowledged write is lost', `${key}: ${describe(found)} has not seen ${write.id}`)
+          checks.fail(
+            'an acknowledged write is lost',
+            `${key}: found ${describe(found)}, which does not include or replace ${write.id}`,
+          )
         }
         const back = Oracle.isLatest(key) ? undefined : found.ids.find((id) => oracle.hasReplaced(write, id))
         if (back !== undefined) {

@@ -172,7 +172,7 @@ export class InvariantChecker {
       for (const owner of world.nodes.keys()) copies.push(this.hintAt(node, owner, key, hash))
       for (const copy of copies) {
         if (copy === undefined || isSigned(copy, hash, high, low) || !hasSeen(dead, copy)) continue
-        this.fail('what is dead is forgotten too early', `${key}: node ${node} holds what came before`)
+        this.fail('what is dead is forgotten too early', `${key}: node ${node} still holds an older version`)
         return
       }
     }

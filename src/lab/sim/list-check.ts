@@ -65,7 +65,7 @@ function wrongSummary({ sorted: { slots } }: List, { tally, lastEnd }: Piece, ow
   if (tally === undefined || slots === undefined) return undefined
   const counted = emptyTally(slots)
   for (const { entry, ends } of own) countEntry(counted, slots, entry, ends, 1)
-  return counted.join() === tally.join() ? undefined : `the tally is ${tally.join()}, not ${counted.join()}`
+  return counted.join() === tally.join() ? undefined : `the counts are ${tally.join()}, not ${counted.join()}`
 }
 
 /** Returns undefined if an object of the bucket is corrupt, so that its entry is unknown. */

@@ -5,9 +5,9 @@
 // To add a fault:
 // - Add its kind to `faultKinds` in plan.ts, and a case to `onNetwork`, `onDisk` or `begin` here.
 // - If it has a duration, end it with `later`, and make `heal` end it early.
-// - If it destroys acknowledged data, record it in `dataLosses`. Also add it to `budgetOfKind` in plan.ts, so
+// - If it destroys acknowledged data, record it in `damages`. Also add it to `budgetOfKind` in plan.ts, so
 //   that it is not combined with other faults that would destroy the last copy.
-// - If a check must be more lenient during the fault, express that in `isFaultFree`, `hasOnlyDelays` or
+// - If a check must be more lenient during the fault, express that in `isCalm`, `isOnlyLate` or
 //   `ringIsFixed`.
 
 import { randomBelow, seededRandom } from '../../base/random.js'
@@ -43,6 +43,7 @@ const delayingKinds: ReadonlySet<FaultKind> = new Set([
 ])
 
 export class Nemesis {
+  /** The faults that have destroyed data so far. */
   readonly damages: DataLoss[] = []
   readonly counts = new Map<FaultKind, number>()
   /** False once a fault has moved the wall clock. */

@@ -107,7 +107,9 @@ export interface SimNodeWorld {
 
 export class SimNode {
   readonly node: NodeId
+  /** The dispatcher of the node's thread. Undefined until the node has recovered, and while it is down. */
   host: Dispatcher | undefined
+  /** The node's start count. */
   generation = 0
   disk: MemoryStore
   verdict: Verdict | undefined

@@ -131,7 +131,7 @@ export class Ranging {
         (write) => !write.isDelete && oracle.survives(write) && checks.isMissing(write, found),
       )
       if (missing.length === 0) continue
-      const shown = `${ids.join(' ') || 'nothing'} is proposed, and not ${missing.map(({ id }) => id).join(' ')}`
+      const shown = `returned ${ids.join(' ') || 'nothing'} instead of ${missing.map(({ id }) => id).join(' ')}`
       checks.fail('a range is wrong', `${key} by ${fields.join(' ') || 'key'}: ${shown}`)
     }
   }

@@ -140,7 +140,7 @@ export class Judge {
       if (write.fate === 'refused') this.fail('a refused write is seen', `${key}: ${id}`)
       const sibling = object?.siblings.find((each) => !each.deleted && idOf(each.value) === id)
       if (sibling !== undefined && sibling.expires !== write.expires) {
-        this.fail('a value from nowhere', `${key}: ${id} has the expiry of another`)
+        this.fail('a value from nowhere', `${key}: ${id} has the wrong expiry`)
       }
       for (const other of ids) {
         if (oracle.hasReplaced(oracle.writes.get(other), id)) {

@@ -9,7 +9,7 @@ import { internalKey } from './client.js'
 import type { World } from './world.js'
 
 /** Stands for a replica that fails its checksum. */
-export const corrupt = 'damaged'
+export const corrupt = 'corrupt'
 
 /** Returns the object at each replica, read from memory, or from disk if it was evicted. */
 export function copiesOf(world: World, key: string): (StoredObject | undefined | typeof corrupt)[] {

@@ -293,7 +293,8 @@ export class Sessions {
     for (const [key, operation] of this.exactOperations) {
       if (this.oracle.isCleared(key)) continue
       this.readExact({ ...operation, via: 0, timeoutMs: rereadMsMax }, key, (seen) => {
-        if (seen === undefined) this.checks.fail('the cluster is not whole', `${key} cannot be read exactly`)
+        if (seen === undefined)
+          this.checks.fail('the cluster is not whole', `the exact key ${key} cannot be read`)
       })
     }
   }

@@ -79,7 +79,8 @@ export function putsWith(
   const near = measured.find((each) => each.n === n && each.dw === 0 && routeOf(each, conflicts) === route)
   const sameDw = measured.filter((each) => each.dw === dw)
   const durable = sameDw.find((each) => routeOf(each, conflicts) === route) ?? sameDw[0]
-  if (near === undefined || durable === undefined) throw new Error('invariant broken: a way was not measured')
+  if (near === undefined || durable === undefined)
+    throw new Error('invariant broken: a put route was not measured')
   const puts = near.puts.map((put, index) => {
     const { stored } = put
     const times = inOrder(stored)

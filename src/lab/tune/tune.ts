@@ -14,6 +14,7 @@ import { type Measured, MeasuredCluster } from './measured-cluster.js'
 import { isStrict, type Setting } from './settings.js'
 
 interface TuneOptions extends MatrixOptions {
+  /** The targets. `ringspun tune --json` prints them under the same name. */
   readonly wishes: Targets
 }
 

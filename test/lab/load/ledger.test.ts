@@ -102,7 +102,7 @@ describe('the record of a key', () => {
     ledger.note('key', 101, undefined, 5000, 5001, write('key'))
     expect(isCheckable(record)).toBe(true)
     expect(faultOf(record, [101], 9000)).toBeUndefined()
-    expect(faultOf(record, [100], 9000)).toMatch(/older value/)
+    expect(faultOf(record, [100], 9000)).toMatch(/value older/)
     expect(faultOf(record, [], 9000)).toMatch(/missing/)
   })
 
@@ -112,7 +112,7 @@ describe('the record of a key', () => {
     ledger.note('key', 2, undefined, 100, 110, write('key'))
     const record = ledger.report().keys.get('key')
     expect(faultOf(record, [2], 200)).toBeUndefined()
-    expect(faultOf(record, [1], 200)).toMatch(/older value/)
+    expect(faultOf(record, [1], 200)).toMatch(/value older/)
     expect(faultOf(record, [], 200)).toMatch(/missing/)
     // Now it may have been deleted.
     ledger.note('key', deleteMark, undefined, 150, never, write('key'))
@@ -232,7 +232,7 @@ describe('a run', () => {
       return isDropped
     })
     expect(found).toMatchObject({ lost: 1, uncertain: 0 })
-    expect(found.examples[0]).toMatch(/^key42 has an older value/)
+    expect(found.examples[0]).toMatch(/^key42 has a value older/)
   })
 
   it('asks all replicas before it blames a target whose reads ask one', async () => {

@@ -224,7 +224,7 @@ describe('the command', () => {
     expectRefused(
       run('--workload', file),
       70,
-      /the workload has failed: missing is not defined, at .*faulty\.mjs:1/,
+      /the workload failed: missing is not defined, at .*faulty\.mjs:1/,
     )
   })
 

@@ -50,7 +50,7 @@ describe('a wrong workload ends the run', () => {
     [{ type: 'put', value: Buffer.from('x') }, /key of a put must be a string, got undefined/],
     [{ type: 'set', key }, /operation of type get, put, .* got type "set"/],
     [undefined, /got undefined/],
-    [{ type: 'update', key }, /an update needs change/],
+    [{ type: 'update', key }, /an update needs a change function/],
     [{ type: 'update', key, change: () => ({}) }, /must be a Uint8Array/],
   ])('that draws %j', (operation, reason) => expectRefused('empty:', drawing(operation), reason))
 
@@ -58,7 +58,7 @@ describe('a wrong workload ends the run', () => {
     expectRefused(
       'empty:',
       { about: 'none', make: () => ({}) },
-      /make must return an object with the function draw/,
+      /make must return an object with a draw function/,
     ))
 
   test('and leaves no key, also where its functions fail after an answer', async () => {
@@ -83,7 +83,7 @@ describe('a wrong workload ends the run', () => {
          initial: (index) => ({ key: 'page' + index, value: Buffer.from('0') }), draw: () => process.exit(3) }) }`,
     )
     const target = await openCluster()
-    await expectRefused(target, file, /a client thread of the load generator has failed/)
+    await expectRefused(target, file, /a client thread of the load generator failed/)
     expect(await keysLeft(target)).toBe(0)
   })
 })

@@ -50,8 +50,8 @@ describe('events', () => {
   ])('%s', (text, atMs, action) => expect(parseEvent(text)).toEqual({ atMs, action, text }))
 
   it.each([
-    ['kill node 2', /must begin with a time/],
-    ['10s', /says no action/],
+    ['kill node 2', /must start with a time/],
+    ['10s', /the action is missing/],
     ['10s kil node 2', /did you mean kill/],
     ['10s kill', /cannot be followed by ""/],
     ['10s kill node two', /cannot be followed by "node two"/],
@@ -142,7 +142,7 @@ describe('service levels', () => {
     ['fast', /write it like p99\.9=20ms/],
     ['p0=5ms', /percentile/],
     ['p101=5ms', /percentile/],
-    ['p99=5', /no latency/],
+    ['p99=5', /not a valid latency/],
     ['got:p99=5ms', /did you mean get/],
   ])('refuses %j', (text, reason) => expect(() => parseServiceLevel(text)).toThrow(refused(reason)))
 })
@@ -198,7 +198,7 @@ describe('options', () => {
     [{ target, inFlight: 1.5 }, /inFlight must be/],
     [{ target, arrivals: Number.NaN }, /rate must be/],
     [{ target, arrivals: { rate: { type: 'steps', rates: [] } } }, /rate must be/],
-    [{ target, events: ['now kill 1'] }, /must begin with a time/],
+    [{ target, events: ['now kill 1'] }, /must start with a time/],
     [{ target, seconds: 5, events: ['5s kill 1'] }, /the run ends after 5 seconds/],
   ])('refuses %j', (options, reason) => expect(() => checkLoadOptions(options)).toThrow(refused(reason)))
 

@@ -98,7 +98,7 @@ describe('a table', () => {
     const { requests: found, notes } = await read(rows.join('\n'))
     expect(found).toEqual(requests)
     expect(notes).toEqual([
-      'FILE: without a header, its look tells: keys in column 2, sizes in 3, operations in 4',
+      'FILE: there is no header, so the columns were inferred: keys in column 2, sizes in 3, operations in 4',
     ])
     // As Twitter publishes its traces.
     const twitter = '0,q:1:8W,17,213,4,get,0\n0,yDqF:3q,27,27,5,set,60\n'
@@ -125,10 +125,10 @@ describe('what cannot be read is refused by its line', () => {
     [table('3,,30,get'), 'FILE, line 5: the key is empty'],
     [table('3,c,many,get'), 'FILE, line 5: the size must be a whole number of bytes, got "many"'],
     [table('3,c,-1,get'), 'FILE, line 5: the size must be a whole number of bytes, got "-1"'],
-    [table('3,c,30,fly'), 'FILE, line 5: the operation must be one such as get, set or delete, got "fly"'],
+    [table('3,c,30,fly'), 'FILE, line 5: the operation must be get, set, delete or a synonym, got "fly"'],
     [
       table('3,c,d,30,get'),
-      'FILE, line 5: the row has 5 cells, and the table has 4 columns: quote a key that contains a separator',
+      'FILE, line 5: the row has 5 cells, but the table has 4 columns: quote a key that contains a separator',
     ],
     [table('3,"c"d,30,get'), 'FILE, line 5: text follows the closing quote of a cell'],
     [
@@ -138,12 +138,12 @@ describe('what cannot be read is refused by its line', () => {
     // Without a header, a title is left out, and a broken row is not.
     [
       'May\n1,2,c,d,30,get\n1,a,10,get\n2,b,5,get\n3,c,7,get',
-      'FILE, line 2: the row has 6 cells, and the table has 4 columns: quote a key that contains a separator',
+      'FILE, line 2: the row has 6 cells, but the table has 4 columns: quote a key that contains a separator',
     ],
     ['', 'FILE: has no requests'],
     ['a\0b\n\0\0\n', 'FILE: is not a text file'],
     ['PK\x03\x04', 'FILE: is a spreadsheet or a zip archive: save it as CSV, or unpack it'],
-    [`a\n${'x'.repeat(70_000)}\n`, 'FILE, line 2: the key has 70000 bytes, and 65536 are the most'],
+    [`a\n${'x'.repeat(70_000)}\n`, 'FILE, line 2: the key has 70000 bytes, but the limit is 65536'],
     [`a\n${'x'.repeat(200_000)}`, 'FILE, line 2: the row is longer than the limit of 131072 bytes'],
   ])('%#', async (content, reason) => {
     expect(await refusalOf(content)).toBe(`trace-invalid: ${reason}`)
@@ -156,9 +156,7 @@ describe('what cannot be read is refused by its line', () => {
     expect(await refusalOf(zlib.gzipSync('a\nb\n').subarray(0, 15))).toMatch(
       /FILE: cannot be read: unexpected end/,
     )
-    expect(await refusalOf('1,2\n3,4\n')).toMatch(
-      /line 1: the first lines do not tell which of the 2 columns/,
-    )
+    expect(await refusalOf('1,2\n3,4\n')).toMatch(/line 1: cannot infer which of the 2 columns/)
     await expect(loadTrace(join(folder, 'missing'), everything)).rejects.toThrow(/cannot be read: ENOENT/)
   })
 })

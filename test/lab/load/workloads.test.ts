@@ -197,6 +197,6 @@ describe('a cache', () => {
       { type: 'delete' },
       { type: 'fill' },
     ])
-    expect(workload.note).toBe('1 values are larger than 1048576 bytes, and are cut to that')
+    expect(workload.note).toBe('1 values are larger than 1048576 bytes, and are truncated to that size')
   })
 })

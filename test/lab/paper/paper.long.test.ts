@@ -43,12 +43,12 @@ describe('ringspun paper', () => {
     expectRefused(
       ringspun('paper', '--only', 'fig-55'),
       64,
-      'there is no lesson "fig-55"; there are quorums, fig-4,',
+      'there is no experiment "fig-55"; the experiments are quorums, fig-4,',
     )
   })
 
   test('refuses a page that it cannot write, before it measures', () => {
-    expectRefused(ringspun('paper', '--out', '/dev/null/page.html'), 64, 'cannot write there: ')
+    expectRefused(ringspun('paper', '--out', '/dev/null/page.html'), 64, 'cannot write the output: ')
   })
 
   test('ended by a second signal, leaves nothing', async () => {
@@ -79,7 +79,7 @@ describe('ringspun paper', () => {
     })
     expect(await once(child, 'close')).toEqual([130, null])
     expect(printed).toContain('Three ways to place partitions')
-    expect(printed).toContain('ended early; not run: table-2')
+    expect(printed).toContain('stopped early; not run: table-2')
     expect(readdirSync(dir).sort()).toEqual(['fig-8.svg', 'page.html', 'run.txt'])
 
     const page = readFileSync(out, 'utf8')

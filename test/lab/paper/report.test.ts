@@ -36,7 +36,7 @@ async function saidWith(own: number, others: number): Promise<string[]> {
 
 test('a lesson that fails on a busy machine says that it was busy', async () => {
   const busy =
-    ' The machine was busy: other programs had 40 % of its processors. Run the lesson again when they rest.'
+    ' The machine was busy: other programs used 40 % of its CPU time. Run the experiment again when it is idle.'
   expect(await saidWith(900, 800)).toEqual([
     'It holds.',
     `${late.verdict}${busy}`,

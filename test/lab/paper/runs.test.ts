@@ -70,20 +70,20 @@ describe('a verdict', () => {
   test('tells of single failures', () => {
     const { holds, verdict } = judged(finding, [fine, { ...fine, failed: 2 }])
     expect(holds).toBe(true)
-    expect(verdict).toBe('Writes are slower. Requests that failed: 2 of 10,000.')
+    expect(verdict).toBe('Writes are slower. Failed requests: 2 of 10,000.')
   })
 
   test('concludes nothing when many requests had no answer', () => {
     const { holds, verdict } = judged(finding, [{ ...fine, failed: 4_093, unsent: 100 }])
     expect(holds).toBe(false)
     expect(verdict).toBe(
-      'Too few requests were answered to compare latencies. Requests that failed: 4,093 of 5,100. Requests that were due and never sent: 100.',
+      'Too few requests succeeded to compare latencies. Failed requests: 4,093 of 5,100. Requests that were due but never sent: 100.',
     )
   })
 
   test('does not hold when writes are lost', () => {
     const { holds, verdict } = judged(finding, [{ ...fine, check: { lost: 3 } }])
     expect(holds).toBe(false)
-    expect(verdict).toContain('Keys that lack an acknowledged write: 3.')
+    expect(verdict).toContain('Keys missing an acknowledged write: 3.')
   })
 })

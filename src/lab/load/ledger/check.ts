@@ -64,7 +64,7 @@ export function findUncontained(
     const missing = writes
       .get(key)
       ?.filter(({ operation }) => workload.contains?.(values, operation) === false)
-    return missing?.length ? `lacks ${missing.length} acknowledged writes` : undefined
+    return missing?.length ? `is missing ${missing.length} acknowledged writes` : undefined
   })
 }
 

@@ -268,7 +268,7 @@ export function faultOf(record: KeyRecord, marks: readonly number[], at: Millis)
   const possible = candidates.filter((each) => isPossible(record, each))
   if (marks.length > 0) {
     if (!isCheckable(record) || possible.some(({ mark }) => marks.includes(mark))) return undefined
-    return 'has an older value than the last that was acknowledged'
+    return 'has a value older than the last acknowledged write'
   }
   if (latestBegan === Number.NEGATIVE_INFINITY) return undefined
   const all = isPossible(record, overflow) ? [...possible, overflow] : possible

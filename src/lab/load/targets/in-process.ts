@@ -163,7 +163,7 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
           events,
           own.status().nodes.map(({ node }) => node),
         )
-      const reason = 'events need the thread that has opened the cluster'
+      const reason = 'events can be used only in the thread that opened the cluster'
       throw new RingspunError('option-invalid', reason, { option: 'events' })
     },
     act: async (action) => {

@@ -21,7 +21,7 @@ export async function openTarget(input: TargetInput): Promise<Target> {
   if (/^(redis|valkey)s?:/.test(input)) return (await import('./redis/open-redis.js')).openRedis(input)
   if (input === 'empty:') return (await import('./empty.js')).emptyTarget
   const known =
-    'redis://HOST:PORT, rediss://HOST:PORT, cluster: (a new one in this process) and empty: (answers at once)'
+    'redis://HOST:PORT, rediss://HOST:PORT, cluster: (a new cluster in this process) and empty: (responds immediately)'
   const reason = `there is no target ${JSON.stringify(withoutCredentials(input))}; targets are ${known}`
   throw new RingspunError('option-invalid', reason, { option: 'target' })
 }

@@ -173,7 +173,7 @@ function columnsOfNames(text: string): Columns {
   }
   const near = wrong === undefined ? undefined : closest(wrong, known)
   const reason =
-    `columns must name each column as key, size, operation, time or other, with a dot between, and one as key, got ` +
+    `columns must be a dot-separated list of key, size, operation, time or other, and must include key, got ` +
     `${JSON.stringify(text)}${near === undefined ? '' : `; did you mean ${near}?`}`
   throw new RingspunError('option-invalid', reason, { option: 'columns' })
 }
@@ -277,7 +277,7 @@ function findLayout(sample: Sample, named: string | undefined, fault: Fault): Tr
   const found = columns ?? header ?? inferColumns(rows)
   if (found === undefined) {
     const reason =
-      `the first lines do not tell which of the ${rows[0]?.cells.length} columns has the keys: add a header such as ` +
+      `cannot infer which of the ${rows[0]?.cells.length} columns has the keys: add a header such as ` +
       'time,key,size,operation, or set columns, such as columns=time.key.size; columns=key takes the whole line'
     throw fault(firstLine, reason)
   }
@@ -291,7 +291,7 @@ function noteOn({ key, size, operation }: Columns): string {
     ...(size === undefined ? [] : [`sizes in ${size + 1}`]),
     ...(operation === undefined ? [] : [`operations in ${operation + 1}`]),
   ]
-  return `without a header, its look tells: ${parts.join(', ')}`
+  return `there is no header, so the columns were inferred: ${parts.join(', ')}`
 }
 
 function oneKeyPerLine(sample: Sample): TraceLayout {
@@ -371,7 +371,7 @@ interface TraceRequest {
 function readRequest(columns: Columns, { line, cells }: Row, fault: Fault): TraceRequest {
   if (cells.length !== columns.count && !hasOnlyEmptyCellsMore(cells, columns.count)) {
     const found = cells.length === 1 ? '1 cell' : `${cells.length} cells`
-    const reason = `the row has ${found}, and the table has ${columns.count} columns`
+    const reason = `the row has ${found}, but the table has ${columns.count} columns`
     throw fault(line, `${reason}: quote a key that contains a separator`)
   }
   return {
@@ -389,7 +389,7 @@ function hasOnlyEmptyCellsMore(cells: readonly string[], count: number): boolean
 function keyOf(cell: string, line: number, fault: Fault): string {
   if (cell === '') throw fault(line, 'the key is empty')
   if (cell.length > limits.keyBytesMax) {
-    throw fault(line, `the key has ${cell.length} bytes, and ${limits.keyBytesMax} are the most`)
+    throw fault(line, `the key has ${cell.length} bytes, but the limit is ${limits.keyBytesMax}`)
   }
   const text = utf8Of(cell)
   if (text !== undefined) return text
@@ -408,5 +408,5 @@ function wordOf(cell: string, line: number, fault: Fault): TraceOperation {
   if (cell === '') return 'get'
   const operation = operationOf(cell)
   if (operation !== undefined) return operation
-  throw fault(line, `the operation must be one such as get, set or delete, got ${shown(cell)}`)
+  throw fault(line, `the operation must be get, set, delete or a synonym, got ${shown(cell)}`)
 }

@@ -29,27 +29,27 @@ import {
 } from './parameters.js'
 
 const parameters = {
-  origin: decimal(20, 0, 60_000, 'milliseconds until the origin has sent a value'),
+  origin: decimal(20, 0, 60_000, 'latency of the origin, in milliseconds'),
   ttl: integer(0, 0, limits.reapAfterMsMax, 'milliseconds after which a value expires; 0: never'),
   size: integer(
     1000,
     valueBytesMin,
     limits.valueBytesMaxDefault,
-    'bytes of a value, unless the trace says it',
+    'value size in bytes, unless the trace specifies it',
   ),
-  keys: choice('scrambled-zipf', popularities, 'without a trace, how popular keys are'),
+  keys: choice('scrambled-zipf', popularities, 'key distribution, if there is no trace'),
   exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
-  trace: text('', 'the path of a file', 'a file with the requests: one key a line, or a table'),
-  columns: text('', 'names with dots between', 'columns of the table, such as time.key.size'),
+  trace: text('', 'the path of a file', 'a file of requests: one key per line, or a table'),
+  columns: text('', 'a dot-separated list of names', 'columns of the table, such as time.key.size'),
   encoding: text('', 'the name of an encoding', 'encoding of the file, if it is neither UTF-8 nor UTF-16'),
-  requests: integer(2_000_000, 1, 50_000_000, 'the most requests that are read from the file'),
+  requests: integer(2_000_000, 1, 50_000_000, 'maximum number of requests to read from the file'),
 }
 
 type CacheParameters = ValuesOf<typeof parameters>
 
 export const cache = workloadKind(
   'cache',
-  'a cache: what it lacks comes from a slow origin; keys by a formula or a trace file',
+  'a cache that fetches misses from a slow origin; keys come from a distribution or a trace file',
   parameters,
   (run, values) => (values.trace === '' ? formulaCache(run, values) : traceCache(run, values)),
 )
@@ -105,7 +105,7 @@ function noteOnSizes(trace: Trace): string[] {
   }
   return large === 0
     ? []
-    : [`${large} values are larger than ${limits.valueBytesMaxDefault} bytes, and are cut to that`]
+    : [`${large} values are larger than ${limits.valueBytesMaxDefault} bytes, and are truncated to that size`]
 }
 
 // Two Facebook caches, modeled on "Workload Analysis of a Large-Scale Key-Value Store" (Atikoglu et al.,
@@ -127,7 +127,7 @@ const etcSmallValues = [
 const etcValueBytesMax = 1_000_000
 
 const facebookParameters = {
-  reads: decimal(0.968, 0, 1, 'share of reads: 30 for each write'),
+  reads: decimal(0.968, 0, 1, 'share of reads; the default is 30 per write'),
   hits: decimal(0.814, 0, 1, 'share of the reads whose key exists'),
   exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
 }
@@ -141,13 +141,13 @@ const usrParameters = {
 export const facebook = {
   etc: workloadKind(
     'etc',
-    'a general cache of Facebook: 30 reads for each write, many tiny values',
+    'a general-purpose Facebook cache: 30 reads per write, many tiny values',
     facebookParameters,
     (run, values) => make(run, values, etcCache(run)),
   ),
   usr: workloadKind(
     'usr',
-    'a cache of Facebook with 99.8 % reads and values of 2 bytes',
+    'a Facebook cache with 99.8 % reads and 2-byte values',
     usrParameters,
     (run, values) =>
       make(run, values, { keySize: (index) => (index % 2 === 0 ? 16 : 21), valueSize: () => 2 }),
@@ -196,10 +196,10 @@ function make(
 // the same share at any load.
 
 const diurnalParameters = {
-  trough: decimal(0.125, 0.001, 1, 'the lowest load, as a part of the peak'),
-  requests: integer(8, 1, 1_000_000, 'requests for each popular key in half an hour of the day'),
+  trough: decimal(0.125, 0.001, 1, 'the lowest load, as a fraction of the peak'),
+  requests: integer(8, 1, 1_000_000, 'requests per popular key in each simulated half hour'),
   writes: decimal(0.05, 0, 1, 'share of writes'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a value'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'value size in bytes'),
 }
 
 /** The number of half hours in a day. */
@@ -215,7 +215,7 @@ function loadAt({ elapsedMs, durationMs }: Moment, trough: number): number {
 
 export const diurnal = workloadKind(
   'diurnal',
-  'one day with a peak at noon (give a rate): the more load, the more popular keys',
+  'one day with a peak at noon (needs --rate): the number of popular keys grows with the load',
   diurnalParameters,
   ({ random, keys, clients }, { trough, requests, writes, size }) => {
     const values = new Values(random)
@@ -256,15 +256,15 @@ export const diurnal = workloadKind(
 
 const hotKeyParameters = {
   share: decimal(0.8, 0, 1, 'share of the requests for the hot key during the storm'),
-  begin: decimal(0.33, 0, 1, 'when the storm begins, as a part of the run'),
-  end: decimal(0.67, 0, 1, 'when it ends'),
+  begin: decimal(0.33, 0, 1, 'start of the storm, as a fraction of the run'),
+  end: decimal(0.67, 0, 1, 'end of the storm, as a fraction of the run'),
   writes: decimal(0.05, 0, 1, 'share of writes'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a value'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'value size in bytes'),
 }
 
 export const hotKey = workloadKind(
   'hot-key',
-  'a storm on one key in the middle of the run; before and after it all keys are alike',
+  'a storm on one key in the middle of the run; otherwise, keys are uniformly distributed',
   hotKeyParameters,
   ({ random, keys }, { share, begin, end, writes, size }) => {
     const values = new Values(random)

@@ -20,9 +20,9 @@ import {
 } from './parameters.js'
 
 const parameters = {
-  robots: decimal(0.0003, 0, 1, 'share of the operations that robots do'),
-  writers: integer(4, 2, 1000, 'the most robots that write one cart at once; often they are fewer'),
-  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law, by which users are more or less active"),
+  robots: decimal(0.0003, 0, 1, 'share of operations performed by robots'),
+  writers: integer(4, 2, 1000, 'maximum number of robots that write to one cart concurrently'),
+  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law for user activity"),
 }
 
 /** The number of carts that the robots of one client thread write to. */
@@ -62,7 +62,7 @@ function containsItem(values: readonly Uint8Array[], { cart, item }: AddItem): b
 
 export const cart = workloadKind(
   'cart',
-  'shopping carts: read, merge, write; some by robots that write at the same time',
+  'shopping carts: read, merge, write; some robots write concurrently',
   parameters,
   makeCart,
 )
@@ -193,14 +193,14 @@ export function decodeCart(cart: number, value: Uint8Array): readonly Item[] | u
 const sessionParameters = {
   writes: decimal(0.3, 0, 1, 'share of the clicks that change the session, and renew it'),
   ttl: integer(1_800_000, 1, limits.reapAfterMsMax, 'milliseconds after which a session expires'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a session'),
-  keys: choice('zipf', popularities, 'how active users are'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'session size in bytes'),
+  keys: choice('zipf', popularities, 'distribution of user activity'),
   exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
 }
 
 export const session = workloadKind(
   'session',
-  'sessions of web users: the last write wins, and they expire',
+  'web sessions: last-write-wins, with expiry',
   sessionParameters,
   ({ random, keys: users }, { writes, ttl, size, keys, exponent }) => {
     const values = new Values(random)
@@ -222,16 +222,16 @@ export const session = workloadKind(
 // rewritten while the reads continue.
 
 const catalogueParameters = {
-  refreshes: integer(1, 0, 1000, 'how often all entries are written anew, evenly spread over the run'),
+  refreshes: integer(1, 0, 1000, 'how often all entries are rewritten, at even intervals'),
   writes: decimal(0.5, 0.001, 1, 'share of writes during a refresh'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of an entry'),
-  keys: choice('scrambled-zipf', popularities, 'how popular products are'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'entry size in bytes'),
+  keys: choice('scrambled-zipf', popularities, 'distribution of product popularity'),
   exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
 }
 
 export const catalogue = workloadKind(
   'catalogue',
-  'products: r = 1 and w = n, read only, but for a refresh of all entries',
+  'products: r = 1 and w = n; read-only except when all entries are refreshed',
   catalogueParameters,
   ({ random, keys: products, client, clients }, { refreshes, writes, size, keys, exponent }) => {
     const values = new Values(random)

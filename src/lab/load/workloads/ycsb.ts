@@ -26,22 +26,22 @@ interface Mix {
 }
 
 const parameters = {
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'bytes of a value'),
-  keys: choice('scrambled-zipf', [...popularities, 'latest'], 'how popular keys are'),
+  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'value size in bytes'),
+  keys: choice('scrambled-zipf', [...popularities, 'latest'], 'key distribution'),
   exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
 }
 
-const withScans = { ...parameters, scan: integer(100, 1, limits.walkRowsMax, 'most entries of a scan') }
+const withScans = { ...parameters, scan: integer(100, 1, limits.walkRowsMax, 'maximum entries per scan') }
 
 const newestFirst = { ...parameters, keys: { ...parameters.keys, default: 'latest' as const } }
 
 export const ycsb = {
   'ycsb-a': kind('ycsb-a', 'half reads, half updates: a session store', { read: 50, update: 50 }),
-  'ycsb-b': kind('ycsb-b', '95 % reads, 5 % updates: tags of photos', { read: 95, update: 5 }),
-  'ycsb-c': kind('ycsb-c', 'only reads: a cache of profiles', { read: 100 }),
+  'ycsb-b': kind('ycsb-b', '95 % reads, 5 % updates: photo tags', { read: 95, update: 5 }),
+  'ycsb-c': kind('ycsb-c', 'only reads: a profile cache', { read: 100 }),
   'ycsb-d': kind('ycsb-d', '95 % reads of new keys, 5 % inserts: news', { read: 95, insert: 5 }, newestFirst),
-  'ycsb-e': kind('ycsb-e', '95 % scans, 5 % inserts: threads of a forum', { scan: 95, insert: 5 }, withScans),
-  'ycsb-f': kind('ycsb-f', 'half reads, half read and write in one: records of users', {
+  'ycsb-e': kind('ycsb-e', '95 % scans, 5 % inserts: forum threads', { scan: 95, insert: 5 }, withScans),
+  'ycsb-f': kind('ycsb-f', 'half reads, half read-modify-writes: user records', {
     read: 50,
     modify: 50,
   }),

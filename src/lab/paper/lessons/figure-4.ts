@@ -38,7 +38,7 @@ export const figure4: Lesson = {
   id: 'fig-4',
   section: '6.1',
   title: 'Latencies during a day',
-  question: 'How much slower than the mean is the slowest thousandth of requests?',
+  question: 'How much higher is the p99.9 latency than the mean?',
   method: 'measured on this machine',
   seconds: { quick: 25, whole: 110 },
   run: (laboratory) =>
@@ -90,9 +90,9 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
     compared: [
       { name: 'p99.9 of writes', unit: 'ms', paper: 200, ours: put.p999 },
       { name: 'p99.9 of reads', unit: 'ms', paper: 200, ours: get.p999 },
-      { name: 'p99.9 of writes over their mean', unit: 'times', paper: 10, ours: put.p999 / put.mean },
+      { name: 'write p99.9 / write mean', unit: 'times', paper: 10, ours: put.p999 / put.mean },
       {
-        name: 'mean of writes over mean of reads',
+        name: 'write mean / read mean',
         unit: 'times',
         paper: undefined,
         ours: put.mean / get.mean,
@@ -104,7 +104,7 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
         title: 'Latencies of reads and writes during a day',
         x: { title: 'time of day (hours)', min: 0, max: 24 },
         y: { title: 'latency (ms)', scale: 'log' },
-        right: { title: 'requests a second', min: 0 },
+        right: { title: 'requests per second', min: 0 },
         series: [
           line('writes, p99.9', 2, slowest(writes)),
           line('reads, p99.9', 1, slowest(reads)),
@@ -122,12 +122,12 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
       },
     ],
     settings: {
-      'requests a second': `${2 * troughPerSecond} to ${2 * peakPerSecond}, half of them reads`,
-      'a day takes': `${seconds} s`,
-      '(n, r, w)': '(3, 2, 2), one copy on disk before the answer',
-      'p99.9': `of at least ${windowRequests.toLocaleString('en')} requests at a time`,
+      'requests per second': `${2 * troughPerSecond} to ${2 * peakPerSecond}, half of them reads`,
+      'length of a day': `${seconds} s`,
+      '(n, r, w)': '(3, 2, 2), one replica on disk before the acknowledgement',
+      'p99.9': `over windows of at least ${windowRequests.toLocaleString('en')} requests`,
     },
     holds,
-    verdict: `The slowest thousandth of writes takes ${rounded(put.p999 / put.mean)} times as long as the mean. In the mean a write takes ${rounded(put.mean)} ms, and a read ${rounded(get.mean)} ms.`,
+    verdict: `The p99.9 latency of writes is ${rounded(put.p999 / put.mean)} times their mean. On average, a write takes ${rounded(put.mean)} ms, and a read ${rounded(get.mean)} ms.`,
   }
 }

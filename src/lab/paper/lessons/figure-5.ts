@@ -30,7 +30,7 @@ export const figure5: Lesson = {
   id: 'fig-5',
   section: '6.1',
   title: 'The object buffer',
-  question: 'What does it gain to acknowledge writes from memory?',
+  question: 'How much faster are writes that are acknowledged from memory?',
   method: 'measured on this machine',
   seconds: { quick: 31, whole: 200 },
   run: async (laboratory) => {
@@ -72,38 +72,38 @@ function findingOf(here: Disk, slow: Disk): Finding {
   return {
     compared: [
       {
-        name: 'p99.9, written through, disk of 2007',
+        name: 'p99.9, write-through, 2007 disk',
         unit: 'ms',
         paper: [100, 190],
         ours: p999(slow.through),
       },
-      { name: 'p99.9, buffered, disk of 2007', unit: 'ms', paper: [35, 70], ours: p999(slow.buffered) },
-      { name: 'gain, disk of 2007', unit: 'times', paper: 5, ours: gain(slow) },
-      { name: 'p99.9, written through, this disk', unit: 'ms', paper: undefined, ours: p999(here.through) },
+      { name: 'p99.9, buffered, 2007 disk', unit: 'ms', paper: [35, 70], ours: p999(slow.buffered) },
+      { name: 'speedup, 2007 disk', unit: 'times', paper: 5, ours: gain(slow) },
+      { name: 'p99.9, write-through, this disk', unit: 'ms', paper: undefined, ours: p999(here.through) },
       { name: 'p99.9, buffered, this disk', unit: 'ms', paper: undefined, ours: p999(here.buffered) },
-      { name: 'gain, this disk', unit: 'times', paper: undefined, ours: gain(here) },
+      { name: 'speedup, this disk', unit: 'times', paper: undefined, ours: gain(here) },
     ],
     plots: [
       {
         type: 'series',
-        title: 'Latency of the slowest thousandth of puts, second by second',
+        title: 'p99.9 latency of puts in each second',
         x: { title: 'time (s)' },
         y: { title: 'p99.9 of puts (ms)', scale: 'log' },
         series: [
-          line('written through, disk of 2007', slow.through, 2),
-          line('buffered, disk of 2007', slow.buffered, 1),
-          line('written through, this disk', here.through, 4),
+          line('write-through, 2007 disk', slow.through, 2),
+          line('buffered, 2007 disk', slow.buffered, 1),
+          line('write-through, this disk', here.through, 4),
           line('buffered, this disk', here.buffered, 3),
         ],
       },
     ],
     settings: {
-      'puts a second': putsPerSecond,
+      'puts per second': putsPerSecond,
       buffered: `dw = 0, w = ${w}`,
-      'written through': `dw = ${w}, w = ${w}`,
-      'disk of 2007': 'each batch and read takes 10 ms longer on average, one of ten 25 ms or more',
+      'write-through': `dw = ${w}, w = ${w}`,
+      '2007 disk': 'each batch and read takes 10 ms longer on average, and one in ten at least 25 ms longer',
     },
     holds,
-    verdict: `On a disk of 2007 the buffer makes the slowest thousandth of puts ${gain(slow).toFixed(1)} times as fast, on this disk ${gain(here).toFixed(1)} times.`,
+    verdict: `On a 2007 disk, the buffer improves the p99.9 latency of puts by a factor of ${gain(slow).toFixed(1)}, and on this disk by a factor of ${gain(here).toFixed(1)}.`,
   }
 }

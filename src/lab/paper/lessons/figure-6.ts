@@ -24,7 +24,7 @@ export const figure6: Lesson = {
   id: 'fig-6',
   section: '6.2',
   title: 'Nodes out of balance during a day',
-  question: 'Is the load less even when there is little of it?',
+  question: 'Are the nodes less balanced at low load?',
   method: 'computed',
   seconds: { quick: 3, whole: 20 },
   run: async ({ seed, isQuick, signal }) => {
@@ -127,13 +127,13 @@ function findingOf(all: readonly HalfHour[], days: number): Finding {
     settings: {
       nodes: nodes.length,
       copies,
-      'requests in half an hour at the peak': requestsAtPeak,
-      'requests a popular key': requestsOfKey,
-      'random tokens a node': tokens,
+      'requests per half hour at the peak': requestsAtPeak,
+      'requests per popular key': requestsOfKey,
+      'random tokens per node': tokens,
       'equal partitions': partitions,
       days,
     },
     holds,
-    verdict: `When load is high, ${amount(day, '%')} of the nodes are out of balance with random tokens, and ${amount(oursByDay, '%')} with the equal partitions of this system. When it is low, ${amount(night, '%')} and ${amount(oursAtNight, '%')} are.`,
+    verdict: `At high load, ${amount(day, '%')} of the nodes are out of balance with random tokens, and ${amount(oursByDay, '%')} with ringspun's equal partitions. At low load, the shares are ${amount(night, '%')} and ${amount(oursAtNight, '%')}.`,
   }
 }

@@ -76,14 +76,14 @@ function findingOf(
   const points = (some: readonly Measured[]) => some.map((each) => [each.bytes, each.efficiency] as const)
   return {
     compared: [
-      { name: '1: random tokens, 128 a node', unit: 'ratio', paper: undefined, ours: one.efficiency },
+      { name: '1: random tokens, 128 per node', unit: 'ratio', paper: undefined, ours: one.efficiency },
       {
-        name: '2: equal partitions, 128 random tokens a node',
+        name: '2: equal partitions, 128 random tokens per node',
         unit: 'ratio',
         paper: [0.84, 0.88],
         ours: two.efficiency,
       },
-      { name: '3: equal partitions, as many a node', unit: 'ratio', paper: 1, ours: three.efficiency },
+      { name: '3: equal partitions, Q/S per node', unit: 'ratio', paper: 1, ours: three.efficiency },
     ],
     plots: [
       {
@@ -94,12 +94,12 @@ function findingOf(
         series: [
           { name: '1: random tokens', as: 'line', colour: 2, points: points(first) },
           { name: '2: equal partitions, random tokens', as: 'line', colour: 3, points: points(second) },
-          { name: '3: equal partitions, as many a node', as: 'line', colour: 1, points: points(third) },
+          { name: '3: equal partitions, Q/S per node', as: 'line', colour: 1, points: points(third) },
         ],
       },
     ],
     table: {
-      titles: ['tokens a node', 'strategy 1', 'strategy 2'],
+      titles: ['tokens per node', 'strategy 1', 'strategy 2'],
       rows: first.map(({ size, efficiency: found }, at) => [
         String(size),
         found.toFixed(3),
@@ -109,8 +109,8 @@ function findingOf(
     settings: { nodes: nodes.length, copies },
     holds,
     verdict: holds
-      ? `Equal partitions, as many on each node, are the most even: the load of the hottest node is ${percentMore(three)} above the mean; with 128 random tokens it is ${percentMore(one)} above. The ring takes ${three.bytes.toLocaleString('en')} bytes instead of ${one.bytes.toLocaleString('en')}.`
-      : 'In this run, equal partitions were not the most even.',
+      ? `An equal number of equal-sized partitions per node balances best: the load of the hottest node is ${percentMore(three)} above the mean; with 128 random tokens it is ${percentMore(one)} above. The ring takes ${three.bytes.toLocaleString('en')} bytes instead of ${one.bytes.toLocaleString('en')}.`
+      : 'In this run, equal partitions did not balance best.',
   }
 }
 

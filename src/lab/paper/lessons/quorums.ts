@@ -15,7 +15,7 @@ export const quorums: Lesson = {
   id: 'quorums',
   section: '6',
   title: 'n, r and w',
-  question: 'What do the numbers of copies, reads and writes cost, and what do they give?',
+  question: 'How do n, r and w affect latency, staleness and availability?',
   method: 'measured on this machine',
   seconds: { quick: 12, whole: 70 },
   run: async (laboratory) => {
@@ -59,7 +59,12 @@ function findingOf(rows: readonly MatrixRow[], answered: readonly Availability[]
         paper: undefined,
         ours: missed(rowOf(2, 2)),
       },
-      { name: `the most of all settings, ${worstName}`, unit: '%', paper: undefined, ours: missed(worst) },
+      {
+        name: `stale reads with the worst setting, ${worstName}`,
+        unit: '%',
+        paper: undefined,
+        ours: missed(worst),
+      },
       { name: 'p99.9 of writes, (3, 2, 2)', unit: 'ms', paper: undefined, ours: rowOf(2, 2).writes.p999 },
       {
         name: 'p99.9 of writes, (3, 1, 3), a read engine',
@@ -89,11 +94,11 @@ function findingOf(rows: readonly MatrixRow[], answered: readonly Availability[]
       cores,
       'with r = w = 1': 'reads prefer the first replica, which coordinates the writes',
       'stale reads': 'predicted from the measured times at which replicas store a write',
-      'nodes down': 'simulated: all reads of older keys, and all writes, were answered',
+      'nodes down': 'simulated: all reads of existing keys and all writes succeeded',
     },
     holds,
     verdict: holds
-      ? `With r + w > n no read misses an acknowledged write; with ${worstName} ${amount(missed(worst), '%')} do, if they come at once. With w = 1 writes go on when ${tolerated('writes', rowOf(1, 1))} of ${nodes} nodes are down, with w = 2 when ${tolerated('writes', rowOf(2, 2))} are.`
+      ? `With r + w > n, no read misses an acknowledged write. With ${worstName}, ${amount(missed(worst), '%')} of immediate reads do. Writes tolerate ${tolerated('writes', rowOf(1, 1))} of ${nodes} nodes being down with w = 1, and ${tolerated('writes', rowOf(2, 2))} with w = 2.`
       : `With r + w > n, up to ${amount(missedByStrict, '%')} of the reads missed an acknowledged write.`,
   }
 }
@@ -109,8 +114,8 @@ function tableOf(
       'w',
       'read p50, p99.9 (ms)',
       'write p50, p99.9 (ms)',
-      'stale reads at once, after 1 ms (%)',
-      `of ${nodes} nodes down: reads, writes go on`,
+      'stale reads after 0 ms, 1 ms (%)',
+      `nodes (of ${nodes}) that may be down for reads, writes`,
     ],
     rows: rows.map((row) => [
       String(row.r),
@@ -176,7 +181,6 @@ async function availabilities(options: AvailabilityOptions): Promise<Availabilit
   }
   return found
 }
-
 
 /**
  * Stops nodes of the simulated world permanently. The supervisor is told that this was intentional, so it

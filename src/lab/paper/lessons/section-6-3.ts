@@ -128,7 +128,7 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
         y: { title: 'reads with several versions (%)', scale: 'log', min: 0.001, max: 100 },
         series: [
           {
-            name: 'reads that find two or more; without a bar: none',
+            name: 'reads that find two or more (no bar means none)',
             as: 'bars',
             // A logarithmic axis cannot show 0.
             points: shares.flatMap((share, at) => (share > 0 ? [[at, share] as const] : [])),
@@ -138,11 +138,11 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
     ],
     settings: {
       'default share of robots': `${rounded(100 * defaultShare)} %`,
-      'robots that write one cart at once': 4,
-      'nodes that died': `${deaths}, each when all were up`,
+      'concurrent robots per cart': 4,
+      'nodes killed': `${deaths}, one at a time`,
       'reads at the default share': all,
     },
     holds: isEnough && lost === 0 && single >= 99.94 && robots > failures,
-    verdict: `Reads that find one version: ${describeShare(usual, single)}. Reads that find several: ${describeShare(seenAt(manyRobots), robots)} when robots do 3 % of the operations, several at once; ${describeShare(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run).${text}`,
+    verdict: `Reads that find one version: ${describeShare(usual, single)}. Reads that find several: ${describeShare(seenAt(manyRobots), robots)} when concurrent robots perform 3 % of the operations; ${describeShare(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run).${text}`,
   }
 }

@@ -40,7 +40,7 @@ export const section65: Lesson = {
   id: 'section-6.5',
   section: '6.5',
   title: 'Admission control',
-  question: 'Do requests notice when a node is rebuilt?',
+  question: 'Does rebuilding a node slow down requests?',
   method: 'measured on this machine',
   seconds: { quick: 35, whole: 170 },
   run: (laboratory) =>
@@ -142,7 +142,7 @@ async function wipeAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSig
     if (status?.state === 'up' && status.generation > before && status.complete) return now() - begun
     await new Promise((resolve) => setTimeout(resolve, 50))
   }
-  const reason = `node ${node} did not have its data again ${rebuildSecondsMax} s after it had lost them`
+  const reason = `node ${node} was not rebuilt within ${rebuildSecondsMax} s of losing its data`
   throw new RingspunError('recovering', reason, { node })
 }
 
@@ -160,19 +160,24 @@ function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], obj
   return {
     compared: [
       {
-        name: 'p99.9 during the rebuild over that before, controlled',
+        name: 'p99.9 during / before the rebuild, with control',
         unit: 'times',
         paper: undefined,
         ours: on,
       },
-      { name: 'the same without control', unit: 'times', paper: undefined, ours: off },
-      { name: 'time to rebuild, controlled', unit: 'seconds', paper: undefined, ours: seconds(controlled) },
+      {
+        name: 'p99.9 during / before the rebuild, without control',
+        unit: 'times',
+        paper: undefined,
+        ours: off,
+      },
+      { name: 'time to rebuild with control', unit: 'seconds', paper: undefined, ours: seconds(controlled) },
       { name: 'time to rebuild without control', unit: 'seconds', paper: undefined, ours: seconds(free) },
     ],
     plots: [
       {
         type: 'series',
-        title: 'Latency of the slowest thousandth of requests while a node is rebuilt',
+        title: 'p99.9 latency of requests while a node is rebuilt',
         x: { title: 'time since the node lost its data (s)' },
         y: { title: 'p99.9 of requests (ms)', scale: 'log' },
         series: [
@@ -191,12 +196,12 @@ function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], obj
     settings: {
       nodes,
       objects,
-      'requests a second': `${requestsPerSecond}, half of them reads`,
+      'requests per second': `${requestsPerSecond}, half of them reads`,
       rebuilds: controlled.length,
-      'p99.9': 'that of the middle second',
+      'p99.9': 'median over all seconds',
     },
     holds: on <= 1.5 && off > on,
-    verdict: `While a node is rebuilt, the slowest thousandth of requests takes ${on.toFixed(1)} times as long as before with admission control, and ${off.toFixed(1)} times without.`,
+    verdict: `While a node is rebuilt, the p99.9 latency is ${on.toFixed(1)} times its previous value with admission control, and ${off.toFixed(1)} times without.`,
   }
 }
 

@@ -28,7 +28,7 @@ export const table2: Lesson = {
   id: 'table-2',
   section: '6.4',
   title: 'Client-driven or server-driven coordination',
-  question: 'What does it gain when clients know the ring and coordinate their requests themselves?',
+  question: 'How much faster are requests when clients know the ring and coordinate them?',
   method: 'measured on this machine',
   seconds: { quick: 24, whole: 130 },
   run: (laboratory) =>
@@ -95,10 +95,10 @@ function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
       },
     ],
     settings: {
-      'reads or writes a second': requestsPerSecond,
-      '(n, r, w)': '(3, 2, 2), one copy on disk before the answer',
+      'reads or writes per second': requestsPerSecond,
+      '(n, r, w)': '(3, 2, 2), one replica on disk before the acknowledgement',
     },
     holds,
-    verdict: `Client-driven requests are faster in ${lower.length} of ${metrics.length} figures. In the mean, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
+    verdict: `Client-driven requests are faster in ${lower.length} of ${metrics.length} metrics. On average, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
   }
 }

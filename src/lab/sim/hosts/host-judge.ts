@@ -73,7 +73,10 @@ export class HostJudge {
     if (!this.faults.homeIsReliable || !this.faults.nodesAreUp) return
     for (const write of due)
       if (this.judge.isMissing(write, found))
-        this.fail('a read missed what it must see', `${found.key}: ${describe(found)} lacks ${write.id}`)
+        this.fail(
+          'a read missed what it must see',
+          `${found.key}: found ${describe(found)}, missing ${write.id}`,
+        )
   }
 
   /** Checks a key's final state, once all hosts have converged. */
@@ -84,7 +87,10 @@ export class HostJudge {
     for (const write of oracle.writesOf(key)) {
       if (!this.survives(write)) continue
       if (judge.isMissing(write, found))
-        this.fail('an acknowledged write is lost', `${key}: ${describe(found)} has not seen ${write.id}`)
+        this.fail(
+          'an acknowledged write is lost',
+          `${key}: found ${describe(found)}, which does not include or replace ${write.id}`,
+        )
       const back = Oracle.isLatest(key) ? undefined : ids.find((id) => oracle.hasReplaced(write, id))
       if (back !== undefined)
         this.fail('a value that was replaced is back', `${key}: ${back}, which ${write.id} had replaced`)

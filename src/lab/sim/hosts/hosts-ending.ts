@@ -90,12 +90,13 @@ function heldBy({ world }: SimHost, key: string): StoredObject | undefined {
 /** Describes the first way in which the hosts and the home have not converged. */
 function differenceOf(run: HostsRun): string | undefined {
   const { hosts, home, oracle, clients } = run
-  if (clients.unanswered > 0) return `${clients.unanswered} writes have no answer`
+  if (clients.unanswered > 0) return `${clients.unanswered} writes have no response`
   for (const { name, world, status } of hosts) {
     if (!world.whole) return `not all nodes of ${name} are up`
     if (status === undefined) return `${name} is not open`
     const { connected, owedKeys, behindMs } = status
-    if (!connected || owedKeys > 0 || behindMs > 0) return `${name} is not done: ${JSON.stringify(status)}`
+    if (!connected || owedKeys > 0 || behindMs > 0)
+      return `${name} has not finished replicating: ${JSON.stringify(status)}`
   }
   const inHome = entriesOf(home)
   for (const key of oracle.keys) {
@@ -109,7 +110,7 @@ function differenceOf(run: HostsRun): string | undefined {
       )
         return `the replicas of ${key} differ on ${name}`
       const here = liveIn(first as StoredObject | undefined)
-      if (here !== there) return `${name} has ${here} in ${key}, and the home ${there}`
+      if (here !== there) return `${name} has ${here} in ${key}, but the home has ${there}`
     }
   }
   return undefined

@@ -46,7 +46,7 @@ async function isChanging(pipe: Pipe): Promise<boolean> {
 async function check(pipe: Pipe, events: readonly LoadEvent[]): Promise<void> {
   if (events.length === 0) return
   if (!(await isRingspun(pipe))) {
-    const reason = 'events need a cluster of ringspun: this server has no nodes'
+    const reason = 'events need a ringspun cluster: this server has no nodes'
     throw new RingspunError('option-invalid', reason, { option: 'events' })
   }
   const ring = JSON.parse(String(await pipe.send(['RS.RING']))) as { nodes: { node: number }[] }
