@@ -10,7 +10,8 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isMainThread, Worker, workerData } from 'node:worker_threads'
 import { createNativeGate, NativeGate } from '../../dist/runtime/threads/native-gate.js'
-import { guardNativeCalls, rocksDB } from '../../dist/storage/rocksdb/binding.js'
+import { guardNativeCalls } from '../../dist/storage/native-guard.js'
+import { rocksDB } from '../../dist/storage/rocksdb/binding.js'
 import { random, sleep } from './tools.mjs'
 
 const script = fileURLToPath(import.meta.url)

@@ -7,7 +7,15 @@ import { limits } from '../base/limits.js'
 import { beginRestore, type Restore, type RestoreOptions } from '../client/operator/restore.js'
 import { logToStandardError } from '../client/options.js'
 import { bucketNameOf } from '../storage/backup/frames.js'
-import { integerOption, type Option, optionLines, readWithPositional, UsageError } from './arguments.js'
+import { storeKinds } from '../storage/store.js'
+import {
+  choiceOption,
+  integerOption,
+  type Option,
+  optionLines,
+  readWithPositional,
+  UsageError,
+} from './arguments.js'
 import {
   type CheckedBackup,
   checkBackup,
@@ -24,6 +32,12 @@ const options: readonly Option[] = [
   { name: 'dir', value: 'DIR', help: 'the data directory to create; it must be missing or empty' },
   { name: 'nodes', value: 'K', help: 'number of nodes', default: 'as in the backup' },
   { name: 'partitions', value: 'Q', help: 'number of partitions', default: 'as in the backup' },
+  {
+    name: 'store',
+    value: 'ENGINE',
+    help: 'storage engine, rocksdb or sqlite',
+    default: 'rocksdb if it loads',
+  },
   { name: 'memory', value: 'MIB', help: 'memory per node during the restore', default: 'as in the backup' },
   { name: 'help', help: 'show this help' },
 ]
@@ -38,7 +52,8 @@ ${optionLines(options)}
 
 Examples:
   ringspun restore shop.rsb --dir ./new
-  ringspun restore shop.rsb --dir ./new --nodes 5`
+  ringspun restore shop.rsb --dir ./new --nodes 5
+  ringspun restore shop.rsb --dir ./new --store sqlite`
 
 async function restoreBackup(args: readonly string[]): Promise<number> {
   const { given, word: file } = readWithPositional(args, options)
@@ -48,6 +63,7 @@ async function restoreBackup(args: readonly string[]): Promise<number> {
   const wanted = {
     nodes: integerOption(given, 'nodes', 1, limits.nodesMax),
     partitions: integerOption(given, 'partitions', 1, limits.partitionsMax),
+    store: choiceOption(given, 'store', storeKinds),
     memory: memory === undefined ? undefined : memory * 1024 * 1024,
   }
   const set = Object.fromEntries(Object.entries(wanted).filter(([, value]) => value !== undefined))

@@ -14,6 +14,7 @@ import type { ServerCounts } from '../monitor/reading.js'
 import { serveDirectory } from '../processes/serve-directory.js'
 import { tryToListen } from '../server/listen.js'
 import { connectionsDefault, type RedisServer, startRedisServer } from '../server/redis-server.js'
+import { storeKinds } from '../storage/store.js'
 import { type Access, accessOptions, readAccess } from './access.js'
 import {
   choiceOption,
@@ -55,6 +56,12 @@ const options: readonly Option[] = [
     value: 'Q',
     help: 'partitions of the ring; fixed when DIR is created',
     default: '256',
+  },
+  {
+    name: 'store',
+    value: 'ENGINE',
+    help: 'storage engine, rocksdb or sqlite; fixed when DIR is created',
+    default: 'rocksdb if it loads',
   },
   {
     name: 'memory',
@@ -126,6 +133,7 @@ function clusterOptions(args: readonly string[]) {
     w: integerOption(given, 'w', 0, 1000),
     dw: integerOption(given, 'dw', 0, 1000),
     partitions: integerOption(given, 'partitions', 1, 65_536),
+    store: choiceOption(given, 'store', storeKinds),
     durability: choiceOption(given, 'durability', ['memory', 'os', 'disk']),
     conflicts: choiceOption(given, 'conflicts', ['siblings', 'last-write-wins']),
     memory: memory === undefined ? undefined : memory * 1024 * 1024,

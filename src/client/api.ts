@@ -312,6 +312,12 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
    */
   readonly hash?: 'halfsip' | 'md5'
   /**
+   * The storage engine, fixed when the directory is created. `'sqlite'` needs Node.js 22.13 or later but no
+   * native package, and writes more to the disk. To convert a directory, back it up and restore it.
+   * @defaultValue 'rocksdb', or 'sqlite' where RocksDB does not load, as on Alpine, Bun and Deno
+   */
+  readonly store?: 'rocksdb' | 'sqlite'
+  /**
    * The memory for stored objects on each node, in bytes, from 4 MiB to 4,095 MiB. Raise it to serve more
    * keys from memory.
    * @defaultValue 256 MiB, or less if the nodes would take over half of the machine's or container's memory
@@ -385,8 +391,10 @@ export type AnyCluster = AttachedCluster &
 /** An open cluster, as returned by `Cluster.open`. */
 export interface Cluster extends AsyncDisposable, Messaging {
   /** The effective options, including defaults. */
-  readonly options: Readonly<Required<Omit<ClusterOptions, 'dir' | 'log' | 'home'>>> & {
+  readonly options: Readonly<Required<Omit<ClusterOptions, 'dir' | 'log' | 'home' | 'store'>>> & {
     readonly dir: string | undefined
+    /** The storage engine in use. It is absent if the nodes store nothing on disk. */
+    readonly store?: 'rocksdb' | 'sqlite'
     /** The path of the module that exports the home, if the home was given that way. */
     readonly home?: string
   }

@@ -222,6 +222,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       copies: () => this.buckets_.copiesMax(),
       findsModes: () => this.buckets_.needsModes,
       nodeDirectory: stores && ((node: NodeId) => stores.nodeDirectory(node)),
+      store: settings.store ?? 'rocksdb',
       newborn: stores === undefined || stores.created,
       messageBytesMax,
       memoryBytes: settings.memory,

@@ -8,7 +8,7 @@ import { clearInterval, setInterval } from '../runtime/threads/clock.js'
 import type { Experiment } from '../runtime/threads/node-task.js'
 import { endReadyThreads, prepareThreads } from '../runtime/threads/ready-threads.js'
 import { type DataDirectory, openDataDirectory } from '../storage/data-directory.js'
-import { whyWithoutStores } from '../storage/missing-store.js'
+import { chooseStore } from '../storage/store-choice.js'
 import { version } from '../version.js'
 import type { ClusterOptions } from './api.js'
 import { LocalCluster } from './cluster.js'
@@ -25,14 +25,21 @@ function withCopies(ring: Ring, n: number): Ring {
   return ringFromJson({ ...ringToJson(ring), copies: Math.min(n, ring.nodes.length) })
 }
 
-/** If the system cannot open stores, a memory-only cluster runs without them. */
-function withStores(settings: ClusterSettings, { path }: DataDirectory): ClusterSettings {
-  const missing = settings.defaults.durability === 'memory' ? whyWithoutStores(path) : undefined
-  if (missing === undefined) return settings
-  settings.log('info', `${path} keeps nothing on disk. ${missing.message}`)
+/** Chooses the store. Where none can be used, a cluster whose default durability is memory runs without. */
+function withStores(settings: ClusterSettings, directory: DataDirectory): ClusterSettings {
+  const { path } = directory
+  const { kind, obstacle } = chooseStore(directory, settings.store)
+  if (obstacle === undefined) return { ...settings, store: kind }
+  if (kind !== undefined) {
+    const advice = `To avoid this warning, set store: '${kind}'`
+    settings.log('warn', `${path} will use SQLite as its store. ${obstacle.message}. ${advice}`)
+    return { ...settings, store: kind }
+  }
+  if (settings.defaults.durability !== 'memory') throw obstacle
+  settings.log('info', `${path} keeps nothing on disk. ${obstacle.message}`)
   const diskless = {
     code: 'storage-unavailable',
-    reason: `is not possible here: ${missing.message}`,
+    reason: `is not possible here: ${obstacle.message}`,
   } as const
   return { ...settings, diskless }
 }
@@ -48,7 +55,7 @@ export async function openCluster(
 ): Promise<LocalCluster> {
   const asked = checkClusterOptions(options)
   const homeSettings = options.home === undefined ? undefined : await readHomeSettings(options.home)
-  const wanted = { nodes: options.nodes, partitions: asked.partitions, hash: asked.hash }
+  const wanted = { nodes: options.nodes, partitions: asked.partitions, hash: asked.hash, store: asked.store }
   const directory =
     asked.dir === undefined ? undefined : openDataDirectory(asked.dir, wanted, version, asked.nodes)
   try {

@@ -6,6 +6,7 @@ import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { Ring } from '../core/ring/ring.js'
+import { type StoreKind, storeKinds } from '../storage/store.js'
 import type { BucketOptions, BucketProperties, Cluster, ClusterOptions, ReadOptions } from './api.js'
 import { checkMemory } from './bucket-memory.js'
 import { memoryDefault, nodesDefault } from './default-sizes.js'
@@ -213,6 +214,7 @@ const clusterShape: Shape<ClusterOptions & { readonly shared: unknown }> = {
   nodes: orNull(integer(1, limits.nodesMax)),
   partitions: integer(1, limits.partitionsMax),
   hash: oneOf('halfsip', 'md5'),
+  store: oneOf(...storeKinds),
   memory: onUse,
   valueBytesMax: onUse,
   decodedBytesMax: integer(0, limits.decodedBytesCeiling),
@@ -231,6 +233,8 @@ export interface ClusterSettings {
   readonly nodes: number
   readonly partitions: number | undefined
   readonly hash: 'halfsip' | 'md5' | undefined
+  /** The store that was asked for; in an open cluster, the store in use. */
+  readonly store: StoreKind | undefined
   readonly memory: number
   readonly valueBytesMax: number
   readonly decodedBytesMax: number
@@ -288,6 +292,7 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     nodes,
     partitions,
     hash,
+    store: dir === undefined ? undefined : options.store,
     memory,
     valueBytesMax,
     decodedBytesMax: options.decodedBytesMax ?? limits.decodedBytesDefault,
@@ -327,7 +332,7 @@ export function logToStandardError(level: 'info' | 'warn' | 'error', text: strin
 /** Returns the effective options, for `cluster.options`. */
 export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['options'] {
   const { dir, nodes, memory, valueBytesMax, decodedBytesMax } = settings
-  const { reapAfterMs, gossipEveryMs, routing, home } = settings
+  const { reapAfterMs, gossipEveryMs, routing, home, store } = settings
   const { partitions, hash } = ring
   return {
     dir,
@@ -341,6 +346,7 @@ export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['o
     gossipEveryMs,
     routing,
     ...defaultsOf(settings.defaults),
+    ...(store !== undefined && { store }),
     ...(home?.module !== undefined && { home: home.module }),
   }
 }

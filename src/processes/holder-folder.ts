@@ -156,8 +156,8 @@ export function checkOpening(
   options: ClusterOptions & Required<Pick<ClusterOptions, 'dir'>>,
 ): ClusterSettings {
   const settings = checkClusterOptions(options)
-  const { partitions, hash } = settings
+  const { partitions, hash, store } = settings
   checkOwner(options.dir)
-  checkDataDirectory(options.dir, { nodes: options.nodes, partitions, hash }, version)
+  checkDataDirectory(options.dir, { nodes: options.nodes, partitions, hash, store }, version)
   return settings
 }

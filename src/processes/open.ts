@@ -37,8 +37,8 @@ export const Cluster: {
    *
    * Invalid options fail with `option-unknown`, `option-invalid` or `quorum-invalid`. The call fails with
    * `data-dir-locked` if another process has the directory open, `data-dir-layout` if the directory was
-   * created with different `nodes`, `partitions` or `hash`, `storage-unavailable` if the system cannot
-   * support a data directory, and `holder-version` if other processes run a different version of ringspun. A
+   * created with different `nodes`, `partitions`, `hash` or `store`, `storage-unavailable` if the system
+   * cannot support a data directory, and `holder-version` if other processes run another ringspun version. A
    * `home` that is wrong, or unreachable on first use, causes `home-mismatch`, `home-invalid` or
    * `unavailable`.
    *
@@ -119,6 +119,7 @@ const lingerMsDefault: Millis = 60_000
  * directory.
  */
 const commonNames = [
+  'store',
   'memory',
   'valueBytesMax',
   'reapAfterMs',

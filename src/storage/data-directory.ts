@@ -21,6 +21,8 @@ import { hasName, makeDirectory, stillHasName } from './directories.js'
 import { lockFile, unlockFile } from './file-lock.js'
 import { createHighWater, highWaterFile } from './high-water.js'
 import { notWritten, readJson as readFile, repairJson, replaceJson, writeJson } from './json-files.js'
+import { hasStores } from './missing-store.js'
+import type { StoreKind } from './store.js'
 
 /**
  * The format version. In 2, stores gained a redo log. In 3, the log got its own files. In 4, objects gained
@@ -35,7 +37,7 @@ const format = 4
  * The features that this version can read. To add one, add its name together with the code that reads it, and
  * call `need` before its first use. A name is never reused.
  */
-const featuresKnown: readonly string[] = ['generations', 'types', 'exact', 'home']
+const featuresKnown: readonly string[] = ['generations', 'types', 'exact', 'home', 'sqlite']
 const identityFile = 'ringspun.json'
 export const ringFile = 'ring.json'
 const ownerFile = 'owner.json'
@@ -72,6 +74,7 @@ export interface WantedLayout {
   readonly partitions: number | undefined
   readonly nodes: number | undefined
   readonly hash: 'halfsip' | 'md5' | undefined
+  readonly store?: StoreKind | undefined
   /** A backup's seed, for a new directory. If undefined, a random seed is generated. */
   readonly seed?: readonly [number, number]
 }
@@ -93,6 +96,8 @@ export interface DataDirectory {
    * Call it before the feature's first use. The change is on disk when it returns.
    */
   need(feature: string): void
+  /** Returns the kind of the nodes' stores, or undefined until one is chosen (store-choice.ts). */
+  store(): StoreKind | undefined
   /** Records a new number of nodes. */
   setNodes(count: number): void
   /** Returns undefined if the file is missing. */
@@ -224,6 +229,7 @@ function opened(
       assert(features.includes(feature), `${feature} is a feature of this version`)
       if (!needs.includes(feature)) change({ needs: [...needs, feature], neededBy: version })
     },
+    store: () => storeOf(identity, hasStores(dir)),
     setNodes: (count) => change({ nodes: count, nodesAtFirst: identity.nodesAtFirst ?? identity.nodes }),
     readJson: (file) => readJson(dir, file),
     writeJson: (file, value) => {
@@ -303,8 +309,10 @@ function invalid(dir: string, reason: string, cause?: unknown): RingspunError {
  */
 function checkDirectory(dir: string, wanted: WantedLayout, reader: Reader): ClusterIdentity | undefined {
   if (prepareDirectory(dir)) return undefined
+  // This comes first, because another process may record SQLite and create the stores at any moment.
+  const hadStores = wanted.store !== undefined && hasStores(dir)
   const identity = readIdentity(dir, reader)
-  checkLayout(dir, identity, wanted)
+  checkLayout(dir, { ...identity, store: storeOf(identity, hadStores) ?? wanted.store }, wanted)
   for (let node = 1; node <= identity.nodes; node++) checkOwner(dir, identity, node)
   return identity
 }
@@ -445,8 +453,14 @@ function isCount(value: unknown, max: number): boolean {
   return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max
 }
 
-function checkLayout(dir: string, identity: ClusterIdentity, wanted: WantedLayout): void {
-  const differs = (name: 'partitions' | 'nodes' | 'hash', made: string, asked: string) => {
+/** Only SQLite is recorded, so that earlier releases can still open a directory with RocksDB. */
+function storeOf({ needs }: ClusterIdentity, hasAnyStore: boolean): StoreKind | undefined {
+  if (needs.includes('sqlite')) return 'sqlite'
+  return hasAnyStore ? 'rocksdb' : undefined
+}
+
+function checkLayout(dir: string, identity: ClusterIdentity & WantedLayout, wanted: WantedLayout): void {
+  const differs = (name: 'partitions' | 'nodes' | 'hash' | 'store', made: string, asked: string) => {
     const reason = `${dir} was made with ${made}; it cannot be opened with ${asked}`
     const value = wanted[name]
     if (value !== undefined && value !== identity[name]) {
@@ -457,6 +471,7 @@ function checkLayout(dir: string, identity: ClusterIdentity, wanted: WantedLayou
   if (wanted.nodes !== identity.nodesAtFirst) differs('nodes', `${identity.nodes} nodes`, `${wanted.nodes}`)
   differs('partitions', `${identity.partitions} partitions`, `${wanted.partitions}`)
   differs('hash', `the hash ${identity.hash}`, `${wanted.hash}`)
+  differs('store', `the store ${identity.store}`, `${wanted.store}`)
 }
 
 function newIdentity(wanted: WantedLayout, version: string, nodesDefault: number): ClusterIdentity {

@@ -70,19 +70,24 @@ export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean>
   try {
     const { bavail, bsize } = await statfs(dir)
     if (bavail * bsize < bytes) return false
-    const path = join(dir, 'room')
-    const file = await open(path, 'w', 0o600)
-    try {
-      await unlink(path)
-      const part = Buffer.alloc(Math.min(partBytes, bytes))
-      for (let written = 0; written < bytes; ) written += (await file.write(part)).bytesWritten
-      await file.datasync()
-    } finally {
-      await file.close()
-    }
+    await writeProbe(dir, bytes)
     return true
   } catch {
     return false
+  }
+}
+
+/** Writes `bytes` to a temporary file in this directory. Rejects with the system's error. */
+export async function writeProbe(dir: string, bytes: number): Promise<void> {
+  const path = join(dir, 'room')
+  const file = await open(path, 'w', 0o600)
+  try {
+    await unlink(path)
+    const part = Buffer.alloc(Math.min(partBytes, bytes))
+    for (let written = 0; written < bytes; ) written += (await file.write(part)).bytesWritten
+    await file.datasync()
+  } finally {
+    await file.close()
   }
 }
 

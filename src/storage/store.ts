@@ -14,6 +14,10 @@
  */
 export type CommitLevel = 'os' | 'disk'
 
+/** The storage engines that keep rows on disk. */
+export const storeKinds = ['rocksdb', 'sqlite'] as const
+export type StoreKind = (typeof storeKinds)[number]
+
 /** The name of a row: a string with one character per byte, ordered by its bytes. See row-keys.ts. */
 export type RowKey = string
 

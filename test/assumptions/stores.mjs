@@ -98,7 +98,7 @@ const survival = [
             next(1)
           })})`
         const gates = url('runtime/threads/native-gate.js')
-        const binding = url('storage/rocksdb/binding.js')
+        const binding = url('storage/native-guard.js')
         const { createNativeGate, NativeGate } = await load('runtime/threads/native-gate.js')
         let before = 0
         for (let life = 1; life <= 3; life++) {

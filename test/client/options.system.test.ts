@@ -27,6 +27,7 @@ describe('a cluster is not opened', () => {
     ['nodes 65', { nodes: 65 }, 'option-invalid'],
     ['partitions 0', { partitions: 0 }, 'option-invalid'],
     ['partitions 65537', { partitions: 65_537 }, 'option-invalid'],
+    ['store lmdb', { store: 'lmdb' }, 'option-invalid'],
     ['hash sha1', { hash: 'sha1' }, 'option-invalid'],
     ['memory too small', { memory: 1024 }, 'option-invalid'],
     ['memory Infinity', { memory: Number.POSITIVE_INFINITY }, 'option-invalid'],

@@ -2,13 +2,14 @@
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
-import { temporary } from '../runtime/threads/cluster-helpers.js'
+import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
+import { hasSqlite } from '../support/stores.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const isLinux = process.platform === 'linux'
@@ -29,11 +30,14 @@ async function run(home: string, ...args: readonly string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, args, { cwd: home, env })).stdout.trim()
 }
 
-/** The errors of opening a cluster and a bucket that keep values on disk. */
+/** Makes Node.js behave like a version without `node:sqlite`. */
+const withoutSqlite = hasSqlite ? ['--no-experimental-sqlite'] : []
+
+/** The errors of opening a cluster and a bucket that keep values on disk, where no store can be used. */
 function refusals(home: string): Promise<string> {
   const program = `
     import { Cluster } from 'ringspun'
-    const dir = './data'
+    const dir = './refused'
     const say = (error) => console.log(error.code + ': ' + error.message)
     await Cluster.open({ dir, log() {} }).catch(say)
     const cluster = await Cluster.open({ dir, durability: 'memory' })
@@ -43,7 +47,7 @@ function refusals(home: string): Promise<string> {
       say(error)
     }
     await cluster.close()`
-  return run(home, '--input-type=module', '-e', program)
+  return run(home, ...withoutSqlite, '--input-type=module', '-e', program)
 }
 
 test('threads share a cache without any native package', async () => {
@@ -54,9 +58,42 @@ test.runIf(isLinux)('processes share a cache with koffi alone', async () => {
   const home = copyWith(['koffi', '@koromix'])
   expect(await run(home, 'one-cache.mjs', 'workers', './data')).toBe('100 keys, loaded 1 to 1 times')
   const [cluster, bucket] = (await refusals(home)).split('\n')
-  expect(cluster).toMatch(/^storage-unavailable: RocksDB, .* the package rocksdb is missing/)
+  expect(cluster).toMatch(/^storage-unavailable: RocksDB, .* the package rocksdb is missing.*Node\.js 22\.13/)
   expect(bucket).toMatch(/^storage-unavailable: durability 'disk' is not possible here: RocksDB, /)
 })
+
+test.runIf(isLinux && hasSqlite)(
+  'without RocksDB, a directory that has no stores yet gets SQLite',
+  async () => {
+    const home = copyWith(['koffi', '@koromix'])
+    const open = (options: string, use: string, ...flags: readonly string[]) => {
+      const program = `
+      import { Cluster } from 'ringspun'
+      const log = (level, text) => level === 'warn' && console.log(text)
+      await Cluster.open({ dir: './data', nodes: 3, partitions: 8, log, ${options} }).then(
+        async (cluster) => { console.log(cluster.options.store, ${use}); await cluster.close() },
+        (error) => console.log(error.code, error.message))`
+      return run(home, ...flags, '--input-type=module', '-e', program)
+    }
+    expect(await open("durability: 'memory'", "'ran'", ...withoutSqlite)).toBe('undefined ran')
+    expect(await open("store: 'rocksdb'", '')).toMatch(/^storage-unavailable RocksDB, /)
+    expect(await open("store: 'sqlite'", '', ...withoutSqlite)).toMatch(
+      /^storage-unavailable the SQLite store /,
+    )
+    expect(await open('', "(await cluster.bucket('b').put('k', 'kept')).level")).toMatch(
+      /^\S+data will use SQLite as its store\. RocksDB, .*\nsqlite disk$/,
+    )
+    expect(await open('', "(await cluster.bucket('b').get('k')).value")).toBe('sqlite kept')
+    expect(await open("durability: 'memory'", '', ...withoutSqlite)).toMatch(
+      /^storage-unavailable the SQLite /,
+    )
+
+    // A directory with RocksDB stores must not be mistaken for an empty one.
+    rmSync(join(home, 'data'), { recursive: true })
+    await (await openCluster({ dir: join(home, 'data'), partitions: 8 })).close()
+    expect(await open('', '')).toMatch(/^storage-unavailable .*RocksDB, /m)
+  },
+)
 
 test.runIf(isLinux)('the locks of koffi and of fs-native-extensions refuse each other', async () => {
   const home = copyWith(['koffi', '@koromix'])
@@ -128,13 +165,13 @@ test.runIf(isLinux)("the holder process gets the preload of Yarn's Plug'n'Play, 
 })
 
 test.each(['bun', 'deno'])(
-  'on %s (simulated) the disk is refused, and threads agree on the time',
+  'on %s (simulated) RocksDB is refused, and threads agree on the time',
   async (name) => {
     const program = `
     const { now } = await import('./dist/runtime/threads/clock.js')
-    const refusal = await import('./dist/storage/missing-store.js').then((it) => it.whyWithoutStores(process.argv[1]))
+    const refusal = await import('./dist/storage/rocksdb/binding.js').then((it) => it.rocksDB()).catch((error) => error)
     process.stdout.write(JSON.stringify([refusal.code, refusal.message, Math.abs(now() - Date.now()) < 5_000]))`
-    const args = ['-r', './test/package/other-runtime.cjs', '--input-type=module', '-e', program, temporary()]
+    const args = ['-r', './test/package/other-runtime.cjs', '--input-type=module', '-e', program]
     const env = { ...process.env, RUNTIME: name }
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root, env })
     expect(JSON.parse(stdout)).toEqual([

@@ -1,11 +1,11 @@
-// Commits to a RocksDB store and prints DONE with the number after each commit at the given level. When a commit fails,
+// Commits to a store on disk and prints DONE with the number after each commit at the given level. When a commit fails,
 // it prints FAILED with the reason, and then the answer of the next commit. Arguments: URL of the compiled module, then
 // a JSON of { dir, count, writes, bytes, level, every, options, redo }: every `every`-th commit is at `level`, the
 // others at 'os' and without output. Without a count it runs until it is killed. `redo`: only rows of the redo log.
 
 import { writeSync } from 'node:fs'
 
-const { openRocksStore } = await import(process.argv[2])
+const { openRocksStore, openSqliteStore } = await import(process.argv[2])
 const {
   dir,
   count = Number.POSITIVE_INFINITY,
@@ -22,7 +22,10 @@ const promised = (call) =>
     call((error, result) => (error === undefined ? resolve(result) : reject(error)))
   })
 
-const store = await promised((done) => openRocksStore(dir, options, done))
+const store =
+  openSqliteStore === undefined
+    ? await promised((done) => openRocksStore(dir, options, done))
+    : (await openSqliteStore(dir, options)).store
 const value = Buffer.alloc(bytes, 1)
 
 function batch(number) {

@@ -27,7 +27,7 @@ import { keptOptions } from './backup.js'
 const concurrentWrites = 512
 const MiB = 1024 * 1024
 
-export type RestoreOptions = Pick<ClusterOptions, 'nodes' | 'partitions' | 'memory' | 'log'>
+export type RestoreOptions = Pick<ClusterOptions, 'nodes' | 'partitions' | 'store' | 'memory' | 'log'>
 
 /** A bucket of a backup, with its largest object. The key is a binary string. */
 export interface BucketSurvey extends BackupBucket {

@@ -4,6 +4,7 @@ import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threa
 import type { Piscina } from 'piscina'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
+import type { StoreKind } from '../../storage/store.js'
 import { type RemoteControl, type StartReport, wrapControl } from './control.js'
 import { createNativeGate, NativeGate } from './native-gate.js'
 import type { Experiment } from './node-task.js'
@@ -17,6 +18,8 @@ export interface MachineOptions {
   readonly copies: () => number
   /** Undefined keeps all data in memory. */
   readonly nodeDirectory: ((node: NodeId) => string) | undefined
+  /** The kind of store in the nodes' directories. */
+  readonly store: StoreKind
   /** True if this process created the cluster. */
   readonly newborn: boolean
   readonly messageBytesMax: number

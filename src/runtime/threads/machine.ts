@@ -142,7 +142,7 @@ export class Machine {
     const dir = this.options.nodeDirectory?.(node)
     if (dir === undefined) return false
     const obstacle = obstacleToNewStore(this.status, node, this.lives.keys())
-    const aside = obstacle === undefined ? setAside(dir) : undefined
+    const aside = obstacle === undefined ? setAside(dir, this.options.store) : undefined
     if (aside === undefined) {
       const reason =
         'no other node has an intact store, or too many stores of this node are set aside already'
@@ -206,6 +206,7 @@ export class Machine {
       ring: ringToJson(options.ring()),
       copies: options.copies(),
       dir: options.nodeDirectory?.(node),
+      store: options.store,
       gate,
       // The node cannot be missing any write that it acknowledged: the cluster was created (or the node
       // joined) in this process, no incarnation of the node has served yet, and its store was not replaced

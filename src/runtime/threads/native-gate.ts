@@ -13,7 +13,7 @@
 import { nodeProcess } from '../../base/system/node-process.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import { blockUntilWoken } from '../../base/system/waking.js'
-import type { NativeGuard } from '../../storage/rocksdb/binding.js'
+import type { NativeGuard } from '../../storage/native-guard.js'
 import { now, setTimeout } from './clock.js'
 
 const inside = 1

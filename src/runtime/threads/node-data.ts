@@ -28,7 +28,8 @@ import {
   type RocksOptions,
 } from '../../storage/rocksdb/rocksdb-store.js'
 import { hintBounds } from '../../storage/row-keys.js'
-import { isCorruption, isDiskFull, type Store } from '../../storage/store.js'
+import { openSqliteStore, openSqliteStoreToRead } from '../../storage/sqlite/sqlite-store.js'
+import { isCorruption, isDiskFull, type Store, type StoreKind } from '../../storage/store.js'
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
 import type { DispatcherStorage, Life } from '../ports.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
@@ -104,8 +105,8 @@ export class NodeData {
     return true
   }
 
-  private get storeOptions(): RocksOptions {
-    return storeOptions(this.task.ring.nodes.length, availableParallelism())
+  private get storeOptions(): StoreOptions {
+    return { kind: this.task.store, ...storeOptions(this.task.ring.nodes.length, availableParallelism()) }
   }
 
   get onlyReads(): boolean {
@@ -274,6 +275,10 @@ export interface OpenedStore {
   readonly damage: Error | undefined
 }
 
+interface StoreOptions extends RocksOptions {
+  readonly kind: StoreKind
+}
+
 /** All nodes share RocksDB's background threads. There are two, or more if many nodes have a core each. */
 function storeOptions(nodes: number, cores: number): RocksOptions {
   return { backgroundJobs: Math.max(2, Math.ceil(Math.min(nodes, cores) / 2)) }
@@ -283,7 +288,7 @@ function storeOptions(nodes: number, cores: number): RocksOptions {
  * Opens the store in `dir`. A store that is too corrupt to open is moved aside, provided that another node
  * has an intact one.
  */
-export async function openStore(dir: string, options: RocksOptions): Promise<OpenedStore> {
+export async function openStore(dir: string, options: StoreOptions): Promise<OpenedStore> {
   try {
     return await openExisting(dir, options)
   } catch (error) {
@@ -292,22 +297,24 @@ export async function openStore(dir: string, options: RocksOptions): Promise<Ope
 }
 
 /** Opens a store on a full disk read-only. Throws `full` if that fails. */
-function openStoreToRead(dir: string, options: RocksOptions, full: Error): Promise<Store> {
-  return openRocksStoreToRead(`${dir}/${objectsFolder}`, options, full).catch(() => Promise.reject(full))
+function openStoreToRead(dir: string, options: StoreOptions, full: Error): Promise<Store> {
+  const open = options.kind === 'sqlite' ? openSqliteStoreToRead : openRocksStoreToRead
+  return open(`${dir}/${objectsFolder}`, options, full).catch(() => Promise.reject(full))
 }
 
 /**
  * If `error` indicates corruption, moves the store aside and opens an empty one. Otherwise, throws `error`.
  */
-async function replaceCorruptStore(dir: string, options: RocksOptions, error: Error): Promise<OpenedStore> {
-  const aside = isCorruption(error) ? setAside(dir) : undefined
+async function replaceCorruptStore(dir: string, options: StoreOptions, error: Error): Promise<OpenedStore> {
+  const aside = isCorruption(error) ? setAside(dir, options.kind) : undefined
   if (aside === undefined) throw error
   const { store } = await openExisting(dir, options)
   const reason = `${error.message}; it was set aside as ${aside}`
   return { store, damage: new RingspunError('storage-failed', reason, { reason }, error) }
 }
 
-function openExisting(dir: string, options: RocksOptions): Promise<OpenedStore> {
+function openExisting(dir: string, options: StoreOptions): Promise<OpenedStore> {
+  if (options.kind === 'sqlite') return openSqliteStore(`${dir}/${objectsFolder}`, options)
   return new Promise((resolve, reject) => {
     openRocksStore(`${dir}/${objectsFolder}`, options, (error, store, damage) => {
       if (error !== undefined || store === undefined) reject(error)

@@ -4,6 +4,7 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { RingJson } from '../../core/ring/ring.js'
 import type { Fault } from '../../storage/faulty-store.js'
+import type { StoreKind } from '../../storage/store.js'
 import type { SharedState } from './shared-state.js'
 
 /** Node settings that only experiments can change (src/lab/paper). Applications have no access to them. */
@@ -24,6 +25,7 @@ export interface NodeTask {
   readonly copies: number
   /** The node's directory. Undefined keeps everything in memory. */
   readonly dir: string | undefined
+  readonly store: StoreKind
   /** The word of this thread's NativeGate. */
   readonly gate: SharedArrayBuffer
   /** True if the node has never held any data. */

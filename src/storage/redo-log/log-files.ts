@@ -51,6 +51,9 @@ export interface LogFiles {
   remove(numbers: readonly number[]): void
 }
 
+/** The log is inside the store's folder, so that a copy of that folder has both. */
+export const logFolder = 'redo'
+
 const nameBegins = 'redo-'
 /** Windows has no O_DSYNC. On macOS it does not reach the disk, but fdatasync does. */
 const syncFlag = process.platform === 'linux' ? constants.O_DSYNC : undefined

@@ -40,7 +40,7 @@ export interface Range {
 type ReadDone = Parameters<Store['read']>[1]
 type WalkDone = Parameters<Store['walk']>[3]
 
-/** The interface to RocksDB that this store uses. It receives one write at a time, and none after `close`. */
+/** The interface to RocksDB or SQLite. It receives one write at a time, and none after `close`. */
 export interface Rows extends Pick<Store, 'read' | 'walk'> {
   /** Deletes the range and applies all writes, atomically. */
   write(writes: readonly Write[], range: Range | undefined, level: CommitLevel): Promise<void>
@@ -69,7 +69,7 @@ export async function openLoggedStore(rows: Rows, files: LogFiles, fileBytes?: n
   let reason: string | undefined
   if (found.isCorrupt) reason = 'entries of the redo log are missing'
   else if (rowBatches > marks.rowBatches)
-    reason = `RocksDB ends at batch ${marks.rowBatches}, but had batch ${rowBatches}`
+    reason = `the rows end at batch ${marks.rowBatches}, but had reached batch ${rowBatches}`
   if (reason !== undefined && found.syncedTo > marks.syncedTo) {
     // The entries that prove the loss may be removed now, but the next open must still detect it.
     marks = { ...marks, syncedTo: found.syncedTo }

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
 import { runtime } from '../../base/system/node-process.js'
 import { storeBinary } from '../../program.js'
+import { guard, type NativeGuard } from '../native-guard.js'
 
 export interface WriteBatch {
   tryPut(key: Uint8Array, value: Uint8Array): void
@@ -94,7 +95,7 @@ export function rocksDB(): Binding {
 function loadBinding(): Binding {
   if (runtime !== 'node') {
     // On those runtimes, the binding loads, but its first call crashes the process.
-    const reason = `RocksDB needs libuv, which ${runtime} does not provide. Run on Node.js, or set durability: 'memory'`
+    const reason = `RocksDB needs libuv, which ${runtime} does not provide`
     throw new RingspunError('storage-unavailable', reason)
   }
   guard?.enter()
@@ -108,25 +109,6 @@ function loadBinding(): Binding {
   } finally {
     guard?.leave()
   }
-}
-
-/** Ensures that a thread is terminated only outside native calls (runtime/threads/native-gate.ts). */
-export interface NativeGuard {
-  enter(): void
-  leave(): void
-  /** Returns false if the thread is about to be terminated. */
-  beginWalk(): boolean
-  endWalk(): void
-}
-
-let guard: NativeGuard | undefined
-
-/**
- * Makes every native call on this thread run between `enter` and `leave`. Call it before the thread opens a
- * store.
- */
-export function guardNativeCalls(given: NativeGuard): void {
-  guard = given
 }
 
 /** The binding makes all calls through one object, which the package does not export. */
@@ -181,7 +163,7 @@ const remedies: readonly (readonly [pattern: RegExp, remedy: (name: string) => s
 ]
 
 const muslRemedy =
-  'it has no build for musl, the C library of Alpine. Take an image with glibc in its place, such as node:26-slim'
+  'it has no build for musl, the C library of Alpine. It needs an image with glibc, such as node:26-slim'
 
 /** `error` is the error thrown by `require('rocksdb')`. */
 export function whyNotLoaded(error: Error, isMusl: boolean = usesMusl()): string {

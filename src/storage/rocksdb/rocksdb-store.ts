@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { freshBytes, latin1Slice, latin1Write } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { makeDirectory, syncDirectory } from '../directories.js'
-import { openLogFiles } from '../redo-log/log-files.js'
+import { logFolder, openLogFiles } from '../redo-log/log-files.js'
 import {
   type OpenedStore,
   openLoggedStore,
@@ -36,11 +36,6 @@ export interface RocksOptions {
   /** The size of a redo log file. */
   readonly logFileBytes?: number
 }
-
-/**
- * The redo log is inside RocksDB's folder, so that a copy of that folder contains both. RocksDB ignores it.
- */
-const logFolder = 'redo'
 
 /** The number of info logs from earlier opens that are kept for diagnosis. */
 const oldLogsMax = 2

@@ -3,7 +3,7 @@
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { NativeGate } from '../../../dist/runtime/threads/native-gate.js'
-import { guardNativeCalls } from '../../../dist/storage/rocksdb/binding.js'
+import { guardNativeCalls } from '../../../dist/storage/native-guard.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 
 const { shared, counts, callMs, dir } = workerData

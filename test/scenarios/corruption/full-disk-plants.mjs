@@ -22,6 +22,13 @@ export function plants(flag) {
           return existsSync(flag) ? Promise.reject(noRoom()) : write.apply(this, batch)
         },
     },
+    'storage/sqlite/sqlite-store.js': {
+      'SqliteRows.execute': (execute) =>
+        function (sql) {
+          if (existsSync(flag) && sql.endsWith('COMMIT')) throw new Error('database or disk is full')
+          execute.call(this, sql)
+        },
+    },
     'storage/directories.js': {
       hasDiskSpace: (hasDiskSpace) => async (dir, bytes) => !existsSync(flag) && hasDiskSpace(dir, bytes),
     },

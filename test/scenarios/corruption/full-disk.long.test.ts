@@ -4,10 +4,12 @@
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Cluster as ClusterClass } from '../../../dist/index.js'
+import type { StoreKind } from '../../../dist/storage/store.js'
 import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { quick, temporary, until } from '../../runtime/threads/cluster-helpers.js'
+import { availableStores } from '../../support/stores.js'
 
 const plants = new URL('./full-disk-plants.mjs', import.meta.url).href
 const keys = Array.from({ length: 200 }, (_, index) => `key ${index}`)
@@ -17,7 +19,7 @@ const statesOf = (cluster: ClusterClass) => cluster.status().nodes.map(({ state 
 const read = (from: ClusterClass) =>
   Promise.all(keys.map(async (key) => (await from.bucket('things').get(key, { r: 2 })).value))
 
-async function openedWithPuts() {
+async function openedWithPuts(store: StoreKind) {
   const home = temporary()
   const flag = join(home, 'full')
   const dist = copyBuild(home)
@@ -26,7 +28,7 @@ async function openedWithPuts() {
   const { Cluster } = createRequire(import.meta.url)(join(dist, 'index.js')) as {
     readonly Cluster: typeof ClusterClass
   }
-  const options = { ...quick, dir: join(home, 'data'), conflicts: 'last-write-wins' } as const
+  const options = { ...quick, dir: join(home, 'data'), store, conflicts: 'last-write-wins' } as const
   const cluster = await Cluster.open(options)
   onTestFinished(() => cluster.close().catch(() => {}))
   const bucket = cluster.bucket('things')
@@ -34,8 +36,8 @@ async function openedWithPuts() {
   return { Cluster, options, cluster, bucket, flag }
 }
 
-async function fullAfterPuts() {
-  const { cluster, bucket, flag, ...more } = await openedWithPuts()
+async function fullAfterPuts(store: StoreKind) {
+  const { cluster, bucket, flag, ...more } = await openedWithPuts(store)
   writeFileSync(flag, '')
   const states = () => statesOf(cluster)
   for (let tries = 0; tries < 100 && states().includes('up'); tries++) {
@@ -46,73 +48,75 @@ async function fullAfterPuts() {
   return { ...more, cluster, bucket, flag, states }
 }
 
-test('nodes whose disk is full answer reads, refuse writes, and take them again when there is room', async () => {
-  const { cluster, bucket, flag, states } = await fullAfterPuts()
-  expect(await read(cluster)).toEqual(all)
-  await expect(bucket.put('key 1', 'second')).rejects.toMatchObject({
-    code: 'unavailable',
-    outcome: 'refused',
-    details: { full: 3 },
-  })
-  await expect(cluster.admin.flush()).rejects.toMatchObject({ code: 'storage-failed' })
-  expect(await read(cluster)).toEqual(all)
-  expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([1, 1, 1])
-  rmSync(flag)
-  // Two of three nodes are never down at the same time, so reads go on.
-  let isOver = false
-  const reading = (async () => {
-    while (!isOver) {
-      expect(await read(cluster)).toEqual(all)
-      await new Promise((resolve) => setTimeout(resolve, 20))
-    }
-  })()
-  await until('all nodes take writes', () => states().every((state) => state === 'up'))
-  isOver = true
-  await reading
-  expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([2, 2, 2])
-  await bucket.put('key 1', 'second', { w: 3, dw: 3 })
-  expect((await bucket.get('key 1')).value).toBe('second')
-})
-
-test('a cluster that is closed after there is room again has every write when it is opened', async () => {
-  const { Cluster, options, cluster, flag } = await fullAfterPuts()
-  rmSync(flag)
-  await cluster.close()
-  const again = await Cluster.open(options)
-  onTestFinished(() => again.close())
-  expect(await read(again)).toEqual(all)
-})
-
-test.each(['closed in order', 'killed'])(
-  'a cluster that was %s and is opened on a full disk answers reads, and takes writes when there is room',
-  async (end) => {
-    const { Cluster, options, cluster, flag } = await openedWithPuts()
-    // The files of a running cluster are what `kill -9` leaves.
-    const dir = `${options.dir}-then`
-    const copy = () =>
-      cpSync(options.dir, dir, { recursive: true, filter: (path) => !path.endsWith('/processes') })
-    if (end === 'killed') copy()
-    await cluster.close()
-    if (end !== 'killed') copy()
-    writeFileSync(flag, '')
-
-    const again = await Cluster.open({ ...options, dir })
-    onTestFinished(() => again.close().catch(() => {}))
-    const bucket = again.bucket('things')
-    expect(statesOf(again)).toEqual(['full', 'full', 'full'])
-    expect(await read(again)).toEqual(all)
+describe.each(availableStores)('with the store %s', (store) => {
+  test('nodes whose disk is full answer reads, refuse writes, and take them again when there is room', async () => {
+    const { cluster, bucket, flag, states } = await fullAfterPuts(store)
+    expect(await read(cluster)).toEqual(all)
     await expect(bucket.put('key 1', 'second')).rejects.toMatchObject({
       code: 'unavailable',
       outcome: 'refused',
+      details: { full: 3 },
     })
+    await expect(cluster.admin.flush()).rejects.toMatchObject({ code: 'storage-failed' })
+    expect(await read(cluster)).toEqual(all)
+    expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([1, 1, 1])
     rmSync(flag)
-    await until('all nodes take writes', () => statesOf(again).every((state) => state === 'up'))
-    expect(await read(again)).toEqual(all)
+    // Two of three nodes are never down at the same time, so reads go on.
+    let isOver = false
+    const reading = (async () => {
+      while (!isOver) {
+        expect(await read(cluster)).toEqual(all)
+        await new Promise((resolve) => setTimeout(resolve, 20))
+      }
+    })()
+    await until('all nodes take writes', () => states().every((state) => state === 'up'))
+    isOver = true
+    await reading
+    expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([2, 2, 2])
     await bucket.put('key 1', 'second', { w: 3, dw: 3 })
-    await again.close()
+    expect((await bucket.get('key 1')).value).toBe('second')
+  })
 
-    const last = await Cluster.open({ ...options, dir })
-    onTestFinished(() => last.close())
-    expect(await read(last)).toEqual(all.with(1, 'second'))
-  },
-)
+  test('a cluster that is closed after there is room again has every write when it is opened', async () => {
+    const { Cluster, options, cluster, flag } = await fullAfterPuts(store)
+    rmSync(flag)
+    await cluster.close()
+    const again = await Cluster.open(options)
+    onTestFinished(() => again.close())
+    expect(await read(again)).toEqual(all)
+  })
+
+  test.each(['closed in order', 'killed'])(
+    'a cluster that was %s and is opened on a full disk answers reads, and takes writes when there is room',
+    async (end) => {
+      const { Cluster, options, cluster, flag } = await openedWithPuts(store)
+      // The files of a running cluster are what `kill -9` leaves.
+      const dir = `${options.dir}-then`
+      const copy = () =>
+        cpSync(options.dir, dir, { recursive: true, filter: (path) => !path.endsWith('/processes') })
+      if (end === 'killed') copy()
+      await cluster.close()
+      if (end !== 'killed') copy()
+      writeFileSync(flag, '')
+
+      const again = await Cluster.open({ ...options, dir })
+      onTestFinished(() => again.close().catch(() => {}))
+      const bucket = again.bucket('things')
+      expect(statesOf(again)).toEqual(['full', 'full', 'full'])
+      expect(await read(again)).toEqual(all)
+      await expect(bucket.put('key 1', 'second')).rejects.toMatchObject({
+        code: 'unavailable',
+        outcome: 'refused',
+      })
+      rmSync(flag)
+      await until('all nodes take writes', () => statesOf(again).every((state) => state === 'up'))
+      expect(await read(again)).toEqual(all)
+      await bucket.put('key 1', 'second', { w: 3, dw: 3 })
+      await again.close()
+
+      const last = await Cluster.open({ ...options, dir })
+      onTestFinished(() => last.close())
+      expect(await read(last)).toEqual(all.with(1, 'second'))
+    },
+  )
+})

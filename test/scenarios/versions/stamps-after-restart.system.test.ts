@@ -15,7 +15,7 @@ test('one node has a stamp of an hour from now, and all others continue from the
   const before = await openCluster({ dir })
   await before.bucket('default').put('k', 'before')
   await before.close()
-  const { store } = await openStore(join(dir, 'node-2'), {})
+  const { store } = await openStore(join(dir, 'node-2'), { kind: 'rocksdb' })
   const meta = (await readMeta(store)) as Meta
   const stampFloor = (Date.now() + hour) * 2048
   const row = { row: metaRow, value: encodeMeta({ ...meta, stampFloor }) }
