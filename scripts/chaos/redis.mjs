@@ -6,14 +6,23 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Redis } from 'ioredis'
 import { Load } from './load.mjs'
-import { folder, random, run, sleep, Tally } from './tools.mjs'
+import { commonOptions, folder, random, run, sleep, Tally } from './tools.mjs'
 
 const cli = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
 const connections = 4
 
 async function serve(dir) {
   const options = ['--dir', dir, '--nodes', '4', '--partitions', '16', '--memory', '16', '--port', '0']
-  const server = run([process.execPath, cli, 'serve', ...options, '--faults', '--quiet'])
+  const server = run([
+    process.execPath,
+    cli,
+    'serve',
+    ...options,
+    '--store',
+    commonOptions.store,
+    '--faults',
+    '--quiet',
+  ])
   const { value } = await server.lines.next()
   if (value === undefined) throw new Error(`it does not serve: ${server.said.errors}`)
   return { ...server, port: Number(/resp=[^ ]*:(\d+) /.exec(value)[1]) }

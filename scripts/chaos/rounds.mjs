@@ -17,7 +17,19 @@ import { fileURLToPath } from 'node:url'
 import { served } from './redis.mjs'
 import { staged } from './stages.mjs'
 import { blocked, heap, terminated, uncaught } from './threads.mjs'
-import { folder, has, isRoot, must, Place, quorum, random, run, sleep, Tally } from './tools.mjs'
+import {
+  commonOptions,
+  folder,
+  has,
+  isRoot,
+  must,
+  Place,
+  quorum,
+  random,
+  run,
+  sleep,
+  Tally,
+} from './tools.mjs'
 
 /**
  * The process dies at any moment, again and again: under load, at its first writes, and while it opens. SIGTERM, for
@@ -227,13 +239,18 @@ async function unwritable() {
   return tally.done()
 }
 
+const storeFiles = {
+  rocksdb: [/^CURRENT$/, /^MANIFEST-/, /\.sst$/, /\.log$/, /^redo\/redo-/, /^OPTIONS-/, /^IDENTITY$/],
+  sqlite: [/\.sqlite$/, /\.sqlite-wal$/, /^redo\/redo-/],
+}
+
 /**
  * Damages files of one node's store while no process has them open. The other replicas are intact. Each damage is done to
  * a copy of one directory. `each`: the number of ways in which each kind of file is damaged; the next kind gets other ways.
  */
 async function corrupt(each) {
   const tally = new Tally('a damaged store of one node')
-  const kinds = [/^CURRENT$/, /^MANIFEST-/, /\.sst$/, /\.log$/, /^redo\/redo-/, /^OPTIONS-/, /^IDENTITY$/]
+  const kinds = storeFiles[commonOptions.store]
   const ways = {
     flipped: (bytes) => {
       for (let i = 0; i < 8; i++) bytes[random(bytes.length)] ^= 1 << random(8)
@@ -248,12 +265,18 @@ async function corrupt(each) {
   await intact.progress(20_000)
   await intact.end('SIGTERM')
   await intact.read()
+  // SQLite deletes its write-ahead log when it is closed.
+  if (commonOptions.store === 'sqlite') {
+    await intact.begin()
+    await intact.progress(20_000)
+    await intact.end()
+  }
   for (const [number, kind] of kinds.entries()) {
     const first = number % all.length
     for (const [way, damage] of [...all, ...all].slice(first, first + each)) {
       const place = new Place(tally)
       cpSync(intact.at, place.at, { recursive: true })
-      const store = findStore(place.dir)
+      const store = join(place.dir, 'node-1', 'objects')
       const names = readdirSync(store, { recursive: true }).filter((name) => kind.test(name))
       for (const name of names) writeFileSync(join(store, name), damage(readFileSync(join(store, name))))
       if (names.length === 0) continue
@@ -264,14 +287,6 @@ async function corrupt(each) {
     }
   }
   return tally.done()
-}
-
-/** Where the first node keeps its rows. */
-function findStore(dir) {
-  for (const each of readdirSync(dir, { withFileTypes: true, recursive: true })) {
-    if (each.name === 'CURRENT') return each.parentPath ?? each.path
-  }
-  throw new Error(`no store in ${dir}`)
 }
 
 async function files() {
@@ -294,6 +309,7 @@ async function files() {
 
 /** The process is one of its own, because a failure in native code ends all of it. */
 async function native(cycles) {
+  if (commonOptions.store !== 'rocksdb') return 'it tests the binding of RocksDB'
   const tally = new Tally('threads ended among calls of native code')
   const script = fileURLToPath(new URL('./native-life.mjs', import.meta.url))
   const { exit } = run([process.execPath, script, folder(), String(cycles)], ['ignore', 'ignore', 'inherit'])

@@ -8,7 +8,7 @@ import { copyBuild, plant } from '../copy-build.mjs'
 import { check, Load } from './load.mjs'
 import { births, stages } from './stage-plants.mjs'
 import { Victims } from './threads.mjs'
-import { folder, random, Tally } from './tools.mjs'
+import { commonOptions, folder, random, Tally } from './tools.mjs'
 
 /** Ends one node at the stage; false when it did not get there. */
 async function endAt({ stage, passes }, { channel, cluster, victims, load }, isBirth) {
@@ -35,6 +35,7 @@ export async function staged(cycles, only = '') {
   const { Cluster } = await import(pathToFileURL(join(dist, 'index.js')).href)
   const tally = new Tally(`threads that end at each of ${all.length} stages, w 1, dw 0`)
   const cluster = await Cluster.open({
+    ...commonOptions,
     nodes: 16,
     partitions: 64,
     memory: 16 * 1024 * 1024,

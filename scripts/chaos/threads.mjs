@@ -4,7 +4,7 @@
 
 import { join } from 'node:path'
 import { check, Load, whole } from './load.mjs'
-import { folder, random, sleep, Tally } from './tools.mjs'
+import { commonOptions, folder, random, sleep, Tally } from './tools.mjs'
 
 /** The time for a thread on a busy machine to end, and for its next life to begin. */
 const rebornMsMax = 180_000
@@ -19,7 +19,14 @@ async function hurt(name, nodes, cycles, act) {
   ]) {
     const lines = []
     const log = (_level, text) => lines.push(text)
-    const cluster = await Cluster.open({ nodes, partitions: 64, memory: 16 * 1024 * 1024, ...place, log })
+    const cluster = await Cluster.open({
+      ...commonOptions,
+      nodes,
+      partitions: 64,
+      memory: 16 * 1024 * 1024,
+      ...place,
+      log,
+    })
     const load = new Load(cluster.bucket('chaos', { n: 3, w: 1, dw: 0 }), 128)
     load.start()
     await load.more(500)

@@ -45,6 +45,8 @@ export function must(program, ...args) {
   return done.stdout
 }
 
+/** Options of every cluster in this run, from the command line. */
+export const commonOptions = { store: 'rocksdb' }
 export const quorum = { n: 3, r: 2, w: 2, dw: 1 }
 const defaults = { nodes: 3, partitions: 16, memory: 32 * 1024 * 1024, keys: 256, bucket: quorum }
 
@@ -62,7 +64,7 @@ export class Place {
 
   /** Starts a life and does not wait until the directory is open. */
   launch(settings = {}) {
-    const given = JSON.stringify({ ...defaults, ...this.settings, ...settings })
+    const given = JSON.stringify({ ...defaults, ...commonOptions, ...this.settings, ...settings })
     this.life = run([...this.wrap, process.execPath, script, this.dir, this.notes, given])
   }
 
