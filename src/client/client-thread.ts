@@ -14,7 +14,7 @@ import { travelMsOf } from '../core/protocol/reap.js'
 import { hashOf, packAndHash, type Ring } from '../core/ring/ring.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { Dispatcher } from '../runtime/dispatcher.js'
-import type { DispatcherPorts, Life } from '../runtime/ports.js'
+import type { DispatcherPorts, IncarnationInfo } from '../runtime/ports.js'
 import type { ClientRelay } from '../runtime/relay/client-relay.js'
 import { DeciderTable } from '../runtime/shared/decider-table.js'
 import { Decisions, withDecisions } from '../runtime/shared/decisions.js'
@@ -23,10 +23,10 @@ import { ServingTable } from '../runtime/shared/serving-table.js'
 import { SharedReads } from '../runtime/shared/shared-reads.js'
 import { StatusTable } from '../runtime/shared/status-table.js'
 import { followClock, now, setTimeout, wall } from '../runtime/threads/clock.js'
-import type { Exchange } from '../runtime/threads/exchange.js'
+import type { HeartbeatTimer } from '../runtime/threads/heartbeat-timer.js'
 import { newIncarnation } from '../runtime/threads/incarnation.js'
 import { Loop } from '../runtime/threads/loop.js'
-import type { Pulse } from '../runtime/threads/pulse.js'
+import type { PortRouter } from '../runtime/threads/port-router.js'
 import { Recorder } from '../runtime/threads/recorder.js'
 import { keepOnThread, Links, type SharedState } from '../runtime/threads/shared-state.js'
 import { Transport } from '../runtime/threads/transport.js'
@@ -49,7 +49,7 @@ interface ClientThreadOptions {
   /** How many times this thread number has been used, which identifies this incarnation. */
   readonly generation: number
   readonly messageBytesMax: number
-  readonly exchange: Exchange
+  readonly exchange: PortRouter
   readonly ring: Ring
   readonly settings: ClusterSettings
   readonly isSupervisor: boolean
@@ -63,7 +63,7 @@ interface ClientThreadOptions {
   readonly intercept?: (envelope: Envelope) => boolean
   readonly more?: Partial<DispatcherPorts>
   /** The heartbeat timer with which the owning thread monitors the nodes. */
-  readonly pulse?: Pulse
+  readonly pulse?: HeartbeatTimer
   /**
    * Set in a process that cannot map the cluster's memory. `shared` is then a local copy, and `routing` is
    * 'server'.
@@ -230,7 +230,7 @@ export class ClientThread {
 
   /** Sends an envelope to an actor in this thread or on a node. */
   deliver(envelope: Envelope): void {
-    this.transport.endRest()
+    this.transport.endIdle()
     if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
     else this.dispatcher.send(envelope)
     this.loop.wakeNow()
@@ -282,7 +282,7 @@ export class ClientThread {
 }
 
 /** The incarnation of an application thread, which creates versions but stores nothing. */
-class ClientIncarnation implements Life {
+class ClientIncarnation implements IncarnationInfo {
   readonly incarnation = newIncarnation()
   readonly catchUp = undefined
   private readonly status: StatusTable

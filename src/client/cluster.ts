@@ -162,7 +162,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       generation,
       messageBytesMax,
       exchange: machine.switchboard,
-      pulse: machine.pulse,
+      pulse: machine.heartbeatTimer,
       ring,
       settings,
       isSupervisor: true,

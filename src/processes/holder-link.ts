@@ -13,7 +13,7 @@ import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
 import { setImmediate, setTimeout } from '../runtime/threads/clock.js'
-import { noExchange } from '../runtime/threads/exchange.js'
+import { noPortRouter } from '../runtime/threads/port-router.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
 import { missingMemoryWarning } from './mapped-memories.js'
@@ -105,7 +105,7 @@ export class HolderLink implements HandleOwner {
     const { dir } = given
     const target = { dir, folder, lingerMs, memory, http, holderOptions: () => this.holderOptions() }
     return attachToHolder(target, {
-      exchange: noExchange,
+      exchange: noPortRouter,
       log: (level, text) => this.opening.settings.log(level, text),
       routing: settings.routing,
       decodedBytesMax: settings.decodedBytesMax,

@@ -8,14 +8,14 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { limits } from '../base/limits.js'
 import { holderRest } from '../program.js'
-import { beginThread, setCodeFolder } from '../runtime/threads/ready-threads.js'
+import { setCodeFolder, spawnThread } from '../runtime/threads/ready-threads.js'
 import type { HolderOptions } from './spawn-holder.js'
 
 const [dir = '', given = '{}'] = process.argv.slice(2)
 const options = JSON.parse(given) as HolderOptions
 // Only the user who runs these processes can write to this folder.
 setCodeFolder(join(dir, 'processes'))
-const threads = Array.from({ length: nodesExpected() }, beginThread)
+const threads = Array.from({ length: nodesExpected() }, spawnThread)
 const { holdDirectory } = createRequire(import.meta.url)(
   fileURLToPath(holderRest()),
 ) as typeof import('./holder.js')

@@ -33,7 +33,7 @@ import type { FetchEntries } from '../core/protocol/range.js'
 import { answers, promptRequests, refusalOf } from '../core/protocol/roles.js'
 import { preferenceList } from '../core/ring/preference.js'
 import { hashOf, partitionOf } from '../core/ring/ring.js'
-import { Accounts, tellAccounts } from './accounts/accounts.js'
+import { Accounts, reportAccounts } from './accounts/accounts.js'
 import { Census } from './accounts/census.js'
 import { Admission } from './background/admission.js'
 import { DeadObjects } from './background/dead-objects.js'
@@ -190,11 +190,11 @@ export class Dispatcher {
     // Only a response proves that the link works in both directions. Requests and gossip also arrive from a
     // node that receives nothing.
     if (this.suspicion.isAwaited(node) && answers.has(envelope.message.type) && this.suspicion.clear(node))
-      this.noteAnswer(node)
+      this.noteResponse(node)
     this.inbox.push(envelope)
   }
 
-  private noteAnswer(node: NodeId): void {
+  private noteResponse(node: NodeId): void {
     this.hasNewSuspicions = true
     this.turn.note(`node ${node} answers again`)
   }
@@ -373,7 +373,7 @@ export class Dispatcher {
     if (!changed && !this.hasNewSuspicions) return
     if (changed) this.turn.note(`suspects ${this.suspicion.names}: no answer to a probe`)
     this.hasNewSuspicions = false
-    if (this.nodes !== undefined) this.tellActors({ ...plain, to: self, message: this.nodes })
+    if (this.nodes !== undefined) this.broadcast({ ...plain, to: self, message: this.nodes })
   }
 
   /** Returns the supervisor's node states, with the nodes that this thread suspects marked as such. */
@@ -391,7 +391,7 @@ export class Dispatcher {
     if (message.type === 'nodes-changed') this.nodesChanged(envelope as Envelope<NodesChanged>)
     else if (message.type === 'ring-changed') this.ringChanged(envelope as Envelope<RingChanged>)
     else if (message.type === 'persist-membership') this.actors.membership?.persistMembership(message)
-    else if (message.type === 'probe') this.answer(envelope, { type: 'probed' })
+    else if (message.type === 'probe') this.respond(envelope, { type: 'probed' })
     else if (message.type === 'fetch-accounts') {
       const { accounts } = this
       if (accounts === undefined || this.ring === undefined) return void this.refuse(envelope, 'unavailable')
@@ -399,10 +399,10 @@ export class Dispatcher {
       const isReplica = (partition: Partition) =>
         isAmong(preferenceList(ring, partition), message.n, this.ports.thread)
       const isServing = (partition: Partition) => isReplica(partition) && this.vnodes.isServing(partition)
-      const told = tellAccounts(accounts, message, isServing)
-      this.answer(envelope, told)
+      const response = reportAccounts(accounts, message, isServing)
+      this.respond(envelope, response)
     } else if (message.type === 'explain') {
-      this.answer(envelope, { type: 'explained', steps: this.ports.record?.(message) ?? [] })
+      this.respond(envelope, { type: 'explained', steps: this.ports.record?.(message) ?? [] })
     } else if (message.type === 'fetch-entries') this.fetchEntries(envelope as Envelope<FetchEntries>)
     else this.watch.receive(envelope as Envelope<WatchMessage>)
   }
@@ -411,7 +411,7 @@ export class Dispatcher {
     if (this.listReader === undefined || this.ring === undefined)
       return void this.refuse(envelope, 'unavailable')
     const { message: wanted, deadline } = envelope
-    this.listReader.fetch({ wanted, deadline, answer: (message) => this.answer(envelope, message) })
+    this.listReader.fetch({ wanted, deadline, answer: (message) => this.respond(envelope, message) })
   }
 
   private nodesChanged(envelope: Envelope<NodesChanged>): void {
@@ -426,7 +426,7 @@ export class Dispatcher {
       if (!isSame || (view.state !== 'up' && view.state !== 'slow')) this.suspicion.clear(view.node)
     }
     this.nodes = message
-    this.tellActors(envelope)
+    this.broadcast(envelope)
   }
 
   private ringChanged(envelope: Envelope<RingChanged>): void {
@@ -440,15 +440,15 @@ export class Dispatcher {
     this.ring = message
     this.ports.serving?.ringChanged(ring.epoch)
     this.ports.news?.(message)
-    this.tellActors(envelope)
+    this.broadcast(envelope)
   }
 
   /** Broadcasts a change of the nodes or the ring to all of this thread's actors. */
-  private tellActors(news: Envelope<News>): void {
+  private broadcast(news: Envelope<News>): void {
     const message = news.message.type === 'nodes-changed' ? this.withSuspicions(news.message) : news.message
     const envelope = { ...news, message }
-    this.actors.tell(envelope)
-    this.vnodes.tell(envelope)
+    this.actors.broadcast(envelope)
+    this.vnodes.broadcast(envelope)
   }
 
   /**
@@ -481,14 +481,14 @@ export class Dispatcher {
 
   /** Responds to a request with a refusal. Returns false for a message that expects no response. */
   private refuse(envelope: Envelope, code: ErrorCode): boolean {
-    const answer = refusalOf(envelope.message, code)
-    if (answer === undefined) return false
-    this.answer(envelope, answer)
+    const respond = refusalOf(envelope.message, code)
+    if (respond === undefined) return false
+    this.respond(envelope, respond)
     return true
   }
 
   /** Responds to a request on behalf of its recipient. */
-  private answer({ from, to, request }: Envelope, message: Message): void {
+  private respond({ from, to, request }: Envelope, message: Message): void {
     this.release({ to: from, from: to, request, deadline: 0, message })
   }
 }

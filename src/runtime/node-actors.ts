@@ -100,11 +100,11 @@ export class NodeActors {
   }
 
   /** Broadcasts a change of the nodes or the ring to all actors. */
-  tell(news: Envelope<News>): void {
+  broadcast(news: Envelope<News>): void {
     for (const state of [this.gateway, this.hintedHandoff, this.antiEntropy, this.reaper, this.claimant]) {
       if (state !== undefined) this.receive({ ...news, to: state.self })
     }
-    this.membership?.tell(news)
+    this.membership?.broadcast(news)
   }
 
   /**
@@ -163,7 +163,7 @@ export class Membership {
   }
 
   /** Delivers a change of the nodes or the ring. */
-  tell(news: Envelope<News>): void {
+  broadcast(news: Envelope<News>): void {
     this.receive({ ...news, to: this.state.self })
   }
 
@@ -233,7 +233,7 @@ export class Vnodes {
   }
 
   /** Broadcasts a change of the nodes or the ring to all vnodes. */
-  tell(news: Envelope<News>): void {
+  broadcast(news: Envelope<News>): void {
     const { turn, ports } = this
     for (const state of this.states) {
       if (state === undefined) continue

@@ -63,7 +63,7 @@ export interface DispatcherStorage {
 }
 
 /** One incarnation of a node, as determined by recovery (storage/recovery.ts). */
-export interface Life {
+export interface IncarnationInfo {
   readonly incarnation: Incarnation
   readonly stampFloor: Timestamp
   readonly catchUp: CatchUp | undefined
@@ -114,7 +114,7 @@ export interface DispatcherPorts {
    * never idle.
    */
   readonly isResting?: () => boolean
-  readonly life: Life
+  readonly life: IncarnationInfo
   readonly storage: DispatcherStorage | undefined
   /**
    * Returns the last batch that each node has reported. This node stores the numbers, in case a node loses

@@ -20,7 +20,7 @@ import type { StoreKind } from './store.js'
 /** The folder of the store in the directory of a node. */
 export const objectsFolder = 'objects'
 /** The most corrupt stores kept per node, so that a failing disk does not fill up with them. */
-const asidesMax = 3
+const corruptStoresMax = 3
 
 const asidePath = (dir: string, number: number) => join(dir, `${objectsFolder}.damaged-${number}`)
 const nodesIn = (dir: string) => readdirSync(dir).filter((name) => /^node-\d+$/.test(name))
@@ -36,7 +36,7 @@ export function setAside(dir: string, kind: StoreKind): string | undefined {
   const others = nodesIn(dirname(dir)).filter((name) => name !== basename(dir))
   const looksIntact = kind === 'sqlite' ? sqliteStoreLooksIntact : rocksStoreLooksIntact
   if (!others.some((name) => looksIntact(join(dirname(dir), name, objectsFolder)))) return undefined
-  for (let number = 1; number <= asidesMax; number++) {
+  for (let number = 1; number <= corruptStoresMax; number++) {
     const aside = asidePath(dir, number)
     if (existsSync(aside)) continue
     renamePatiently(join(dir, objectsFolder), aside)

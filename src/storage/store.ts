@@ -66,12 +66,12 @@ export interface Store {
 
 /** True if a record, block or file is missing, or does not match its checksum or length. */
 export function isCorruption(error: Error): boolean {
-  return damages.test(withoutPaths(error))
+  return corruptionPattern.test(withoutPaths(error))
 }
 
 /** True if the disk is full or the user's quota is exhausted. */
 export function isDiskFull(error: Error): boolean {
-  return noRoom.test(withoutPaths(error))
+  return diskFullPattern.test(withoutPaths(error))
 }
 
 /** Removes paths from the message, because the user chooses them and they may contain any word. */
@@ -79,7 +79,7 @@ function withoutPaths(error: Error): string {
   return error.message.replace(/\S*[/\\]/g, '')
 }
 
-const damages =
+const corruptionPattern =
   /checksum mismatch|corrupt|bad record|unknown record type|missing start|partial record|error in middle|CURRENT file|file size mismatch|no log_file_number|not an sstable|bad block|file is too short|truncated|MANIFEST-\d+: No such file/i
 
-const noRoom = /\bENOSPC\b|\bEDQUOT\b|no space left on device|quota exceeded/i
+const diskFullPattern = /\bENOSPC\b|\bEDQUOT\b|no space left on device|quota exceeded/i

@@ -5,7 +5,12 @@ import { seededRandom } from '../../src/base/random.js'
 import type { Key, Millis } from '../../src/base/units.js'
 import type { Envelope } from '../../src/core/protocol/envelope.js'
 import { Trees } from '../../src/runtime/commit/trees.js'
-import type { DispatcherPorts, DispatcherStorage, HighWater, Life } from '../../src/runtime/ports.js'
+import type {
+  DispatcherPorts,
+  DispatcherStorage,
+  HighWater,
+  IncarnationInfo,
+} from '../../src/runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../src/runtime/shared/decider-table.js'
 import { createObjectBuffer } from '../../src/storage/buffer/layout.js'
 import type { Lifetimes } from '../../src/storage/buffer/live-entries.js'
@@ -126,7 +131,7 @@ export interface HandDriven {
 export function handDriven(
   options: {
     readonly complete?: boolean
-    readonly life?: Partial<Life>
+    readonly life?: Partial<IncarnationInfo>
     readonly memoryBytes?: number
     readonly lifetimes?: Lifetimes
   } = {},

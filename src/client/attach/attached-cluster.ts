@@ -7,7 +7,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Ring } from '../../core/ring/ring.js'
-import { exchangeOver } from '../../runtime/threads/exchange.js'
+import { portRouterOver } from '../../runtime/threads/port-router.js'
 import { call, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import type { AnyCluster, BucketProperties, RequestOptions } from '../api.js'
 import type { AttachedAdmin } from '../api-operator.js'
@@ -103,7 +103,7 @@ export async function attach(handle: unknown): Promise<AttachedCluster> {
   }
   const port = await call(thread, name, {})
   const attachment = await attachOver(port, {
-    exchange: exchangeOver(port),
+    exchange: portRouterOver(port),
     log: logToStandardError,
     closing: (attachment, lost) => {
       const { requests } = attachment.client.core

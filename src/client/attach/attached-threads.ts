@@ -115,7 +115,7 @@ export class AttachedThreads {
     port.on('close', () => this.detach(thread, client))
     port.on('message', (message: FromAttached) => {
       if (isForRelay(message)) client.relay?.receive(message)
-      // The port also carries the switchboard's messages (runtime/threads/exchange.ts).
+      // The port also carries the switchboard's messages (runtime/threads/port-router.ts).
       else if (message.type === 'ask') void this.respond(port, message.call, message.wanted)
     })
     addClient(shared, thread)
@@ -248,7 +248,7 @@ export class AttachedThreads {
         continue
       }
       // The relayed status table must already show the node states that the message announces.
-      client.relay?.tellNews()
+      client.relay?.sendChanges()
       const memories: [NodeId, SharedArrayBuffer][] = []
       for (const { node } of message.nodes) {
         const memory = client.relay === undefined ? shared.memories[node] : undefined

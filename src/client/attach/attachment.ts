@@ -13,7 +13,7 @@ import { ClientRelay } from '../../runtime/relay/client-relay.js'
 import { isFromRelay } from '../../runtime/relay/messages.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import { now, setTimeout } from '../../runtime/threads/clock.js'
-import type { Exchange } from '../../runtime/threads/exchange.js'
+import type { PortRouter } from '../../runtime/threads/port-router.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
 import type { AttachedCluster, BucketProperties } from '../api.js'
 import { Buckets } from '../buckets.js'
@@ -31,7 +31,7 @@ const drainMsMax = 50
 /** The behavior that differs between attaching within a process and attaching to another process. */
 export interface AttachmentOptions {
   /** Transfers the ports with which threads wake each other. */
-  readonly exchange: Exchange
+  readonly exchange: PortRouter
   readonly log: ClusterSettings['log']
   /** Defaults to the owning thread's setting. */
   readonly routing?: 'client' | 'server' | undefined

@@ -14,7 +14,7 @@ export class CacheSettings {
 
   constructor(table: CacheOptionsTable, name: string, codec: 'auto' | 'bytes' = 'auto') {
     this.table = table
-    this.row = table.rowOf(name)
+    this.row = table.entryOf(name)
     this.codec = codec
   }
 

@@ -2,7 +2,7 @@
 // which the application's threads need for requests. It runs the holder's program, which contains all of this
 // code.
 
-import { givePieces } from '../../runtime/threads/aside.js'
+import { sendChunks } from '../../runtime/threads/background-thread.js'
 import type { MessagePort } from '../../runtime/threads/rendezvous.js'
 import type { Summary } from '../../storage/backup/frames.js'
 import type { ClusterHandle, ClusterOptions } from '../api.js'
@@ -19,7 +19,7 @@ export interface BackupTask {
 type Open = (source: BackupSource) => Promise<BackedUp & { close(): Promise<void> }>
 
 export function giveBackup(task: BackupTask & { readonly port: MessagePort }, open: Open): Promise<void> {
-  return givePieces(task.port, framesOf(task, task.port, open))
+  return sendChunks(task.port, framesOf(task, task.port, open))
 }
 
 async function* framesOf(

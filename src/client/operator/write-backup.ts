@@ -5,7 +5,7 @@ import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { RingspunError } from '../../base/errors.js'
 import { holderRest } from '../../program.js'
-import { takePieces } from '../../runtime/threads/aside.js'
+import { receiveChunks } from '../../runtime/threads/background-thread.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import type { Summary } from '../../storage/backup/frames.js'
 import type { Cluster } from '../api.js'
@@ -25,7 +25,7 @@ export function backupInThread(
 }
 
 function framesOf(task: BackupTask): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
-  return takePieces(holderRest, 'makeBackup', task)
+  return receiveChunks(holderRest, 'makeBackup', task)
 }
 
 /** Writes a backup to the stream and ends it. Aborting `signal` destroys the stream. */

@@ -15,7 +15,7 @@ import type { Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { Dispatcher } from '../../runtime/dispatcher.js'
-import type { DispatcherPorts, DispatcherStorage, Life, Posted } from '../../runtime/ports.js'
+import type { DispatcherPorts, DispatcherStorage, IncarnationInfo, Posted } from '../../runtime/ports.js'
 import { adoptMemory, type Recovered, recover } from '../../runtime/restart/recover.js'
 import type { Generations, Homes } from '../../runtime/shared/generations.js'
 import { ServingEntries, type ServingTable } from '../../runtime/shared/serving-table.js'
@@ -57,7 +57,7 @@ export function clientIncarnation(
   draws: NodeDraws,
   start: number,
   nodes: ReadonlyMap<NodeId, SimNode>,
-): Life {
+): IncarnationInfo {
   return {
     incarnation: draws.incarnation(supervisorThread, start),
     get stampFloor() {

@@ -149,7 +149,7 @@ export class Accounts {
    */
   of(prefix: string, partition: Partition): Readonly<Account> | undefined {
     if (!this.isWhole && !this.coverage.hasPartition(partition)) return undefined
-    this.arrive()
+    this.continueAdvance()
     const account = this.buckets.get(prefix)?.byPartition[partition] ?? empty
     if (account.knownUntil > this.asOf) return account
     // By now, the expiring objects may have been loaded into memory or removed.
@@ -261,7 +261,7 @@ export class Accounts {
   rowsAtEnd(batch: Batch, volatileKeys: Pick<VolatileKeys, 'objects'>): readonly Write[] {
     const volatile = volatileKeys.objects(volatileMax)
     if (!this.isWhole || volatile === undefined) return []
-    this.arrive()
+    this.continueAdvance()
     // These objects exist only in memory, and will not survive.
     for (const hash of volatile) {
       this.memory.eachWithHash(hash, (entry) => {
@@ -370,7 +370,7 @@ export class Accounts {
     if (this.passed === 0) return this.asOf
     // The advance in progress does not know the hash of a new object that expires within it, so finish the
     // advance first.
-    if (ends > this.asOf && ends <= this.until) this.arrive()
+    if (ends > this.asOf && ends <= this.until) this.continueAdvance()
     return hash < this.passed ? this.until : this.asOf
   }
 
@@ -379,15 +379,15 @@ export class Accounts {
    * clock moved backwards.
    */
   advance(to: Millis): boolean {
-    this.arrive()
+    this.continueAdvance()
     if (to <= this.asOf) return to >= this.lastExpiry
-    this.depart(to)
-    this.arrive()
+    this.startAdvance(to)
+    this.continueAdvance()
     return true
   }
 
   /** Starts advancing the accounts to `to`. */
-  private depart(to: Millis): void {
+  private startAdvance(to: Millis): void {
     this.expiring = this.wheel.take(to)
     this.nextExpiring = 0
     this.until = to
@@ -396,7 +396,7 @@ export class Accounts {
   }
 
   /** Continues the advance, looking up at most `countMax` hashes. */
-  private arrive(countMax = never): void {
+  private continueAdvance(countMax = never): void {
     if (this.passed === 0) return
     const { expiring, nextExpiring } = this
     const end = Math.min(expiring.length, nextExpiring + countMax)
@@ -443,7 +443,7 @@ export class Accounts {
   /** Keeps the accounts up with the clock, a little work at a time. */
   pump(now: Millis, wall: Millis): void {
     if (now < this.due) return
-    if (this.passed !== 0) return this.arrive(visitedMax)
+    if (this.passed !== 0) return this.continueAdvance(visitedMax)
     const { wheel } = this
     const long = wheel.takeLong(wall + divideAheadMs, visitedMax)
     if (long.length > 0) {
@@ -452,8 +452,8 @@ export class Accounts {
       return this.visit(long)
     }
     if (this.refillAt !== 0) return this.refill()
-    if (wall - lagMs > this.asOf) this.depart(wall - lagMs)
-    this.arrive(visitedMax)
+    if (wall - lagMs > this.asOf) this.startAdvance(wall - lagMs)
+    this.continueAdvance(visitedMax)
     if (this.passed !== 0) return
     const { size } = wheel
     if (size > hashesMin && size > hashesPerKeyMax * this.countExpiring()) {
@@ -497,23 +497,23 @@ function startsAt(bytes: Uint8Array, start: number, prefix: string): boolean {
 // Responds to a gateway that is counting a bucket (core/protocol/key-list.ts).
 
 /** `isServing` returns true if the node is not missing any write in the partition. */
-export function tellAccounts(
+export function reportAccounts(
   accounts: Accounts,
   { prefix, runs, asOf }: FetchAccounts,
   isServing: (partition: Partition) => boolean,
 ): AccountsFetched {
   const isPast = !accounts.advance(asOf)
-  const told: number[] = []
+  const values: number[] = []
   for (let run = 0; run < runs.length; run += 2) {
     const end = runs[run + 1] as Partition
     for (let partition = runs[run] as Partition; partition < end; partition++) {
       const account = isPast || !isServing(partition) ? undefined : accounts.of(prefix, partition)
-      if (account === undefined) told.push(partition, unknownKeys, 0, 0, 0, 0)
+      if (account === undefined) values.push(partition, unknownKeys, 0, 0, 0, 0)
       else if (account.keys > 0) {
         const { keys, expires, expirySum, high, low } = account
-        told.push(partition, keys, expires, expirySum, high, low)
+        values.push(partition, keys, expires, expirySum, high, low)
       }
     }
   }
-  return { type: 'accounts-fetched', accounts: new Uint8Array(new Float64Array(told).buffer) }
+  return { type: 'accounts-fetched', accounts: new Uint8Array(new Float64Array(values).buffer) }
 }

@@ -31,7 +31,7 @@ export class ExpiryWheel {
   /** The slot that was last added to. */
   private last = noSlot
   /** A long slot whose hashes are being moved to shorter ones. */
-  private parting = noSlot
+  private splitting = noSlot
   /** The slots from before a rebuild, which are dropped when it finishes. */
   private replaced: readonly Slot[] = []
 
@@ -57,7 +57,7 @@ export class ExpiryWheel {
 
   /** The number of hashes in the wheel. A key may appear more than once. */
   get size(): number {
-    let size = this.parting.count
+    let size = this.splitting.count
     for (const { count } of this.slots.values()) size += count
     return size
   }
@@ -70,8 +70,8 @@ export class ExpiryWheel {
   }
 
   private all(): readonly Slot[] {
-    const { parting, slots, replaced } = this
-    return [...slots.values(), ...replaced, ...(parting.count === 0 ? [] : [parting])]
+    const { splitting, slots, replaced } = this
+    return [...slots.values(), ...replaced, ...(splitting.count === 0 ? [] : [splitting])]
   }
 
   /** Removes all slots that have started by `now`, and returns their distinct hashes in ascending order. */
@@ -97,18 +97,18 @@ export class ExpiryWheel {
    * slots. Returns an empty array if there is no such slot.
    */
   takeLong(now: Millis, countMax: number): Uint32Array {
-    if (this.parting.count === 0) {
+    if (this.splitting.count === 0) {
       for (const slot of this.slots.values()) {
         if (slot.begins > now || slot.lengthMs === slotMsMin) continue
         this.remove(slot)
-        this.parting = slot
+        this.splitting = slot
         break
       }
     }
-    const { parting } = this
-    const from = Math.max(0, parting.count - countMax)
-    const hashes = Uint32Array.from(parting.hashes.subarray(from, parting.count))
-    parting.count = from
+    const { splitting } = this
+    const from = Math.max(0, splitting.count - countMax)
+    const hashes = Uint32Array.from(splitting.hashes.subarray(from, splitting.count))
+    splitting.count = from
     return hashes
   }
 
@@ -117,7 +117,7 @@ export class ExpiryWheel {
     this.replaced = this.all()
     this.slots = new Map()
     this.last = noSlot
-    this.parting = noSlot
+    this.splitting = noSlot
   }
 
   endRefill(): void {
@@ -127,6 +127,6 @@ export class ExpiryWheel {
   private remove(slot: Slot): void {
     if (this.slots.get(slot.begins) === slot) this.slots.delete(slot.begins)
     if (this.last === slot) this.last = noSlot
-    if (this.parting === slot) this.parting = noSlot
+    if (this.splitting === slot) this.splitting = noSlot
   }
 }

@@ -90,16 +90,16 @@ export class DeadObjects {
       values.forEach((object, at) => {
         if (object instanceof Uint8Array) rows.push({ key: cold[at] as Key, object })
       })
-      this.answer(wanted, { type: 'rows-read', rows, next, failed: false })
+      this.respond(wanted, { type: 'rows-read', rows, next, failed: false })
     })
   }
 
   private fail(wanted: DeadWanted, error: Error): void {
     if (isCorruption(error)) this.ports.damaged?.(error)
-    this.answer(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
+    this.respond(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
   }
 
-  private answer({ asker, request }: DeadWanted, message: RowsRead): void {
+  private respond({ asker, request }: DeadWanted, message: RowsRead): void {
     this.parts.deliver({ to: asker, from: asker, request, deadline: 0, message })
     this.ports.wake()
   }

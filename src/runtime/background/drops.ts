@@ -135,7 +135,7 @@ export class Drops {
       else if (sweep.cursor !== undefined) this.sweepMemory(sweep, sweep.cursor)
       else if (sweep.page.length > 0) this.dropPage(sweep)
       else this.sweepStore(sweep)
-      if (this.isBehindRequests()) this.due = Math.max(this.due, this.ports.now() + pauseMsBusy)
+      if (this.yieldsToRequests()) this.due = Math.max(this.due, this.ports.now() + pauseMsBusy)
     })
   }
 
@@ -143,7 +143,7 @@ export class Drops {
    * True if the sweep should yield to requests. It does not yield once memory is half full, since cleared
    * keys may be filling it.
    */
-  private isBehindRequests(): boolean {
+  private yieldsToRequests(): boolean {
     const { freeBytes, capacityBytes } = this.storage.memory
     return this.admission.reason !== 'no-requests' && freeBytes > capacityBytes / 2
   }

@@ -149,13 +149,13 @@ export class KeyHashes {
   pump(): boolean {
     for (const selection of this.selections.values()) {
       if (selection.cursor === undefined) continue
-      this.goOn(selection, selection.cursor)
+      this.continueScan(selection, selection.cursor)
       return true
     }
     return false
   }
 
-  private goOn(selection: Selection, from: number): void {
+  private continueScan(selection: Selection, from: number): void {
     const { memory, partitionOf } = this
     const { found, counts, prefix } = selection
     let cursor = from

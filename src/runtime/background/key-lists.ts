@@ -93,9 +93,9 @@ export class KeyLists {
     let isCorrupt = false
     writer.reset()
     this.eachKey(hashes.all(), prefix, ({ bytes, hash, keyAt, valueAt, end }) => {
-      const life = lifeAt(bytes, valueAt, end, hash, wall)
-      if (life === 'damaged') isCorrupt = true
-      if (life !== 'live') return
+      const liveness = livenessAt(bytes, valueAt, end, hash, wall)
+      if (liveness === 'corrupt') isCorrupt = true
+      if (liveness !== 'live') return
       count++
       if (count <= most && writer.length <= keyBytesMax)
         appendKey(writer, bytes, keyAt + bucketLength, valueAt)
@@ -121,10 +121,10 @@ export class KeyLists {
       const hash = this.hashOf(key)
       if (!memory.locate(key, hash, located, false)) continue
       if (form !== 'versions') {
-        const life = lifeAt(located.bytes, located.start, located.end, hash, wall)
-        if (life === 'dead') continue
+        const liveness = livenessAt(located.bytes, located.start, located.end, hash, wall)
+        if (liveness === 'dead') continue
         // When whole objects are listed, the gateway detects corruption itself.
-        if (life === 'damaged' && form !== 'objects') return failedPage
+        if (liveness === 'corrupt' && form !== 'objects') return failedPage
       }
       count++
       if (form === 'keys') {
@@ -225,15 +225,15 @@ const failedPage: RowsRead = { type: 'rows-read', rows: [], next: undefined, fai
  * Determines whether an encoded object has a value that is neither deleted nor expired. It counts as dead
  * only if its checksum is valid.
  */
-export function lifeAt(
+export function livenessAt(
   bytes: Uint8Array,
   start: number,
   end: number,
   hash: number,
   wall: Millis,
-): 'live' | 'dead' | 'damaged' {
+): 'live' | 'dead' | 'corrupt' {
   if (endOf(bytes, start, end, Number.NEGATIVE_INFINITY) > wall) return 'live'
-  return hasValidChecksum(viewOf(bytes, start, end), hash >>> 0) ? 'dead' : 'damaged'
+  return hasValidChecksum(viewOf(bytes, start, end), hash >>> 0) ? 'dead' : 'corrupt'
 }
 
 /** The index of the first key that is greater than `after`. */
@@ -270,14 +270,14 @@ export interface PageSources {
 
 /**
  * Lists the live keys with this prefix, or all keys that have a version at or after `since`. Returns 'again'
- * if an object in `newer` has left memory, so its row is newer than `rows`. Returns 'damaged' if corruption
+ * if an object in `newer` has left memory, so its row is newer than `rows`. Returns 'corrupt' if corruption
  * makes it impossible to tell whether a key is live.
  */
 export function listRows(
   { rows, newer, isUnchanged, next, memory, hashOf, isDeleted, wall }: PageSources,
   { prefix, limit, since }: { readonly prefix: string; readonly limit: number; readonly since: Timestamp },
   form: ListedForm,
-): RowsRead | 'again' | 'damaged' {
+): RowsRead | 'again' | 'corrupt' {
   const list = new PageList(form, prefix.indexOf('\0') + 1)
   const located: Located = { bytes: new Uint8Array(0), start: 0, end: 0 }
   let last: string | undefined
@@ -303,10 +303,10 @@ export function listRows(
     if (form === 'versions') {
       if (since > 0 && newestStamp(viewOf(bytes, start, end), hashOf(key)) < since) continue
     } else if (endOf(bytes, start, end, Number.NEGATIVE_INFINITY) <= wall) {
-      const life = lifeAt(bytes, start, end, hashOf(key), wall)
+      const liveness = livenessAt(bytes, start, end, hashOf(key), wall)
       // When whole objects are listed, the gateway detects corruption itself.
-      if (life === 'damaged' && form !== 'objects') return 'damaged'
-      if (life === 'dead') continue
+      if (liveness === 'corrupt' && form !== 'objects') return 'corrupt'
+      if (liveness === 'dead') continue
     }
     list.add(key, located)
   }

@@ -18,7 +18,7 @@ import { objectRow } from '../../storage/row-keys.js'
 import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { Walks } from './walks.js'
 
-const answerAfterMs: Millis = 1_000
+const respondAfterMs: Millis = 1_000
 /** How old the list of unflushed objects may be. A sync has seen its leaves differ for at least this long. */
 const unflushedAgeMsMax: Millis = 100
 /** Named keys that are read from the store together. Their values can be large. */
@@ -51,23 +51,23 @@ export class Listings {
 
   sendListing(wanted: ListWanted): void {
     const { keys } = wanted
-    if (keys === undefined) return this.read(wanted, nothingFound(), wanted.after, this.answerTime())
+    if (keys === undefined) return this.read(wanted, nothingFound(), wanted.after, this.responseTime())
     const { memory } = this.storage
     const cold = memory.hasAllRows ? [] : keys.filter((key) => !memory.has(key, this.parts.hashOf(key)))
     this.readNamed(wanted, keys, cold, new Map())
   }
 
-  private answerTime(): Millis {
-    return this.ports.now() + answerAfterMs
+  private responseTime(): Millis {
+    return this.ports.now() + respondAfterMs
   }
 
-  private answer({ asker, request }: ListWanted, listing: Listing, failed: boolean): void {
+  private respond({ asker, request }: ListWanted, listing: Listing, failed: boolean): void {
     const message: ListingRead = { type: 'listing-read', ...listing, failed }
     this.parts.deliver({ to: asker, from: asker, request, deadline: 0, message })
     this.ports.wake()
   }
 
-  private read(wanted: ListWanted, found: Found, after: string, answerAt: Millis): void {
+  private read(wanted: ListWanted, found: Found, after: string, respondAt: Millis): void {
     const { asker, limit, begunAt, deadline } = wanted
     const rows: RowsWanted = {
       asker,
@@ -86,8 +86,8 @@ export class Listings {
       this.addPage(wanted, found, page)
       const { next, failed } = page
       const isDone = failed || next === undefined || found.keys.length >= limit
-      if (isDone || this.ports.now() >= answerAt) this.answer(wanted, { ...found, next }, failed)
-      else this.read(wanted, found, next, answerAt)
+      if (isDone || this.ports.now() >= respondAt) this.respond(wanted, { ...found, next }, failed)
+      else this.read(wanted, found, next, respondAt)
     })
   }
 
@@ -131,9 +131,9 @@ export class Listings {
 
   /** Reads the signatures of the `cold` keys, which are not in memory. */
   private readNamed(wanted: ListWanted, keys: readonly Key[], cold: Key[], rows: Map<Key, Stored>): void {
-    if (cold.length === 0) return this.answer(wanted, this.listNamed(wanted, keys, rows), false)
+    if (cold.length === 0) return this.respond(wanted, this.listNamed(wanted, keys, rows), false)
     if (wanted.deadline !== 0 && this.ports.now() > wanted.deadline)
-      return this.answer(wanted, { ...nothingFound(), next: undefined }, true)
+      return this.respond(wanted, { ...nothingFound(), next: undefined }, true)
     const next = cold.splice(-readKeysMax)
     const names = next.map((key) => objectRow(wanted.asker.partition, key))
     this.storage.store.read(names, (_error, values) => {

@@ -73,7 +73,7 @@ export class Walks {
   }
   readonly volatileKeys: VolatileKeys
   /** The number of client pages that the store is currently reading. */
-  private pagesUnderWay = 0
+  private pagesInFlight = 0
   private readonly keyLists: KeyLists
 
   constructor(
@@ -98,7 +98,7 @@ export class Walks {
 
   /** True while the store is reading pages for clients. */
   get isListing(): boolean {
-    return this.pagesUnderWay > 0
+    return this.pagesInFlight > 0
   }
 
   /**
@@ -159,9 +159,9 @@ export class Walks {
     const after = objectRow(partition, (wanted.after > first ? wanted.after : first) as Key)
     const limit = this.rowCountOf(wanted)
     const pages = wanted.priority === 'client' ? 1 : 0
-    this.pagesUnderWay += pages
+    this.pagesInFlight += pages
     this.storage.store.walk(after, endOf(partition, wanted.prefix), limit, (error, rows) => {
-      this.pagesUnderWay -= pages
+      this.pagesInFlight -= pages
       const page =
         error === undefined
           ? this.storedPage(wanted, { rows, limit, unflushed, sumBefore })
@@ -205,7 +205,7 @@ export class Walks {
       wanted,
       form,
     )
-    if (page === 'damaged') return nothingRead
+    if (page === 'corrupt') return nothingRead
     if (page === 'again') return undefined
     // If the partition changed, its objects are from different points in time, so no sum describes them.
     return isUnchanged ? { ...page, sum: this.sum(wanted) } : page

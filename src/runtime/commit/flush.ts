@@ -228,7 +228,7 @@ export class Flush {
    * Returns the range of batches whose log records have become obsolete since the last call, or undefined if
    * there are none. If nothing is unflushed, pass the latest batch as `all`.
    */
-  superfluous(all: number | undefined): { readonly from: number; readonly to: number } | undefined {
+  takeObsolete(all: number | undefined): { readonly from: number; readonly to: number } | undefined {
     const from = this.loggedFrom
     const to = all ?? this.logCoveredTo
     if (to < from) return undefined

@@ -295,7 +295,7 @@ export class Journal {
   private deleteLog(): void {
     const { memory, store } = this.storage
     const isAll = memory.unflushedObjects === 0 && this.redo.bytes === 0
-    const logged = this.flush.superfluous(isAll ? this.sequence : undefined)
+    const logged = this.flush.takeObsolete(isAll ? this.sequence : undefined)
     if (logged === undefined) return
     store.deleteRange(redoRow(logged.from), redoRow(logged.to + 1), (error) => {
       if (error !== undefined) this.fail(error, [])
@@ -484,7 +484,7 @@ const loggedBytesMax = 16 * 1024
 export class RecordEncoder {
   private writer = new Writer(bytesFirst)
   /** Holds the record of the batch in flight. */
-  private underWay = new Writer(bytesFirst)
+  private inFlight = new Writer(bytesFirst)
 
   /** The size of the next batch's record so far. */
   get bytes(): number {
@@ -518,9 +518,9 @@ export class RecordEncoder {
     if (this.writer.length === 0) return undefined
     const { writer } = this
     const value = seal(writer)
-    this.writer = this.underWay
+    this.writer = this.inFlight
     this.writer.shrink(bytesKept)
-    this.underWay = writer
+    this.inFlight = writer
     return value
   }
 }

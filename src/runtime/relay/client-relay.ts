@@ -19,7 +19,7 @@ import { createTables, type SharedState, type Wire } from '../threads/shared-sta
 import { Transport } from '../threads/transport.js'
 import { beginAt } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
-import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableNews } from './messages.js'
+import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableChanges } from './messages.js'
 import {
   changedParts,
   RelayedCacheOptions,
@@ -37,7 +37,7 @@ interface ClientRelayOptions {
   readonly post: (message: RelayToHolder) => void
 }
 
-type Answer = Lease | boolean | undefined
+type Reply = Lease | boolean | undefined
 
 export class ClientRelay {
   readonly shared: SharedState
@@ -55,7 +55,7 @@ export class ClientRelay {
   private readonly clock: Float64Array
   private clockMovedMs: number
   private readonly mailboxes = new MailboxRelay()
-  private readonly asks = new Map<number, (answer: Answer) => void>()
+  private readonly asks = new Map<number, (answer: Reply) => void>()
   private lastAsk = 0
   private memoryUses = new Map<string, PoolUse>()
   private readonly knownCounters: Float64Array
@@ -81,7 +81,7 @@ export class ClientRelay {
     takeParts(this.status.counters, start.counters)
     this.knownCounters = this.status.counters.rowOf(thread).slice()
     for (const node of start.nodes) this.connect(node)
-    this.counting = setInterval(() => this.tellCounters(), countersEveryMs)
+    this.counting = setInterval(() => this.sendCounters(), countersEveryMs)
     this.counting.unref()
   }
 
@@ -126,9 +126,9 @@ export class ClientRelay {
         this.arrived()
         return
       case 'relay-told': {
-        const told = this.asks.get(message.call)
+        const settle = this.asks.get(message.call)
         this.asks.delete(message.call)
-        told?.(message.answer)
+        settle?.(message.answer)
         return
       }
       case 'relay-confirm':
@@ -143,12 +143,12 @@ export class ClientRelay {
     }
   }
 
-  private take(news: TableNews): void {
+  private take(news: TableChanges): void {
     const { status, generations = [], lastInvalidation, invalidations = [], cacheOptions = [] } = news
     if (status !== undefined) this.status.adopt(status)
     for (const [bucket, generation] of generations) this.generations.set(bucket, generation)
     for (const [slot, row] of invalidations) this.invalidations.restore(slot, row)
-    if (lastInvalidation !== undefined) this.invalidations.heardLast(lastInvalidation)
+    if (lastInvalidation !== undefined) this.invalidations.adoptLast(lastInvalidation)
     for (const row of cacheOptions) this.cacheOptions.adopt(row)
     if (news.deciders !== undefined) this.deciders.adopt(news.deciders)
     for (const id of news.endedLeases ?? []) this.leases.ended(id)
@@ -162,7 +162,7 @@ export class ClientRelay {
     return this.memoryUses.get(bucket)
   }
 
-  private ask(ask: Ask): Promise<Answer> {
+  private ask(ask: Ask): Promise<Reply> {
     if (this.isClosed) return Promise.resolve(undefined)
     const call = ++this.lastAsk
     this.options.post({ type: 'relay-ask', call, ask })
@@ -184,7 +184,7 @@ export class ClientRelay {
     if (this.isClosed) throw new RingspunError('closed', 'the cluster was closed before it responded')
   }
 
-  private tellCounters(): void {
+  private sendCounters(): void {
     const { thread, post } = this.options
     const counters = changedParts(thread, this.status.counters.rowOf(thread), this.knownCounters)
     if (counters.length > 0) post({ type: 'relay-counters', counters })
@@ -192,14 +192,14 @@ export class ClientRelay {
 
   /** Call this before this thread closes the channel. */
   leave(): void {
-    if (!this.isClosed) this.tellCounters()
+    if (!this.isClosed) this.sendCounters()
   }
 
   /** Call this once the channel has closed. */
   close(): void {
     this.isClosed = true
     clearInterval(this.counting)
-    for (const told of this.asks.values()) told(undefined)
+    for (const settle of this.asks.values()) settle(undefined)
     this.asks.clear()
   }
 }

@@ -10,9 +10,9 @@ import { CacheOptionsTable } from '../shared/cache-options.js'
 import { Invalidations } from '../shared/invalidations.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from '../threads/clock.js'
-import { Bell, type Ringer } from '../threads/doorbell.js'
-import type { Switchboard } from '../threads/exchange.js'
+import { Doorbell, type Ringer } from '../threads/doorbell.js'
 import { type Lease, Leases } from '../threads/leases.js'
+import type { Switchboard } from '../threads/port-router.js'
 import { type SharedState, wireBetween } from '../threads/shared-state.js'
 import { positionsOf, skipAll } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
@@ -44,7 +44,7 @@ const confirmMsMax: Millis = 5_000
 export class HolderRelay {
   private readonly options: HolderRelayOptions
   private readonly mailboxes = new MailboxRelay()
-  private readonly bell: Bell
+  private readonly bell: Doorbell
   private readonly leases: Leases
   private readonly invalidations: Invalidations
   private readonly cacheOptions: CacheOptionsTable
@@ -61,13 +61,15 @@ export class HolderRelay {
   constructor(options: HolderRelayOptions) {
     const { shared, status, thread, generation } = options
     this.options = options
-    this.leases = new Leases(shared.leases, thread, generation, (other, life) => status.isAlive(other, life))
+    this.leases = new Leases(shared.leases, thread, generation, (other, startCount) =>
+      status.isAlive(other, startCount),
+    )
     this.invalidations = new Invalidations(shared.invalidations)
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
     this.watch = new TableWatch(shared, status, thread, this.leases)
-    this.bell = new Bell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))
+    this.bell = new Doorbell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))
     this.unlisten = options.switchboard.listenFor(thread, (port) => this.bell.listen(port))
-    this.counting = setInterval(() => this.tellCounters(), countersEveryMs)
+    this.counting = setInterval(() => this.sendCounters(), countersEveryMs)
     this.counting.unref()
   }
 
@@ -134,12 +136,12 @@ export class HolderRelay {
   }
 
   /** Sends the client all changes so far. */
-  tellNews(): void {
+  sendChanges(): void {
     const news = this.watch.take()
     if (news !== undefined) this.options.post({ type: 'relay-news', news, frames: undefined })
   }
 
-  private tellCounters(): void {
+  private sendCounters(): void {
     const counters = this.watch.takeCounters()
     this.options.post({ type: 'relay-counters', counters, memoryUses: this.options.memoryUses() })
   }
@@ -169,7 +171,7 @@ export class HolderRelay {
         return
       }
       case 'relay-cache-option':
-        this.cacheOptions.set(this.cacheOptions.rowOfHash(message.cache), message.field, message.value)
+        this.cacheOptions.set(this.cacheOptions.entryOfHash(message.cache), message.field, message.value)
         return
       case 'relay-clock':
         new Float64Array(shared.clock, 0, 1)[0] = message.movedMs
@@ -180,34 +182,34 @@ export class HolderRelay {
   }
 
   private answer(ask: Ask, call: number): void {
-    const tell = (answer?: Lease | boolean) => {
+    const reply = (answer?: Lease | boolean) => {
       if (this.isClosed) return
-      this.tellNews()
+      this.sendChanges()
       this.options.post({ type: 'relay-told', call, answer })
     }
     const { leases } = this
     switch (ask.type) {
       case 'take': {
         const lease = leases.take(ask.key, ask.msMax)
-        tell(lease)
+        reply(lease)
         if (lease !== undefined) this.watch.watchLease(lease)
         return
       }
       case 'wait':
-        void leases.wait(ask.lease).then(() => tell())
+        void leases.wait(ask.lease).then(() => reply())
         return
       case 'begin-storing':
-        return tell(leases.beginStoring(ask.lease, ask.msMax))
+        return reply(leases.beginStoring(ask.lease, ask.msMax))
       case 'is-awaited':
-        return tell(leases.isAwaited(ask.lease))
+        return reply(leases.isAwaited(ask.lease))
       case 'forbid-storing': {
         const storing = leases.forbidStoring(ask.key)
-        if (storing === undefined) tell()
-        else void storing.then(() => tell())
+        if (storing === undefined) reply()
+        else void storing.then(() => reply())
         return
       }
       case 'sync':
-        tell()
+        reply()
     }
   }
 
@@ -215,7 +217,7 @@ export class HolderRelay {
   confirm(): Promise<void> {
     if (this.isClosed) return Promise.resolve()
     const call = ++this.lastConfirm
-    this.tellNews()
+    this.sendChanges()
     this.options.post({ type: 'relay-confirm', call })
     return new Promise((resolve) => {
       const timer = setTimeout(this.options.cutOff, confirmMsMax)

@@ -60,12 +60,12 @@ export class ReceivedMailbox {
   private readonly ring: Ring
   private position: number
   /** The head that was last reported to the writer's end. */
-  private told: number
+  private reportedHead: number
 
   constructor(memory: SharedArrayBuffer) {
     this.ring = ringOf(memory)
     this.position = Atomics.load(this.ring.words, tailWord)
-    this.told = Atomics.load(this.ring.words, headWord)
+    this.reportedHead = Atomics.load(this.ring.words, headWord)
   }
 
   /** Makes a section's frames visible to the reader. They are in `bytes`, starting at `offset`. */
@@ -82,14 +82,14 @@ export class ReceivedMailbox {
 
   /** True if so much data has not been reported as read that the writer may soon run out of space. */
   get isOverdue(): boolean {
-    return (this.position - this.told) >>> 0 >= this.ring.size >>> 2
+    return (this.position - this.reportedHead) >>> 0 >= this.ring.size >>> 2
   }
 
   /** Returns how far the reader has read, or undefined if the writer's end already knows. */
   takeHead(): number | undefined {
     const head = Atomics.load(this.ring.words, headWord)
-    if (head === this.told) return undefined
-    this.told = head
+    if (head === this.reportedHead) return undefined
+    this.reportedHead = head
     return head
   }
 }

@@ -11,8 +11,8 @@
 
 import type { Millis, NodeId } from '../../base/units.js'
 import type { PoolUse } from '../../storage/buffer/pools.js'
-import type { CacheField, CacheOptionsRow } from '../shared/cache-options.js'
-import type { DeciderNews } from '../shared/decider-table.js'
+import type { CacheField, CacheOptionsEntry } from '../shared/cache-options.js'
+import type { DeciderChanges } from '../shared/decider-table.js'
 import type { How } from '../shared/invalidations.js'
 import type { Lease, LeaseKey } from '../threads/leases.js'
 import type { Positions } from './mailbox-ends.js'
@@ -25,14 +25,14 @@ export interface CountersPart {
 }
 
 /** Changes to the small shared tables. An undefined field has not changed. */
-export interface TableNews {
+export interface TableChanges {
   readonly status?: Int32Array
   readonly generations?: readonly (readonly [bucket: string, generation: number])[]
   /** The number of the last invalidation. */
   readonly lastInvalidation?: number
   readonly invalidations?: readonly (readonly [slot: number, row: Uint8Array])[]
-  readonly cacheOptions?: readonly CacheOptionsRow[]
-  readonly deciders?: DeciderNews
+  readonly cacheOptions?: readonly CacheOptionsEntry[]
+  readonly deciders?: DeciderChanges
   readonly clockMovedMs?: Millis
   /** The IDs (`idOf`) of leases that this client knows and that are no longer valid. */
   readonly endedLeases?: readonly number[]
@@ -48,7 +48,7 @@ export interface RelayedNode {
 /** Replaces the shared memory in a `Welcome` message. */
 export interface RelayStart {
   readonly nodes: readonly RelayedNode[]
-  readonly news: TableNews
+  readonly news: TableChanges
   readonly counters: readonly CountersPart[]
   /** The name that identifies the cluster's process to tiers (runtime/shared/invalidations.ts). */
   readonly process: string
@@ -69,7 +69,7 @@ export type Ask =
 export type RelayToClient =
   | {
       readonly type: 'relay-news'
-      readonly news: TableNews | undefined
+      readonly news: TableChanges | undefined
       readonly frames: Uint8Array | undefined
     }
   | { readonly type: 'relay-node'; readonly node: RelayedNode }

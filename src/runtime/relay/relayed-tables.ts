@@ -32,7 +32,7 @@ export class RelayedInvalidations extends Invalidations {
   override startAbove(): void {}
 
   /** Adopts the holder process's latest invalidation number. */
-  heardLast(number: number): void {
+  adoptLast(number: number): void {
     super.startAbove(number)
   }
 
@@ -94,7 +94,7 @@ export function takeParts(counters: Counters, parts: readonly CountersPart[]): v
 
 export class RelayedLeases {
   private readonly ask: (ask: Ask) => Promise<Lease | boolean | undefined>
-  private readonly tellReleased: (lease: Lease) => void
+  private readonly sendRelease: (lease: Lease) => void
   private readonly valid = new Set<number>()
   /** Callbacks that cancel this thread's pending waits. */
   private readonly waits = new Set<() => void>()
@@ -102,7 +102,7 @@ export class RelayedLeases {
   /** `ask` returns undefined once the holder process is gone. Values are then loaded but not cached. */
   constructor(ask: (ask: Ask) => Promise<Lease | boolean | undefined>, release: (lease: Lease) => void) {
     this.ask = ask
-    this.tellReleased = release
+    this.sendRelease = release
   }
 
   async take(key: LeaseKey, msMax: Millis): Promise<Lease | undefined> {
@@ -132,7 +132,7 @@ export class RelayedLeases {
 
   release(lease: Lease): void {
     this.valid.delete(idOf(lease))
-    this.tellReleased(lease)
+    this.sendRelease(lease)
   }
 
   /** Resolves when the load has finished, or as soon as `signal` is aborted. */

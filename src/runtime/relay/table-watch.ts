@@ -13,7 +13,7 @@ import { Invalidations, KnownInvalidations } from '../shared/invalidations.js'
 import type { StatusTable } from '../shared/status-table.js'
 import type { Lease, Leases } from '../threads/leases.js'
 import type { SharedState } from '../threads/shared-state.js'
-import { type CountersPart, idOf, type TableNews } from './messages.js'
+import { type CountersPart, idOf, type TableChanges } from './messages.js'
 import { changedParts } from './relayed-tables.js'
 
 export class TableWatch {
@@ -59,7 +59,7 @@ export class TableWatch {
   }
 
   /** Returns all changes since the last call, or undefined if there are none. */
-  take(): TableNews | undefined {
+  take(): TableChanges | undefined {
     const news = {
       ...this.changedStatus(),
       ...this.changedGenerations(),
@@ -72,14 +72,14 @@ export class TableWatch {
     return Object.keys(news).length === 0 ? undefined : news
   }
 
-  private changedStatus(): TableNews | undefined {
+  private changedStatus(): TableChanges | undefined {
     const changes = this.status.changes()
     if (changes === this.statusChanges) return undefined
     this.statusChanges = changes
     return { status: this.status.copy() }
   }
 
-  private changedGenerations(): TableNews | undefined {
+  private changedGenerations(): TableChanges | undefined {
     const { generations, knownGenerations } = this
     const { changes } = generations
     if (changes === this.generationChanges) return undefined
@@ -94,7 +94,7 @@ export class TableWatch {
     return { generations: changed }
   }
 
-  private changedInvalidations(): TableNews | undefined {
+  private changedInvalidations(): TableChanges | undefined {
     const { invalidations, lastInvalidation } = this
     const { last } = invalidations
     const rows: (readonly [number, Uint8Array])[] = []
@@ -104,26 +104,26 @@ export class TableWatch {
     return { lastInvalidation: last, invalidations: rows }
   }
 
-  private changedCacheOptions(): TableNews | undefined {
+  private changedCacheOptions(): TableChanges | undefined {
     const { changes } = this.cacheOptions
     if (changes === this.cacheOptionChanges) return undefined
     this.cacheOptionChanges = changes
-    return { cacheOptions: this.cacheOptions.rows() }
+    return { cacheOptions: this.cacheOptions.entries() }
   }
 
-  private changedDeciders(): TableNews | undefined {
+  private changedDeciders(): TableChanges | undefined {
     const deciders = this.deciders.changedSince(this.knownDeciders)
     return deciders.length === 0 ? undefined : { deciders }
   }
 
-  private changedClock(): TableNews | undefined {
+  private changedClock(): TableChanges | undefined {
     const clockMovedMs = this.clock[0] as number
     if (clockMovedMs === this.clockMovedMs) return undefined
     this.clockMovedMs = clockMovedMs
     return { clockMovedMs }
   }
 
-  private changedLeases(): TableNews | undefined {
+  private changedLeases(): TableChanges | undefined {
     let endedLeases: number[] | undefined
     for (const [id, lease] of this.validLeases) {
       if (this.leases.isValid(lease)) continue

@@ -21,7 +21,7 @@ import { unsoundRow } from '../../storage/tree-rows.js'
 import { accountsRow, decodeAccounts, type RowAccounts, type StoredAccounts } from '../accounts/account.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
-import type { DispatcherStorage, Life } from '../ports.js'
+import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
 import { DerivedRestore } from './restore-derived.js'
 import { restoreLists } from './restore-lists.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
@@ -67,7 +67,7 @@ interface Summaries {
 
 export interface Recovered extends Summaries {
   readonly verdict: Verdict
-  readonly life: Life
+  readonly life: IncarnationInfo
   readonly sequence: number
   readonly accounts: StoredAccounts | undefined
   readonly lists?: DispatcherStorage['lists']
@@ -95,11 +95,11 @@ export function recover(sources: RecoverySources, done: Recovery): void {
 function withLists(sources: RecoverySources, done: Recovery): void {
   restoreLists(sources, lossesOf(sources).amnesia, (error, lists) => {
     if (error !== undefined) done({ failed: 'to write', error, damage: sources.damage })
-    else beginLife(sources, (outcome) => done('life' in outcome ? { ...outcome, lists } : outcome))
+    else startIncarnation(sources, (outcome) => done('life' in outcome ? { ...outcome, lists } : outcome))
   })
 }
 
-function beginLife(sources: RecoverySources, done: Recovery): void {
+function startIncarnation(sources: RecoverySources, done: Recovery): void {
   const { store, memory, ring, adopted, damage, full } = sources
   const verdict = lossesOf(sources)
   const meta = nextMeta(sources, verdict)
@@ -123,7 +123,10 @@ function beginLife(sources: RecoverySources, done: Recovery): void {
     }
     summariesOf(sources, verdict.amnesia ? 'all' : 'unsound', (found) => {
       if (found instanceof Error) fail('to read', found)
-      else readAccounts(sources, verdict, (accounts) => done(lifeOf(sources, verdict, meta, found, accounts)))
+      else
+        readAccounts(sources, verdict, (accounts) =>
+          done(recoveredOf(sources, verdict, meta, found, accounts)),
+        )
     })
   }
   if (adopted === undefined || !verdict.amnesia) writeRows(undefined)
@@ -190,7 +193,7 @@ function readAccounts(
   })
 }
 
-function lifeOf(
+function recoveredOf(
   { full, copies }: RecoverySources,
   verdict: Verdict,
   { incarnation, stampFloor, sequence }: Meta,

@@ -31,13 +31,13 @@ const places = Object.fromEntries(fields.map((field, index) => [field, index + 1
  * The size of an entry in doubles: the hashes of the name, then the options. Memory starts zeroed, and zero
  * means that an option is not set.
  */
-const rowSize = 16
+const entrySize = 16
 const givenZero = -1
-const changesAt = limits.cachesMax * rowSize
+const changesAt = limits.cachesMax * entrySize
 const doublesAll = changesAt + 1
 
 /** An entry as sent to another process: the hashes of the cache's name, and its options in stored form. */
-export type CacheOptionsRow = readonly [hash: bigint, options: Float64Array]
+export type CacheOptionsEntry = readonly [hash: bigint, options: Float64Array]
 
 const seeds = [
   [0x6361_6368, 0x6f70_7473],
@@ -58,16 +58,16 @@ export class CacheOptionsTable {
   }
 
   /** Returns the offset of a cache's entry, creating the entry on first use. */
-  rowOf(name: string): number {
+  entryOf(name: string): number {
     const [first, second] = seeds.map((seed) => hashKey(seed, name) >>> 0) as [number, number]
-    return this.rowOfHash(BigInt.asIntN(64, (BigInt(first) << 32n) | BigInt(second)) || 1n)
+    return this.entryOfHash(BigInt.asIntN(64, (BigInt(first) << 32n) | BigInt(second)) || 1n)
   }
 
   /** Returns the offset of a cache's entry, given the hashes of its name (`hashOf`). */
-  rowOfHash(hash: bigint): number {
+  entryOfHash(hash: bigint): number {
     const first = Number(BigInt.asUintN(64, hash) >> 32n)
     for (let step = 0; step < limits.cachesMax; step++) {
-      const at = ((first + step) % limits.cachesMax) * rowSize
+      const at = ((first + step) % limits.cachesMax) * entrySize
       const known = Atomics.compareExchange(this.integers, at, 0n, hash)
       if (known === 0n || known === hash) return at
     }
@@ -76,13 +76,13 @@ export class CacheOptionsTable {
   }
 
   /** Returns undefined if the option was never set. An aligned double is never torn. */
-  get(row: number, field: CacheField): number | undefined {
-    const value = this.doubles[row + places[field]] as number
+  get(entry: number, field: CacheField): number | undefined {
+    const value = this.doubles[entry + places[field]] as number
     return value === 0 ? undefined : value === givenZero ? 0 : value
   }
 
-  set(row: number, field: CacheField, value: number): void {
-    this.doubles[row + places[field]] = value === 0 ? givenZero : value
+  set(entry: number, field: CacheField, value: number): void {
+    this.doubles[entry + places[field]] = value === 0 ? givenZero : value
     Atomics.add(this.integers, changesAt, 1n)
   }
 
@@ -91,24 +91,24 @@ export class CacheOptionsTable {
     return Number(Atomics.load(this.integers, changesAt))
   }
 
-  hashOf(row: number): bigint {
-    return this.integers[row] as bigint
+  hashOf(entry: number): bigint {
+    return this.integers[entry] as bigint
   }
 
   /** Returns the entries of all caches that have been opened. */
-  rows(): CacheOptionsRow[] {
-    const all: CacheOptionsRow[] = []
-    for (let row = 0; row < changesAt; row += rowSize) {
-      const hash = this.hashOf(row)
-      if (hash !== 0n) all.push([hash, this.doubles.slice(row + 1, row + rowSize)])
+  entries(): CacheOptionsEntry[] {
+    const all: CacheOptionsEntry[] = []
+    for (let entry = 0; entry < changesAt; entry += entrySize) {
+      const hash = this.hashOf(entry)
+      if (hash !== 0n) all.push([hash, this.doubles.slice(entry + 1, entry + entrySize)])
     }
     return all
   }
 
   /** Copies in an entry from another process's table. */
-  adopt([hash, options]: CacheOptionsRow): void {
-    const row = this.rowOfHash(hash)
-    this.doubles.set(options, row + 1)
+  adopt([hash, options]: CacheOptionsEntry): void {
+    const entry = this.entryOfHash(hash)
+    this.doubles.set(options, entry + 1)
     Atomics.add(this.integers, changesAt, 1n)
   }
 }

@@ -162,10 +162,10 @@ const groupsAt = groupCountAt + 1
 /** A group holds its counters, then its kind and the length of its name, then the name. */
 const groupSize = fieldsMax + 1 + groupNameBytesMax / 8
 /** Rounded up to whole cache lines, to avoid false sharing. */
-const rowSize = Math.ceil((groupsAt + groupsMax * groupSize) / 8) * 8
+const entrySize = Math.ceil((groupsAt + groupsMax * groupSize) / 8) * 8
 
 export function createCounters(): SharedArrayBuffer {
-  return createSharedMemory('counters', threadsMax * rowSize * 8)
+  return createSharedMemory('counters', threadsMax * entrySize * 8)
 }
 
 /** A view of all threads' counters, usable from any thread. */
@@ -178,7 +178,7 @@ export class Counters {
   private readonly bytes: Uint8Array
 
   constructor(memory: SharedArrayBuffer) {
-    const size = threadsMax * rowSize
+    const size = threadsMax * entrySize
     this.values = new Float64Array(memory, 0, size)
     this.words = new Int32Array(memory, 0, size * 2)
     this.bytes = new Uint8Array(memory, 0, size * 8)
@@ -186,20 +186,20 @@ export class Counters {
 
   /** The value is an aligned double, so a read is never torn. It may be slightly stale. */
   get(thread: NodeId, name: CounterName): number {
-    return this.values[thread * rowSize + counterIndex[name]] as number
+    return this.values[thread * entrySize + counterIndex[name]] as number
   }
 
   set(thread: NodeId, name: CounterName, value: number): void {
-    this.values[thread * rowSize + counterIndex[name]] = value
+    this.values[thread * entrySize + counterIndex[name]] = value
   }
 
   add(thread: NodeId, name: CounterName, by: number): void {
-    this.values[thread * rowSize + counterIndex[name]]! += by
+    this.values[thread * entrySize + counterIndex[name]]! += by
   }
 
   /** Returns a view of all of a thread's counters. */
   rowOf(thread: NodeId): Float64Array {
-    return this.values.subarray(thread * rowSize, (thread + 1) * rowSize)
+    return this.values.subarray(thread * entrySize, (thread + 1) * entrySize)
   }
 
   /** Returns the sum over all threads. */
@@ -209,12 +209,13 @@ export class Counters {
 
   private sumOf(place: number): number {
     let sum = 0
-    for (let thread = 0; thread < threadsMax; thread++) sum += this.values[thread * rowSize + place] as number
+    for (let thread = 0; thread < threadsMax; thread++)
+      sum += this.values[thread * entrySize + place] as number
     return sum
   }
 
   countOperation(thread: NodeId, kind: OperationKind, outcome: (typeof outcomes)[number]): void {
-    this.values[thread * rowSize + operationPlace(kind, outcome)]!++
+    this.values[thread * entrySize + operationPlace(kind, outcome)]!++
   }
 
   /** Returns the number of operations across all threads. */
@@ -224,7 +225,7 @@ export class Counters {
 
   /** Records that `operations` operations each took `ms`. */
   countLatency(thread: NodeId, kind: LatencyKind, ms: Millis, operations: number): void {
-    const at = thread * rowSize + latencyPlace(kind)
+    const at = thread * entrySize + latencyPlace(kind)
     this.values[at + latencyBucket(ms)]! += operations
     this.values[at + latencyBuckets]! += ms * operations
   }
@@ -253,12 +254,12 @@ export class Counters {
     this.words[(at + fieldsMax) * 2 + 1] = encoded.length
     this.bytes.set(encoded, (at + fieldsMax + 1) * 8)
     // Publish the count after the name, so that no reader sees a group without one.
-    Atomics.store(this.words, (thread * rowSize + groupCountAt) * 2, groups.length + 1)
+    Atomics.store(this.words, (thread * entrySize + groupCountAt) * 2, groups.length + 1)
     return at
   }
 
   private groupsOf(thread: NodeId): Group[] {
-    const count = Atomics.load(this.words, (thread * rowSize + groupCountAt) * 2)
+    const count = Atomics.load(this.words, (thread * entrySize + groupCountAt) * 2)
     return Array.from({ length: count }, (_, index) => {
       const at = groupIndex(thread, index)
       const kind = groupKinds[this.words[(at + fieldsMax) * 2] as number] as GroupKind
@@ -293,5 +294,5 @@ function latencyPlace(kind: LatencyKind): number {
 }
 
 function groupIndex(thread: NodeId, group: number): number {
-  return thread * rowSize + groupsAt + group * groupSize
+  return thread * entrySize + groupsAt + group * groupSize
 }

@@ -28,7 +28,7 @@ export function createDeciderTable(partitions: number): SharedArrayBuffer {
   return createSharedMemory('decider table', partitions * wordBytes)
 }
 
-export type DeciderNews = readonly (readonly [Partition, DeciderWord])[]
+export type DeciderChanges = readonly (readonly [Partition, DeciderWord])[]
 
 /** A view of the table, usable from any thread. */
 export class DeciderTable implements Deciders {
@@ -89,7 +89,7 @@ export class DeciderTable implements Deciders {
    * Returns the ownership words that have changed since the last call with the same `known`. That array
    * starts empty, and receives two numbers per partition.
    */
-  changedSince(known: number[]): DeciderNews {
+  changedSince(known: number[]): DeciderChanges {
     const { halves } = this
     const changed: (readonly [Partition, DeciderWord])[] = []
     for (let at = 0, place = 0; place < halves.length; at += 2, place += wordBytes / 4) {
@@ -103,7 +103,7 @@ export class DeciderTable implements Deciders {
   }
 
   /** Applies changes to a copy of the table. A stale word only costs its reader a retry. */
-  adopt(news: DeciderNews): void {
+  adopt(news: DeciderChanges): void {
     for (const [partition, word] of news) Atomics.store(this.words, partition * wordsApart, word)
   }
 }

@@ -15,17 +15,17 @@ import type { Timestamp } from '../../core/versions/object.js'
 const changesWord = 0
 
 export function createGenerations(): SharedArrayBuffer {
-  return createSharedMemory('bucket generations', bytesOfRows(limits.clearedBucketsMax))
+  return createSharedMemory('bucket generations', tableBytes(limits.clearedBucketsMax))
 }
 
 /** A view of the generations, usable from any thread. */
 export class Generations {
   private readonly words: Int32Array
-  private readonly rows: NameRows
+  private readonly entries: NameTable
 
   constructor(memory: SharedArrayBuffer) {
     this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
-    this.rows = new NameRows(memory, limits.clearedBucketsMax)
+    this.entries = new NameTable(memory, limits.clearedBucketsMax)
   }
 
   /** The number of changes, which is 0 until a bucket is first cleared. */
@@ -35,17 +35,17 @@ export class Generations {
 
   /** Returns a bucket's generation, which is 0 if it was never cleared. */
   of(bucket: string): number {
-    return this.rows.numberOf(bucket)
+    return this.entries.numberOf(bucket)
   }
 
   /** All buckets that were ever cleared. */
   names(): Iterable<string> {
-    return this.rows.names()
+    return this.entries.names()
   }
 
   /** How many more buckets can be cleared for the first time. */
   get room(): number {
-    return this.rows.room
+    return this.entries.room
   }
 
   /**
@@ -53,7 +53,7 @@ export class Generations {
    * call this, and there must be room for the bucket.
    */
   set(bucket: string, generation: number): void {
-    this.rows.set(bucket, generation)
+    this.entries.set(bucket, generation)
     Atomics.add(this.words, changesWord, 1)
   }
 }
@@ -98,26 +98,26 @@ export class ClearedKeys {
 const keepFromWord = 1
 
 export function createHomes(): SharedArrayBuffer {
-  return createSharedMemory('buckets with a home', bytesOfRows(limits.homedBucketsMax))
+  return createSharedMemory('buckets with a home', tableBytes(limits.homedBucketsMax))
 }
 
 /** A view of the buckets with a home, usable from any thread. */
 export class Homes {
-  private readonly rows: NameRows
+  private readonly entries: NameTable
   private readonly stamps: BigInt64Array
 
   constructor(memory: SharedArrayBuffer) {
-    this.rows = new NameRows(memory, limits.homedBucketsMax)
+    this.entries = new NameTable(memory, limits.homedBucketsMax)
     this.stamps = new BigInt64Array(memory, 0, keepFromWord + 1)
   }
 
   has(bucket: string): boolean {
-    return this.rows.numberOf(bucket) === 1
+    return this.entries.numberOf(bucket) === 1
   }
 
   /** All buckets with a home. */
   names(): string[] {
-    return [...this.rows.names()].filter((name) => this.has(name))
+    return [...this.entries.names()].filter((name) => this.has(name))
   }
 
   /** True if a dead object with this latest timestamp must not be purged. */
@@ -133,8 +133,8 @@ export class Homes {
   /** Returns false if there is no room for another bucket. Only the owning thread may call this. */
   set(bucket: string, isHomed: boolean): boolean {
     if (this.has(bucket) === isHomed) return true
-    if (isHomed && this.rows.numberOf(bucket) === 0 && this.rows.room === 0) return false
-    this.rows.set(bucket, isHomed ? 1 : 2)
+    if (isHomed && this.entries.numberOf(bucket) === 0 && this.entries.room === 0) return false
+    this.entries.set(bucket, isHomed ? 1 : 2)
     return true
   }
 }
@@ -145,75 +145,75 @@ export class Homes {
 //
 // Invariants: only the owning thread writes. An entry is never removed or moved.
 
-const rowsWord = 1
+const countWord = 1
 /** The header's other words belong to the table that contains these entries. */
 const headerWords = 16
 /** An entry holds the number, the length, and 64 characters. */
-const rowWords = 18
+const entryWords = 18
 const numberAt = 0
 const lengthAt = 1
 const nameAt = 2
 
 /** Returns the size of the whole table. */
-function bytesOfRows(rowsMax: number): number {
-  return (headerWords + rowsMax * rowWords) * 4
+function tableBytes(entriesMax: number): number {
+  return (headerWords + entriesMax * entryWords) * 4
 }
 
 /** A view of the entries, usable from any thread. */
-class NameRows {
+class NameTable {
   private readonly words: Int32Array
   private readonly bytes: Buffer
-  private readonly rowsMax: number
+  private readonly entriesMax: number
   /** The index of each name that this thread has read. */
-  private readonly rows = new Map<string, number>()
+  private readonly entries = new Map<string, number>()
 
-  constructor(memory: SharedArrayBuffer, rowsMax: number) {
+  constructor(memory: SharedArrayBuffer, entriesMax: number) {
     this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
     this.bytes = Buffer.from(memory, 0, memory.byteLength)
-    this.rowsMax = rowsMax
+    this.entriesMax = entriesMax
   }
 
   /** Returns 0 for a name without an entry. */
   numberOf(name: string): number {
     this.read()
-    const row = this.rows.get(name)
-    return row === undefined ? 0 : Atomics.load(this.words, wordOf(row) + numberAt) >>> 0
+    const entry = this.entries.get(name)
+    return entry === undefined ? 0 : Atomics.load(this.words, wordOf(entry) + numberAt) >>> 0
   }
 
   names(): Iterable<string> {
     this.read()
-    return this.rows.keys()
+    return this.entries.keys()
   }
 
   private read(): void {
-    const count = Atomics.load(this.words, rowsWord)
-    for (let row = this.rows.size; row < count; row++) {
-      const word = wordOf(row)
+    const count = Atomics.load(this.words, countWord)
+    for (let entry = this.entries.size; entry < count; entry++) {
+      const word = wordOf(entry)
       const start = (word + nameAt) * 4
       const length = this.words[word + lengthAt] as number
-      this.rows.set(latin1Slice(this.bytes, start, start + length), row)
+      this.entries.set(latin1Slice(this.bytes, start, start + length), entry)
     }
   }
 
   /** How many more names fit. */
   get room(): number {
     this.read()
-    return this.rowsMax - this.rows.size
+    return this.entriesMax - this.entries.size
   }
 
   /** Only the owning thread may call this, and there must be room for the name. */
   set(name: string, number: number): void {
     this.read()
-    const row = this.rows.get(name) ?? this.rows.size
-    const word = wordOf(row)
+    const entry = this.entries.get(name) ?? this.entries.size
+    const word = wordOf(entry)
     Atomics.store(this.words, word + numberAt, number | 0)
-    if (this.rows.has(name)) return
+    if (this.entries.has(name)) return
     latin1Write(this.bytes, name, (word + nameAt) * 4)
     this.words[word + lengthAt] = name.length
-    Atomics.store(this.words, rowsWord, row + 1)
+    Atomics.store(this.words, countWord, entry + 1)
   }
 }
 
-function wordOf(row: number): number {
-  return headerWords + row * rowWords
+function wordOf(entry: number): number {
+  return headerWords + entry * entryWords
 }

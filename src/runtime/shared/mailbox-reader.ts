@@ -72,11 +72,11 @@ export class MailboxReader {
     let delivered = 0
     for (let at = 0; at < taken; ) {
       const word = int32At(bytes, at)
-      const lives = int32At(bytes, at + 4)
+      const startCounts = int32At(bytes, at + 4)
       const start = at + frameHeader
       const end = start + (word & ~pieceFlag)
       at = padded(end)
-      if (producer < 0 || lives !== wanted) {
+      if (producer < 0 || startCounts !== wanted) {
         this.dropped++
         this.giveUpPartial()
       } else if (word >= 0) {

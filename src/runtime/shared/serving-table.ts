@@ -20,14 +20,14 @@ const wordsPerOwner = 2
 const marksWord = headerWords + (1 + limits.nodesMax) * wordsPerOwner + 14
 const wordBits = 32
 
-function rowWords(partitions: number): number {
+function wordsPerNode(partitions: number): number {
   // Each node writes to its own cache lines.
   return Math.ceil(partitions / 16) * 16
 }
 
 /** Most of the table is never touched, and so never becomes resident. */
 export function createServingTable(partitions: number): SharedArrayBuffer {
-  const words = marksWord + (1 + limits.nodesMax) * rowWords(partitions)
+  const words = marksWord + (1 + limits.nodesMax) * wordsPerNode(partitions)
   return createSharedMemory('serving table', words * 4)
 }
 
@@ -42,11 +42,11 @@ export function markOf(generation: number, epoch: number): number {
 /** A view of the table, usable from any thread. */
 export class ServingTable {
   private readonly words: Int32Array
-  private readonly rowWords: number
+  private readonly wordsPerNode: number
 
   constructor(memory: SharedArrayBuffer, partitions: number) {
     this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
-    this.rowWords = rowWords(partitions)
+    this.wordsPerNode = wordsPerNode(partitions)
   }
 
   /** Sets the epoch of a new ring, before any thread learns of the ring. */
@@ -72,14 +72,14 @@ export class ServingTable {
   }
 
   setMark(node: NodeId, partition: Partition, mark: number): void {
-    const at = marksWord + node * this.rowWords + partition
+    const at = marksWord + node * this.wordsPerNode + partition
     if (this.words[at] === mark) return
     Atomics.store(this.words, at, mark)
     this.countChange()
   }
 
   isServed(node: NodeId, partition: Partition, mark: number): boolean {
-    return mark !== 0 && Atomics.load(this.words, marksWord + node * this.rowWords + partition) === mark
+    return mark !== 0 && Atomics.load(this.words, marksWord + node * this.wordsPerNode + partition) === mark
   }
 
   /** Assumes that these nodes store hints for all owners, until each has checked. */

@@ -132,7 +132,7 @@ export class SharedReads {
       this.expect(sought.hash, r)
       this.loads.load()
     }
-    let answer: ReadResult
+    let result: ReadResult
     let vouched = 0
     this.includesFirst = false
     for (let tries = places; tries > 0 && vouched + tries >= r; tries--) {
@@ -142,17 +142,17 @@ export class SharedReads {
         continue
       if (options.isCut(node)) continue
       const reader = this.readers[node] as ObjectReader
-      if (answer === undefined) {
-        answer = reader.copyInto(sought, copy)
-        if (answer === undefined) continue
+      if (result === undefined) {
+        result = reader.copyInto(sought, copy)
+        if (result === undefined) continue
         this.firstNode = node
       } else {
-        const same = answer === absent ? reader.isAbsent(sought) : reader.matches(sought, copy)
+        const same = result === absent ? reader.isAbsent(sought) : reader.matches(sought, copy)
         if (same === undefined) continue
         if (!same) return undefined
       }
       if (node === list[0]) this.includesFirst = true
-      if (++vouched === r) return answer === absent && !this.isUnchanged() ? undefined : answer
+      if (++vouched === r) return result === absent && !this.isUnchanged() ? undefined : result
     }
     return undefined
   }
@@ -336,8 +336,8 @@ export class SharedReads {
     if (generation === 0 || !serving.isServed(node, partition, markOf(generation, ring.epoch))) return false
     if (status.isFenced(node, generation) || serving.hasHints(node)) return false
     this.readableIn[node] ??= new Int32Array(ring.partitions)
-    const fitIn = this.readableIn[node] as Int32Array
-    fitIn[partition] = this.era
+    const eras = this.readableIn[node] as Int32Array
+    eras[partition] = this.era
     return true
   }
 

@@ -39,8 +39,8 @@ const fencesWord = threadsMax * wordsPerThread
 /** Incremented after each change to any word. */
 const changesWord = fencesWord + 1
 /** The cluster's idle state: one of the three values below. */
-const restWord = fencesWord + 2
-const [awake, resting, waking] = [0, 1, 2]
+const idleWord = fencesWord + 2
+const [awake, idle, waking] = [0, 1, 2]
 const wordsAll = fencesWord + 16
 
 export const statusTableBytes = wordsAll * 4
@@ -129,23 +129,23 @@ export class StatusTable {
 
   /**
    * True while the cluster is idle: there has been no write for a minute, and no request is reaching the
-   * nodes. Nodes then send heartbeats, gossip and compare replicas less often (threads/pulse.ts).
+   * nodes. Nodes then send heartbeats, gossip and compare replicas less often (threads/heartbeat-timer.ts).
    */
   get isResting(): boolean {
-    return Atomics.load(this.words, restWord) === resting
+    return Atomics.load(this.words, idleWord) === idle
   }
 
   set isResting(isResting: boolean) {
-    Atomics.store(this.words, restWord, isResting ? resting : waking)
+    Atomics.store(this.words, idleWord, isResting ? idle : waking)
   }
 
   /** False while the cluster is idle, and afterwards until the nodes have had time to send a heartbeat. */
   get isAwake(): boolean {
-    return Atomics.load(this.words, restWord) === awake
+    return Atomics.load(this.words, idleWord) === awake
   }
 
   endWaking(): void {
-    Atomics.compareExchange(this.words, restWord, waking, awake)
+    Atomics.compareExchange(this.words, idleWord, waking, awake)
   }
 
   /** Returns a copy of the table, for a process that does not share this memory. */

@@ -36,8 +36,8 @@ export function wall(): Millis {
 }
 
 /** The real system clock, even if a test replaces `Date` later. */
-const machineNow = Date.now
-const loadedAt: Millis = machineNow()
+const systemNow = Date.now
+const loadedAt: Millis = systemNow()
 let fakeDate: unknown
 let fakeLagMs: Millis = 0
 
@@ -48,7 +48,7 @@ let fakeLagMs: Millis = 0
  */
 export function cacheWall(): Millis {
   const at = Date.now()
-  return (at < loadedAt ? presentOf(at) : at) + (movedMs[0] as Millis)
+  return (at < loadedAt ? shiftToPresent(at) : at) + (movedMs[0] as Millis)
 }
 
 /**
@@ -56,13 +56,13 @@ export function cacheWall(): Millis {
  * reuse one reading.
  */
 const exactHits = 32
-const hitsALook = 7
+const hitsPerReading = 7
 /** A value that expires within this time always gets a fresh clock reading. */
 const soonMs: Millis = 1_000
 let hits = 0
 let hitsLeft = 0
 /** The last clock reading, without the offset that tests have added. */
-let lookedAt: Millis = 0
+let lastReading: Millis = 0
 
 /**
  * `cacheWall` for a hit on a value that expires at `end`. Reading the clock costs as much as the rest of a
@@ -71,19 +71,19 @@ let lookedAt: Millis = 0
  */
 export function hitWall(end: Millis): Millis {
   const at = lastHitWall()
-  return --hitsLeft >= 0 && at + soonMs < end && Date.now === machineNow ? at : lookForHit()
+  return --hitsLeft >= 0 && at + soonMs < end && Date.now === systemNow ? at : readClockForHit()
 }
 
 /** The time that `hitWall` last returned. */
 export function lastHitWall(): Millis {
-  return lookedAt + (movedMs[0] as Millis)
+  return lastReading + (movedMs[0] as Millis)
 }
 
-function lookForHit(): Millis {
+function readClockForHit(): Millis {
   const at = cacheWall()
-  lookedAt = at - (movedMs[0] as Millis)
+  lastReading = at - (movedMs[0] as Millis)
   if (++hits === exactHits) setImmediate(endRun)
-  hitsLeft = hits >= exactHits ? hitsALook : 0
+  hitsLeft = hits >= exactHits ? hitsPerReading : 0
   return at
 }
 
@@ -92,10 +92,10 @@ function endRun(): void {
   hitsLeft = 0
 }
 
-function presentOf(early: Millis): Millis {
+function shiftToPresent(early: Millis): Millis {
   if (fakeDate !== Date) fakeLagMs = 0
   fakeDate = Date
-  fakeLagMs = Math.max(fakeLagMs, machineNow() - early)
+  fakeLagMs = Math.max(fakeLagMs, systemNow() - early)
   return early + fakeLagMs
 }
 

@@ -17,7 +17,7 @@ import { wakeWaiters, whenWoken } from '../../base/system/waking.js'
 import type { Millis } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
 import { clearInterval, now, setInterval } from './clock.js'
-import type { Exchange } from './exchange.js'
+import type { PortRouter } from './port-router.js'
 
 /** Each doorbell has its own cache line, which also holds the time of the last ring as a double. */
 const wordsPerBell = 16
@@ -38,7 +38,7 @@ const awake = 0
 const keepAliveMs = 0x7fff_ffff
 
 /** Creates the doorbells for all threads of a cluster. */
-export function createBells(): SharedArrayBuffer {
+export function createDoorbells(): SharedArrayBuffer {
   const bells = createSharedMemory('bells', bytesAll)
   if (describeMemory(bells) !== undefined) new Int32Array(bells, 0, wordsPerBell)[sharedWord] = 1
   return bells
@@ -54,10 +54,10 @@ export class Ringer {
   private readonly isRemote: boolean
 
   /** Without a port router, the ringer uses no wake ports. */
-  constructor(bells: SharedArrayBuffer, exchange?: Exchange) {
+  constructor(bells: SharedArrayBuffer, portRouter?: PortRouter) {
     this.words = new Int32Array(bells, 0, bytesAll / 4)
     this.times = new Float64Array(bells, 0, bytesAll / 8)
-    this.ports = exchange && new OutgoingWakePorts(exchange)
+    this.ports = portRouter && new OutgoingWakePorts(portRouter)
     this.pipes = this.words[sharedWord] === 1 ? new PipeWriters(this.words) : undefined
     this.isRemote = isOpenedMemory(bells)
   }
@@ -67,12 +67,12 @@ export class Ringer {
     const { words, ports, pipes } = this
     const at = thread * wordsPerBell
     if (Atomics.load(words, at) === awake) return
-    const life = Atomics.exchange(words, at, awake)
-    if (life === awake) return
+    const startCount = Atomics.exchange(words, at, awake)
+    if (startCount === awake) return
     this.times[thread * doublesPerBell + rungAtDouble] = now()
     if (pipes !== undefined && (this.isRemote || words[at + remoteWord] === 1))
       return pipes.wake(at + pipeWord)
-    if (ports?.wake(thread, life) === true) return
+    if (ports?.wake(thread, startCount) === true) return
     wakeWaiters(words, at)
     ports?.countWakeWithoutPort(thread)
   }
@@ -88,11 +88,11 @@ export class Ringer {
  * Lets one thread sleep. The event loop calls `onRing` at least once after each ring that found the thread
  * asleep.
  */
-export class Bell {
+export class Doorbell {
   private readonly words: Int32Array
   private readonly times: Float64Array
   private readonly at: number
-  private readonly life: number
+  private readonly startCount: number
   private readonly onRing: () => void
   private readonly onWork: () => void
   private readonly ports: ReceivedWakePorts
@@ -104,18 +104,24 @@ export class Bell {
   private keepAlive: NodeJS.Timeout | undefined
 
   /**
-   * The third argument identifies the incarnation. It must be at least 1, and differ for each thread that has
+   * `startCount` identifies the incarnation. It must be at least 1, and differ for each thread that has
    * had this thread number. `onWork` is called from within `sleep` if a message has arrived in the meantime,
    * so it must not run a turn synchronously.
    */
-  constructor(bells: SharedArrayBuffer, thread: number, life: number, onRing: () => void, onWork = onRing) {
+  constructor(
+    bells: SharedArrayBuffer,
+    thread: number,
+    startCount: number,
+    onRing: () => void,
+    onWork = onRing,
+  ) {
     this.words = new Int32Array(bells, 0, bytesAll / 4)
     this.times = new Float64Array(bells, 0, bytesAll / 8)
     this.at = thread * wordsPerBell
-    this.life = life
+    this.startCount = startCount
     this.onRing = onRing
     this.onWork = onWork
-    this.ports = new ReceivedWakePorts(life, () => this.ringReceived())
+    this.ports = new ReceivedWakePorts(startCount, () => this.ringReceived())
     this.isRemote = isOpenedMemory(bells)
     if (this.words[sharedWord] === 1) {
       this.words[this.at + remoteWord] = this.isRemote ? 1 : 0
@@ -127,7 +133,7 @@ export class Bell {
   /** Sleeps until the doorbell rings. If `hasWork` returns true, calls `onWork` instead. */
   sleep(hasWork: () => boolean): void {
     if (this.isClosed) return
-    Atomics.store(this.words, this.at, this.life)
+    Atomics.store(this.words, this.at, this.startCount)
     if (hasWork()) {
       Atomics.store(this.words, this.at, awake)
       this.onWork()
@@ -136,7 +142,7 @@ export class Bell {
     // A wait from an earlier sleep is still pending. It ends at the next wake-up, or has just ended and will
     // call `onRing` shortly.
     if (this.isWaiting || this.isRemote) return
-    this.isWaiting = whenWoken(this.words, this.at, this.life, this.waitEnded)
+    this.isWaiting = whenWoken(this.words, this.at, this.startCount, this.waitEnded)
     // The doorbell rang after `hasWork` was checked.
     if (!this.isWaiting) this.onWork()
   }
@@ -198,30 +204,30 @@ export class Bell {
 /** A thread gets a port after this many wake-ups without one. */
 const wakesPerPort = 32
 /** No incarnation has this number. */
-const unanswered = 0
+const noReply = 0
 
 interface WakePort {
   readonly port: MessagePort
-  /** The incarnation at the other end, or `unanswered` until it has sent its number. */
-  life: number
+  /** The incarnation at the other end, or `noReply` until it has sent its number. */
+  startCount: number
 }
 
 /** The ports through which this thread wakes others. */
 class OutgoingWakePorts {
-  private readonly exchange: Exchange
+  private readonly portRouter: PortRouter
   private readonly ports = new Map<number, WakePort>()
   /** Indexed by thread. */
   private readonly wakesWithoutPort = new Int32Array(threadsMax)
   private isClosed = false
 
-  constructor(exchange: Exchange) {
-    this.exchange = exchange
+  constructor(portRouter: PortRouter) {
+    this.portRouter = portRouter
   }
 
   /** Wakes the given incarnation of the thread. Returns false if there is no port to it. */
-  wake(thread: number, life: number): boolean {
+  wake(thread: number, startCount: number): boolean {
     const known = this.ports.get(thread)
-    if (known === undefined || known.life !== life) return false
+    if (known === undefined || known.startCount !== startCount) return false
     known.port.postMessage(0)
     return true
   }
@@ -229,7 +235,7 @@ class OutgoingWakePorts {
   countWakeWithoutPort(thread: number): void {
     const wakes = (this.wakesWithoutPort[thread] as number) + 1
     this.wakesWithoutPort[thread] = wakes
-    if (wakes >= wakesPerPort && this.ports.get(thread)?.life !== unanswered) this.open(thread)
+    if (wakes >= wakesPerPort && this.ports.get(thread)?.startCount !== noReply) this.open(thread)
   }
 
   private open(thread: number): void {
@@ -237,17 +243,17 @@ class OutgoingWakePorts {
     this.wakesWithoutPort[thread] = 0
     this.ports.get(thread)?.port.close()
     const { port1, port2 } = new MessageChannel()
-    const opened: WakePort = { port: port1, life: unanswered }
+    const opened: WakePort = { port: port1, startCount: noReply }
     this.ports.set(thread, opened)
-    port1.on('message', (life: number) => {
-      opened.life = life
+    port1.on('message', (startCount: number) => {
+      opened.startCount = startCount
     })
     // The port could not be delivered, or the thread at the other end has exited.
     port1.on('close', () => {
       if (this.ports.get(thread) === opened) this.ports.delete(thread)
     })
     port1.unref()
-    this.exchange.pass(thread, port2)
+    this.portRouter.pass(thread, port2)
   }
 
   close(): void {
@@ -260,12 +266,12 @@ class OutgoingWakePorts {
 /** The ports through which other threads wake this one. */
 class ReceivedWakePorts {
   private readonly ports = new Set<MessagePort>()
-  private readonly life: number
+  private readonly startCount: number
   private readonly onWake: () => void
   private isClosed = false
 
-  constructor(life: number, onWake: () => void) {
-    this.life = life
+  constructor(startCount: number, onWake: () => void) {
+    this.startCount = startCount
     this.onWake = onWake
   }
 
@@ -275,7 +281,7 @@ class ReceivedWakePorts {
     port.on('message', this.onWake)
     port.on('close', () => this.ports.delete(port))
     port.unref()
-    port.postMessage(this.life)
+    port.postMessage(this.startCount)
   }
 
   close(): void {

@@ -45,7 +45,7 @@ interface FullNode {
 export function awaitRoom(status: StatusTable, full: FullNode, onRoom: () => void): () => void {
   const { node, nodes, dir } = full
   const announce = (value: number) => status.setCounter(node, 'full', value)
-  const allStay = (others: readonly NodeId[]) =>
+  const noneIsRestarting = (others: readonly NodeId[]) =>
     others.every((other) => {
       const state = status.state(other)
       const isEnding = status.counter(other, 'full') === isAboutToEnd && state !== 'failed'
@@ -53,13 +53,13 @@ export function awaitRoom(status: StatusTable, full: FullNode, onRoom: () => voi
     })
   let isChecking = false
   const check = async () => {
-    if (isChecking || !allStay(nodes)) return
+    if (isChecking || !noneIsRestarting(nodes)) return
     isChecking = true
-    if ((await hasDiskSpace(dir, roomBytesMin + full.unflushedBytes())) && allStay(nodes)) {
+    if ((await hasDiskSpace(dir, roomBytesMin + full.unflushedBytes())) && noneIsRestarting(nodes)) {
       announce(isAboutToEnd)
       await new Promise((resolve) => setTimeout(resolve, announceMs))
       // The node with the lower number goes first.
-      if (allStay(nodes.filter((other) => other < node))) return onRoom()
+      if (noneIsRestarting(nodes.filter((other) => other < node))) return onRoom()
       announce(waitsForRoom)
     }
     isChecking = false
@@ -99,7 +99,7 @@ export class CorruptionReports {
   private readonly status: StatusTable
   private readonly report: (node: NodeId, reason: string) => void
   /** How many times each node had encountered corruption as of the last check. */
-  private readonly damagesMet = new Map<NodeId, number>()
+  private readonly lastCounts = new Map<NodeId, number>()
   private readonly reported = new Map<NodeId, string>()
 
   constructor(status: StatusTable, report: (node: NodeId, reason: string) => void) {
@@ -109,9 +109,9 @@ export class CorruptionReports {
 
   /** Reports a running node that has encountered corruption since the last check. */
   check(node: NodeId, nodes: Iterable<NodeId>): void {
-    const met = this.status.counter(node, 'damagesMet')
-    if (met === (this.damagesMet.get(node) ?? 0)) return
-    this.damagesMet.set(node, met)
+    const count = this.status.counter(node, 'damagesMet')
+    if (count === (this.lastCounts.get(node) ?? 0)) return
+    this.lastCounts.set(node, count)
     const reason = obstacleToNewStore(this.status, node, nodes)
     if (reason !== undefined) this.reportKept(node, reason)
   }

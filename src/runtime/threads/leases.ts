@@ -36,7 +36,7 @@ const wordsAll = slotsAt + limits.loadsMax * wordsPerSlot
 const lowWord = 1
 const highWord = 2
 const threadWord = 3
-const lifeWord = 4
+const startCountWord = 4
 const awaitedWord = 5
 /** A place in a line reuses this word for its arrival time, which is 0 until the place is fully written. */
 const arrivalWord = awaitedWord
@@ -55,7 +55,7 @@ const storing = 3
 const phaseMask = 3
 
 /** A lock word holds the thread number in its lowest bits, and the thread's start count above them. */
-const lifeShift = 8
+const startCountShift = 8
 
 export function createLeases(): SharedArrayBuffer {
   const memory = createSharedMemory('leases', wordsAll * 4)
@@ -85,23 +85,23 @@ export class Leases {
   private readonly words: Int32Array
   private readonly doubles: Float64Array
   private readonly thread: NodeId
-  private readonly life: number
-  private readonly isAlive: (thread: NodeId, life: number) => boolean
+  private readonly startCount: number
+  private readonly isAlive: (thread: NodeId, startCount: number) => boolean
   private readonly waits: SharedWaits
   /** Callbacks that cancel this thread's pending waits. */
-  private readonly ends = new Set<() => void>()
+  private readonly cancelWaits = new Set<() => void>()
 
   constructor(
     memory: SharedArrayBuffer,
     thread: NodeId,
-    life: number,
-    isAlive: (thread: NodeId, life: number) => boolean,
+    startCount: number,
+    isAlive: (thread: NodeId, startCount: number) => boolean,
   ) {
     this.words = new Int32Array(memory, 0, wordsAll)
     this.doubles = new Float64Array(memory, 0, wordsAll / 2)
     this.waits = new SharedWaits(this.words, waitsAt, threadsMax, thread)
     this.thread = thread
-    this.life = life
+    this.startCount = startCount
     this.isAlive = isAlive
   }
 
@@ -128,7 +128,7 @@ export class Leases {
     for (let at = first; at < end; at += wordsPerSlot) {
       const word = Atomics.load(words, at)
       const isSame = words[at + lowWord] === (low | 0) && words[at + highWord] === (high | 0)
-      const isFree = (word & phaseMask) === free || this.isOver(at)
+      const isFree = (word & phaseMask) === free || this.isAbandoned(at)
       if (isSame && (word & phaseMask) !== free) {
         if (!isFree && (word & phaseMask) !== isVoid) {
           words[at + awaitedWord] = 1
@@ -144,7 +144,7 @@ export class Leases {
     words[vacant + lowWord] = low
     words[vacant + highWord] = high
     words[vacant + threadWord] = this.thread
-    words[vacant + lifeWord] = this.life
+    words[vacant + startCountWord] = this.startCount
     words[vacant + awaitedWord] = 0
     this.doubles[(vacant + deadlineWord) / 2] = now() + msMax
     Atomics.store(words, vacant, (turn << 2) | loading)
@@ -187,7 +187,7 @@ export class Leases {
         if (words[at + lowWord] !== ((low + offset) | 0)) continue
         if (words[at + highWord] !== ((high + (words[at + threadWord] as number)) | 0)) continue
         const isTaken = (Atomics.load(words, at) & phaseMask) !== free
-        if (isTaken && Atomics.load(words, at + arrivalWord) !== 0 && !this.isOver(at)) places.push(at)
+        if (isTaken && Atomics.load(words, at + arrivalWord) !== 0 && !this.isAbandoned(at)) places.push(at)
       }
     }
     return places
@@ -203,21 +203,21 @@ export class Leases {
    * lock over.
    */
   private lock(set: number): void {
-    const { words, thread, life } = this
-    const own = (life << lifeShift) | (thread + 1)
+    const { words, thread, startCount } = this
+    const own = (startCount << startCountShift) | (thread + 1)
     for (;;) {
       const holder = Atomics.compareExchange(words, set, 0, own)
       if (holder === 0) return
-      const isHeld = this.isAlive((holder & ((1 << lifeShift) - 1)) - 1, holder >>> lifeShift)
+      const isHeld = this.isAlive((holder & ((1 << startCountShift) - 1)) - 1, holder >>> startCountShift)
       if (!isHeld && Atomics.compareExchange(words, set, holder, own) === holder) return
       if (isHeld) blockUntilWoken(words, set, holder, 1)
     }
   }
 
-  private isOver(at: number): boolean {
+  private isAbandoned(at: number): boolean {
     const { words, doubles } = this
     if (now() > (doubles[(at + deadlineWord) / 2] as number)) return true
-    return !this.isAlive(words[at + threadWord] as number, words[at + lifeWord] as number)
+    return !this.isAlive(words[at + threadWord] as number, words[at + startCountWord] as number)
   }
 
   /** Returns false if the lease was released or taken over, or if its value must not be stored. */
@@ -273,7 +273,7 @@ export class Leases {
       const end = () => {
         giveUp?.()
         clearTimeout(timer)
-        this.ends.delete(closed)
+        this.cancelWaits.delete(closed)
         unsubscribe()
         resolve(true)
       }
@@ -282,7 +282,7 @@ export class Leases {
         end()
       }
       const timer = setTimeout(end, msMax)
-      this.ends.add(closed)
+      this.cancelWaits.add(closed)
       const unsubscribe = onAbort(signal, closed)
       giveUp = this.waits.whenWoken(at, word, end)
       if (giveUp === undefined) end()
@@ -310,20 +310,20 @@ export class Leases {
   }
 
   /** Releases the leases of a thread that has exited, and wakes the threads that wait for them. */
-  releaseAllOf(thread: NodeId, life: number): void {
+  releaseAllOf(thread: NodeId, startCount: number): void {
     const { words } = this
     this.waits.forget(thread)
     for (let at = slotsAt; at < wordsAll; at += wordsPerSlot) {
       const word = Atomics.load(words, at)
       if ((word & phaseMask) === free) continue
-      if (words[at + threadWord] === thread && words[at + lifeWord] === life)
+      if (words[at + threadWord] === thread && words[at + startCountWord] === startCount)
         this.release({ at, turn: word >>> 2, isOwn: false })
     }
   }
 
   /** Cancels all of this thread's waits. */
   close(): void {
-    for (const end of [...this.ends]) end()
+    for (const end of [...this.cancelWaits]) end()
     this.waits.close()
   }
 }

@@ -8,8 +8,8 @@ import type { Millis, NodeId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Dispatcher } from '../dispatcher.js'
 import { clearTimeout, now, queueMicrotask, setImmediate, setTimeout } from './clock.js'
-import { Bell } from './doorbell.js'
-import type { Pulse } from './pulse.js'
+import { Doorbell } from './doorbell.js'
+import type { HeartbeatTimer } from './heartbeat-timer.js'
 import type { SharedState } from './shared-state.js'
 import type { Transport } from './transport.js'
 
@@ -23,8 +23,8 @@ const backlogMs = 1
 export class Loop {
   private readonly dispatcher: Dispatcher
   private readonly transport: Transport
-  private readonly bell: Bell
-  private readonly pulse: Pulse | undefined
+  private readonly bell: Doorbell
+  private readonly heartbeatTimer: HeartbeatTimer | undefined
   private readonly onError: (error: Error) => void
   private readonly receive: (envelope: Envelope) => void
   private isScheduled = false
@@ -45,9 +45,9 @@ export class Loop {
     dispatcher: Dispatcher,
     transport: Transport,
     onError: (error: Error) => void,
-    pulse?: Pulse,
+    heartbeatTimer?: HeartbeatTimer,
   ) {
-    this.pulse = pulse
+    this.heartbeatTimer = heartbeatTimer
     this.dispatcher = dispatcher
     this.transport = transport
     this.onError = onError
@@ -55,8 +55,8 @@ export class Loop {
       if (envelope.from.kind === 'gateway') this.requestsGathered++
       dispatcher.receive(envelope)
     }
-    this.bell = new Bell(shared.bells, thread, transport.generation, this.onRing, () => this.wake())
-    transport.exchange?.onPort((line) => this.bell.listen(line))
+    this.bell = new Doorbell(shared.bells, thread, transport.generation, this.onRing, () => this.wake())
+    transport.portRouter?.onPort((line) => this.bell.listen(line))
   }
 
   /** Schedules a turn, unless one is already scheduled. */
@@ -118,7 +118,7 @@ export class Loop {
     if (this.isStopped) return
     // From here on, other threads do not need to ring.
     this.bell.awaken()
-    this.pulse?.adjust()
+    this.heartbeatTimer?.adjust()
     try {
       this.gather()
       let turns = 0
@@ -156,7 +156,7 @@ export class Loop {
     const due = this.dispatcher.nextDue() ?? Number.POSITIVE_INFINITY
     this.armTimer(backlog ? Math.min(due, now() + backlogMs) : due)
     this.hasSlept = true
-    this.bell.sleep(() => !this.transport.isEmpty() || this.pulse?.isLate === true)
+    this.bell.sleep(() => !this.transport.isEmpty() || this.heartbeatTimer?.isLate === true)
   }
 
   private armTimer(due: Millis): void {

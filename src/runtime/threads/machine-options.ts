@@ -63,7 +63,7 @@ export interface MachineEvents {
 // The machine's handle on one incarnation of a node: a Piscina pool with one thread, its control channel, and
 // the gate that delays termination until the thread is outside any native call.
 
-export interface Life {
+export interface NodeIncarnation {
   readonly generation: number
   readonly pool: Piscina
   readonly control: RemoteControl
@@ -81,17 +81,17 @@ export interface Life {
 }
 
 /** Resolves when the thread can be terminated safely: it is outside any native call, or has exited. */
-export function safeToEnd({ gate, exited }: Life): Promise<void> {
+export function safeToEnd({ gate, exited }: NodeIncarnation): Promise<void> {
   return Promise.race([gate.shut(), exited])
 }
 
-export async function endThread(life: Life): Promise<void> {
-  await safeToEnd(life)
-  await life.pool.destroy()
+export async function endThread(incarnation: NodeIncarnation): Promise<void> {
+  await safeToEnd(incarnation)
+  await incarnation.pool.destroy()
 }
 
 interface StartedThread {
-  readonly life: Life
+  readonly incarnation: NodeIncarnation
   /** The far end goes to the new thread. */
   readonly port: { readonly near: MessagePort; readonly far: MessagePort }
   readonly gate: SharedArrayBuffer
@@ -106,7 +106,7 @@ export function startThread(generation: number): StartedThread {
   guard.shutAtExit()
   const state = { hasStarted: false, onlyReads: false, isEnding: false, killed: undefined }
   return {
-    life: { generation, pool, control, exited, worker, gate: guard, ...state },
+    incarnation: { generation, pool, control, exited, worker, gate: guard, ...state },
     port: { near: port1, far: port2 },
     gate,
   }

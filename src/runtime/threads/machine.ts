@@ -19,19 +19,19 @@ import { ServingTable } from '../shared/serving-table.js'
 import { StatusTable, type ThreadState } from '../shared/status-table.js'
 import { now, setTimeout, wall } from './clock.js'
 import type { OpenReport, RemoteControl } from './control.js'
-import { Switchboard } from './exchange.js'
 import { CorruptionReports, hasFullDisk, obstacleToNewStore } from './full-disk.js'
+import type { HeartbeatTimer } from './heartbeat-timer.js'
 import {
   endThread,
-  type Life,
   type MachineEvents,
   type MachineOptions,
+  type NodeIncarnation,
   safeToEnd,
   startThread,
 } from './machine-options.js'
 import type { NodeTask } from './node-task.js'
 import { NodeWatch } from './node-watch.js'
-import type { Pulse } from './pulse.js'
+import { Switchboard } from './port-router.js'
 import { addNode, type SharedState, wireBetween } from './shared-state.js'
 
 /** The time limit for opening a store. RocksDB replays its log at about 2 microseconds per record. */
@@ -49,15 +49,15 @@ export class Machine {
   private readonly options: MachineOptions
   private readonly events: MachineEvents
   /** The current or most recent incarnation of each node. */
-  private readonly lives = new Map<NodeId, Life>()
+  private readonly incarnations = new Map<NodeId, NodeIncarnation>()
   /** Nodes that have started serving at least once in this process. */
-  private readonly experienced = new Set<NodeId>()
+  private readonly startedBefore = new Set<NodeId>()
   private readonly watch: NodeWatch
   /** Nodes whose next incarnation starts with an empty store and empty memory. */
   private readonly wiped = new Set<NodeId>()
   /** Nodes whose last incarnation found its store corrupt. */
-  private readonly damaged = new Set<NodeId>()
-  private readonly damages: CorruptionReports
+  private readonly corrupt = new Set<NodeId>()
+  private readonly corruptionReports: CorruptionReports
   /** Nodes that joined the cluster in this process. */
   private readonly joined = new Set<NodeId>()
   /** Once true, only `drainAll` starts nodes. */
@@ -68,13 +68,13 @@ export class Machine {
     this.status = new StatusTable(shared.status, shared.counters)
     this.options = options
     this.events = events
-    this.damages = new CorruptionReports(this.status, events.storeKept)
-    this.watch = new NodeWatch(this.status, this.lives, events, this.damages)
+    this.corruptionReports = new CorruptionReports(this.status, events.storeKept)
+    this.watch = new NodeWatch(this.status, this.incarnations, events, this.corruptionReports)
   }
 
   /** The timer that the owning thread uses to check on the nodes. */
-  get pulse(): Pulse {
-    return this.watch.pulse
+  get heartbeatTimer(): HeartbeatTimer {
+    return this.watch.heartbeatTimer
   }
 
   /**
@@ -103,14 +103,14 @@ export class Machine {
   /** Restarts a node. A failure is reported as an exit. */
   async spawn(node: NodeId): Promise<void> {
     if (this.isClosing) return
-    const last = this.lives.get(node)
+    const last = this.incarnations.get(node)
     try {
       await this.restart(node)
     } catch (error) {
       // The new thread's exit reports the failure. Terminate the thread if it is still running.
       this.kill(node, error as Error)
       // No new thread was started.
-      if (last !== undefined && this.lives.get(node) === last && !this.isClosing)
+      if (last !== undefined && this.incarnations.get(node) === last && !this.isClosing)
         this.events.exited(node, last.generation, error as Error)
     }
   }
@@ -121,17 +121,17 @@ export class Machine {
   }
 
   private async openNode(node: NodeId, isLast = false): Promise<OpenReport> {
-    await this.lives.get(node)?.exited
+    await this.incarnations.get(node)?.exited
     if (this.isClosing && !isLast) throw new RingspunError('closed', 'the cluster is closing')
     const isWiped = this.wiped.has(node)
     if (isWiped) this.deleteData(node)
     this.wiped.delete(node)
-    const hasOnlyRead = this.lives.get(node)?.onlyReads === true
+    const hasOnlyRead = this.incarnations.get(node)?.onlyReads === true
     // The new incarnation recovers from the store alone, like the first one in a process.
     if (hasOnlyRead) this.renewMemory(node)
-    const isEmpty = isWiped || hasOnlyRead || (this.damaged.delete(node) && this.replaceStore(node))
-    const life = this.startLife(node, isEmpty)
-    return life.control.call((control) => control.open(), openMsMax)
+    const isEmpty = isWiped || hasOnlyRead || (this.corrupt.delete(node) && this.replaceStore(node))
+    const incarnation = this.startIncarnation(node, isEmpty)
+    return incarnation.control.call((control) => control.open(), openMsMax)
   }
 
   /**
@@ -141,15 +141,15 @@ export class Machine {
   private replaceStore(node: NodeId): boolean {
     const dir = this.options.nodeDirectory?.(node)
     if (dir === undefined) return false
-    const obstacle = obstacleToNewStore(this.status, node, this.lives.keys())
+    const obstacle = obstacleToNewStore(this.status, node, this.incarnations.keys())
     const aside = obstacle === undefined ? setAside(dir, this.options.store) : undefined
     if (aside === undefined) {
       const reason =
         'no other node has an intact store, or too many stores of this node are set aside already'
-      this.damages.reportKept(node, obstacle ?? reason)
+      this.corruptionReports.reportKept(node, obstacle ?? reason)
       return false
     }
-    this.damages.forget(node)
+    this.corruptionReports.forget(node)
     this.events.setAside(node, aside)
     this.renewMemory(node)
     return true
@@ -162,32 +162,33 @@ export class Machine {
     latestStamp: Timestamp = this.status.greatest('stampFloor'),
     memory?: SharedArrayBuffer,
   ): Promise<void> {
-    const life = this.lives.get(node) as Life
-    const report = await life.control.call(
+    const incarnation = this.incarnations.get(node) as NodeIncarnation
+    const report = await incarnation.control.call(
       (control) => control.start(sequenceSeen, latestStamp, memory),
       openMsMax,
     )
-    if (life.isEnding) throw new RingspunError('node-failed', `node ${node} exited during startup`, { node })
-    life.hasStarted = true
-    life.onlyReads = report.onlyReads
+    if (incarnation.isEnding)
+      throw new RingspunError('node-failed', `node ${node} exited during startup`, { node })
+    incarnation.hasStarted = true
+    incarnation.onlyReads = report.onlyReads
     this.status.setState(node, 'up')
-    this.events.ready(node, life.generation, report)
+    this.events.ready(node, incarnation.generation, report)
     this.watch.checkDisk(node)
   }
 
-  private startLife(node: NodeId, isEmpty: boolean): Life {
+  private startIncarnation(node: NodeId, isEmpty: boolean): NodeIncarnation {
     const generation = this.status.startLife(node)
     this.status.setState(node, 'starting')
-    const { life, port, gate } = startThread(generation)
+    const { incarnation, port, gate } = startThread(generation)
     this.switchboard.join(node, port.near)
-    this.lives.set(node, life)
+    this.incarnations.set(node, incarnation)
     const task = this.task(node, generation, port.far, gate, isEmpty)
-    const done = life.pool.run(task, { transferList: [port.far] })
+    const done = incarnation.pool.run(task, { transferList: [port.far] })
     done.then(
-      () => this.taskEnded(node, life, undefined),
-      (error: Error) => this.taskEnded(node, life, error),
+      () => this.taskEnded(node, incarnation, undefined),
+      (error: Error) => this.taskEnded(node, incarnation, error),
     )
-    return life
+    return incarnation
   }
 
   private task(
@@ -213,7 +214,7 @@ export class Machine {
       // because of corruption.
       newborn:
         (options.newborn || this.joined.has(node)) &&
-        !this.experienced.has(node) &&
+        !this.startedBefore.has(node) &&
         (!isEmpty || this.joined.has(node)),
       hasPredecessor: generation > 1 && !isEmpty,
       isLeft: generation === 1 && ownerOf(this.shared.memories[node] as SharedArrayBuffer).node !== 0,
@@ -228,22 +229,28 @@ export class Machine {
   }
 
   /** Handles the end of an incarnation's task, whether the task finished or its thread died. */
-  private async taskEnded(node: NodeId, life: Life, error: Error | undefined): Promise<void> {
-    if (life.isEnding) return
+  private async taskEnded(
+    node: NodeId,
+    incarnation: NodeIncarnation,
+    error: Error | undefined,
+  ): Promise<void> {
+    if (incarnation.isEnding) return
     // The response to the final drain may still be in flight.
     if (this.isClosing && error === undefined) return
-    life.isEnding = true
-    if (life.onlyReads) this.endReaders(error)
-    this.fence(node, life)
+    incarnation.isEnding = true
+    if (incarnation.onlyReads) this.restartReadOnlyNodes(error)
+    this.fence(node, incarnation)
     // The reason for terminating a thread is more informative than its exit error.
-    const reason = life.killed?.reason ?? error
+    const reason = incarnation.killed?.reason ?? error
     const why = reason === undefined ? '' : `: ${reason.message}`
-    life.control.end(new RingspunError('node-failed', `node ${node} has ended${why}`, { node }, reason))
-    await endThread(life)
-    await life.exited
+    incarnation.control.end(
+      new RingspunError('node-failed', `node ${node} has ended${why}`, { node }, reason),
+    )
+    await endThread(incarnation)
+    await incarnation.exited
     this.watch.forget(node)
-    if (reason !== undefined && isCorruption(reason)) this.damaged.add(node)
-    this.events.exited(node, life.generation, reason)
+    if (reason !== undefined && isCorruption(reason)) this.corrupt.add(node)
+    this.events.exited(node, incarnation.generation, reason)
   }
 
   /**
@@ -251,43 +258,43 @@ export class Machine {
    * be missing writes, they all restart together, because a node does not fetch missing writes from peers
    * whose disk is full.
    */
-  private endReaders(reason: Error | undefined): void {
-    const readers = [...this.lives.keys()].filter((node) => this.lives.get(node)?.onlyReads)
+  private restartReadOnlyNodes(reason: Error | undefined): void {
+    const readers = [...this.incarnations.keys()].filter((node) => this.incarnations.get(node)?.onlyReads)
     if (readers.every((node) => this.status.isComplete(node))) return
     for (const node of readers) this.kill(node, reason)
   }
 
-  private fence(node: NodeId, life: Life): void {
-    if (life.hasStarted && !this.status.isAlive(node, life.generation)) return
-    if (life.hasStarted) this.experienced.add(node)
-    this.status.fence(node, life.generation)
+  private fence(node: NodeId, incarnation: NodeIncarnation): void {
+    if (incarnation.hasStarted && !this.status.isAlive(node, incarnation.generation)) return
+    if (incarnation.hasStarted) this.startedBefore.add(node)
+    this.status.fence(node, incarnation.generation)
     this.status.setState(node, this.isClosing ? 'draining' : 'dead')
   }
 
   /** Terminates a node's thread immediately, as a crash would. */
   kill(node: NodeId, reason?: Error): void {
-    const life = this.lives.get(node)
-    if (life === undefined || life.isEnding || life.killed !== undefined) return
-    life.killed = { reason }
-    this.fence(node, life)
-    void safeToEnd(life).then(() => life.worker?.terminate())
+    const incarnation = this.incarnations.get(node)
+    if (incarnation === undefined || incarnation.isEnding || incarnation.killed !== undefined) return
+    incarnation.killed = { reason }
+    this.fence(node, incarnation)
+    void safeToEnd(incarnation).then(() => incarnation.worker?.terminate())
   }
 
   /** Kills a node. Its next incarnation starts empty and fetches all data from the other replicas. */
   async wipe(node: NodeId): Promise<void> {
-    const life = this.lives.get(node)
+    const incarnation = this.incarnations.get(node)
     this.wiped.add(node)
     this.kill(node)
-    await life?.exited
+    await incarnation?.exited
   }
 
   /** Connects all running nodes to a new thread. */
   introduce(thread: NodeId): Promise<void>[] {
-    return [...this.lives].map(async ([node, life]) => {
+    return [...this.incarnations].map(async ([node, incarnation]) => {
       const wire = wireBetween(this.shared, node, thread)
-      if (wire === undefined || life.isEnding) return
+      if (wire === undefined || incarnation.isEnding) return
       try {
-        await life.control.call((control) => control.connect(wire), openMsMax)
+        await incarnation.control.call((control) => control.connect(wire), openMsMax)
       } catch {
         // The node has died. Its next incarnation starts with all mailboxes connected.
       }
@@ -309,25 +316,26 @@ export class Machine {
 
   /** True for a node that was started, whether or not it is running. */
   has(node: NodeId): boolean {
-    return this.lives.has(node)
+    return this.incarnations.has(node)
   }
 
   /** Drains a node that has left the cluster, stops it, and deletes its data. */
   async remove(node: NodeId): Promise<void> {
     // `drainAll` stops it along with the others, and it leaves when the cluster is next opened.
     if (this.isClosing) return
-    const life = this.lives.get(node)
-    this.lives.delete(node)
+    const incarnation = this.incarnations.get(node)
+    this.incarnations.delete(node)
     this.watch.forget(node)
-    if (life !== undefined && !life.isEnding) {
-      life.isEnding = true
-      if (life.hasStarted) await life.control.call((control) => control.drain(), drainMsMax).catch(() => {})
-      this.fence(node, life)
-      life.control.end(new RingspunError('closed', `node ${node} has left the cluster`))
-      await endThread(life)
-      await life.exited
+    if (incarnation !== undefined && !incarnation.isEnding) {
+      incarnation.isEnding = true
+      if (incarnation.hasStarted)
+        await incarnation.control.call((control) => control.drain(), drainMsMax).catch(() => {})
+      this.fence(node, incarnation)
+      incarnation.control.end(new RingspunError('closed', `node ${node} has left the cluster`))
+      await endThread(incarnation)
+      await incarnation.exited
     }
-    this.experienced.delete(node)
+    this.startedBefore.delete(node)
     this.joined.delete(node)
     this.status.setState(node, 'none')
     // Its hints have been delivered, or are lost with its data.
@@ -355,13 +363,13 @@ export class Machine {
   }
 
   control(node: NodeId): RemoteControl | undefined {
-    return this.lives.get(node)?.control
+    return this.incarnations.get(node)?.control
   }
 
   /** True while a node is about to restart. Its memory may hold writes that are not logged yet. */
   private get isRestarting(): boolean {
     if (this.options.nodeDirectory === undefined) return false
-    return [...this.lives.keys()].some((node) => restarting.includes(this.status.state(node)))
+    return [...this.incarnations.keys()].some((node) => restarting.includes(this.status.state(node)))
   }
 
   /**
@@ -376,20 +384,21 @@ export class Machine {
     this.watch.stop()
     const errors: Error[] = []
     await Promise.all(
-      [...this.lives.keys()].map(async (node) => {
+      [...this.incarnations.keys()].map(async (node) => {
         try {
-          const life = await this.lifeToDrain(node)
-          if (life?.hasStarted) await life.control.call((control) => control.drain(), drainMsMax)
+          const incarnation = await this.incarnationToDrain(node)
+          if (incarnation?.hasStarted)
+            await incarnation.control.call((control) => control.drain(), drainMsMax)
         } catch (error) {
           errors.push(error as Error)
         }
-        const life = this.lives.get(node)
-        if (life === undefined || life.isEnding) return life?.exited
-        life.isEnding = true
-        this.status.fence(node, life.generation)
-        life.control.end(new RingspunError('closed', 'the cluster is closed'))
-        await endThread(life)
-        await life.exited
+        const incarnation = this.incarnations.get(node)
+        if (incarnation === undefined || incarnation.isEnding) return incarnation?.exited
+        incarnation.isEnding = true
+        this.status.fence(node, incarnation.generation)
+        incarnation.control.end(new RingspunError('closed', 'the cluster is closed'))
+        await endThread(incarnation)
+        await incarnation.exited
       }),
     )
     return errors
@@ -400,29 +409,35 @@ export class Machine {
    * memory may hold unflushed objects that would be lost with the process. In that case, the node is
    * restarted one last time.
    */
-  private async lifeToDrain(node: NodeId): Promise<Life | undefined> {
-    const life = this.lives.get(node)
-    if (life !== undefined && !life.isEnding && !life.onlyReads && hasFullDisk(this.status, node)) {
+  private async incarnationToDrain(node: NodeId): Promise<NodeIncarnation | undefined> {
+    const incarnation = this.incarnations.get(node)
+    if (
+      incarnation !== undefined &&
+      !incarnation.isEnding &&
+      !incarnation.onlyReads &&
+      hasFullDisk(this.status, node)
+    ) {
       this.kill(node)
-      await life.exited
+      await incarnation.exited
     }
-    if (life === undefined || (life.killed === undefined && !life.isEnding)) return life
-    await life.exited
+    if (incarnation === undefined || (incarnation.killed === undefined && !incarnation.isEnding))
+      return incarnation
+    await incarnation.exited
     if (this.options.nodeDirectory === undefined || this.status.counter(node, 'dirtyBytes') === 0)
       return undefined
     await this.restart(node, true)
-    return this.lives.get(node)
+    return this.incarnations.get(node)
   }
 
   /** Terminates all threads immediately, as a crash would. */
   async destroyAll(): Promise<void> {
     this.isClosing = true
     this.watch.stop()
-    for (const [node, life] of this.lives) {
-      if (!life.isEnding) this.fence(node, life)
-      life.isEnding = true
-      life.control.end(new RingspunError('closed', 'the cluster is closed'))
+    for (const [node, incarnation] of this.incarnations) {
+      if (!incarnation.isEnding) this.fence(node, incarnation)
+      incarnation.isEnding = true
+      incarnation.control.end(new RingspunError('closed', 'the cluster is closed'))
     }
-    await Promise.all([...this.lives.values()].map(endThread))
+    await Promise.all([...this.incarnations.values()].map(endThread))
   }
 }

@@ -31,7 +31,7 @@ import { hintBounds } from '../../storage/row-keys.js'
 import { openSqliteStore, openSqliteStoreToRead } from '../../storage/sqlite/sqlite-store.js'
 import { isCorruption, isDiskFull, type Store, type StoreKind } from '../../storage/store.js'
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
-import type { DispatcherStorage, Life } from '../ports.js'
+import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
 import { setImmediate, setTimeout, wall } from './clock.js'
 import type { OpenReport } from './control.js'
@@ -47,9 +47,9 @@ const noHighWater: HighWater = {
   close() {},
 }
 
-export interface BegunLife {
+export interface RecoveredNode {
   readonly verdict: Verdict
-  readonly life: Life
+  readonly life: IncarnationInfo
   readonly storage: DispatcherStorage
   /** The modes of all buckets in which the node has objects, if the task asked for them. */
   readonly modes: readonly BucketMode[]
@@ -161,7 +161,7 @@ export class NodeData {
    * is the last batch of this node that the other nodes remember. `latestStamp` is the highest timestamp that
    * any node has written.
    */
-  async recover(sequenceSeen: number, latestStamp: Timestamp): Promise<BegunLife> {
+  async recover(sequenceSeen: number, latestStamp: Timestamp): Promise<RecoveredNode> {
     const { task, ring, memory } = this
     const hadAllRows = memory.hasAllRows
     for (;;) {
@@ -189,7 +189,7 @@ export class NodeData {
     }
   }
 
-  private async begin(store: Store, { verdict, life, ...found }: Recovered): Promise<BegunLife> {
+  private async begin(store: Store, { verdict, life, ...found }: Recovered): Promise<RecoveredNode> {
     const { task, memory, ring, highWater, isLogged: logged, full } = this
     const storage = {
       memory,

@@ -32,13 +32,13 @@ import { ServingEntries, ServingTable } from '../shared/serving-table.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { followClock, now, setImmediate, wall } from './clock.js'
 import { exposeControl, type NodeControl, type StartReport } from './control.js'
-import { type Exchange, exchangeOver } from './exchange.js'
 import { awaitRoom, storeFailures } from './full-disk.js'
+import { HeartbeatTimer } from './heartbeat-timer.js'
 import { Loop } from './loop.js'
 import { NativeGate } from './native-gate.js'
-import { type BegunLife, NodeData } from './node-data.js'
+import { NodeData, type RecoveredNode } from './node-data.js'
 import type { NodeTask } from './node-task.js'
-import { Pulse } from './pulse.js'
+import { type PortRouter, portRouterOver } from './port-router.js'
 import { Recorder } from './recorder.js'
 import type { Wire } from './shared-state.js'
 import { Transport } from './transport.js'
@@ -74,8 +74,8 @@ class NodeThread {
   private transport: Transport | undefined
   /** The mailboxes of threads that connected before the dispatcher started. */
   private readonly wires: Wire[] = []
-  private readonly exchange: Exchange
-  private pulse: Pulse | undefined
+  private readonly portRouter: PortRouter
+  private heartbeatTimer: HeartbeatTimer | undefined
   private stopAwaitingRoom: () => void = () => {}
   /** The reject functions of the flushes that callers are waiting for. */
   private readonly openFlushes = new Set<(error: Error) => void>()
@@ -83,7 +83,7 @@ class NodeThread {
   constructor(task: NodeTask, onDrained: () => void, onFailed: (error: Error) => void) {
     this.task = task
     followClock(task.shared.clock)
-    this.exchange = exchangeOver(task.port)
+    this.portRouter = portRouterOver(task.port)
     this.onDrained = onDrained
     this.onFailed = onFailed
     this.data = new NodeData(task)
@@ -117,10 +117,10 @@ class NodeThread {
     return { complete: lacksSince === undefined, amnesia, reason, onlyReads, modes }
   }
 
-  private run(recovered: BegunLife): void {
+  private run(recovered: RecoveredNode): void {
     const { task, data } = this
     const { shared, node, generation, messageBytesMax } = task
-    const transport = new Transport(shared, node, generation, messageBytesMax, this.exchange)
+    const transport = new Transport(shared, node, generation, messageBytesMax, this.portRouter)
     this.transport = transport
     for (const wire of this.wires) transport.connect(wire)
     const { status } = transport
@@ -144,17 +144,17 @@ class NodeThread {
     status.setCounter(node, 'full', 0)
     this.dispatcher = dispatcher
     const sync = () => void data.syncHighWater().catch((error: Error) => this.fail(error))
-    this.pulse = startReporting(status, node, dispatcher, data.memory, sync)
+    this.heartbeatTimer = startReporting(status, node, dispatcher, data.memory, sync)
     const failed = (error: Error) => {
       error.message = withDecisions(error.message, new Decisions(shared.decisions))
       this.fail(error)
     }
-    this.loop = new Loop(shared, node, dispatcher, transport, failed, this.pulse)
+    this.loop = new Loop(shared, node, dispatcher, transport, failed, this.heartbeatTimer)
     this.loop.wake()
     if (recovered.storage.full !== undefined) this.storeFailed(recovered.storage.full)
   }
 
-  private portsOf(transport: Transport, { life, storage }: BegunLife): DispatcherPorts {
+  private portsOf(transport: Transport, { life, storage }: RecoveredNode): DispatcherPorts {
     const { task } = this
     const { shared, node, generation, ring } = task
     const { status } = transport
@@ -264,7 +264,7 @@ class NodeThread {
       })
     }
     this.loop?.stop()
-    this.pulse?.end()
+    this.heartbeatTimer?.end()
     await this.data.close()
     // The port closes when the task ends, so the response must be sent first.
     setImmediate(() => {
@@ -291,7 +291,7 @@ class NodeThread {
   private fail(error: Error): void {
     this.stopAwaitingRoom()
     this.loop?.stop()
-    this.pulse?.end()
+    this.heartbeatTimer?.end()
     this.onFailed(error)
   }
 }
@@ -386,7 +386,7 @@ function startReporting(
   dispatcher: Dispatcher,
   memory: ObjectBuffer,
   sync: () => void,
-): Pulse {
+): HeartbeatTimer {
   let expected = now()
   let delayMax = 0
   let windowEnds = now() + delayWindowMs
@@ -399,7 +399,7 @@ function startReporting(
     }
     // A timer that has just sped up fires early, so the difference can be negative.
     delayMax = Math.max(delayMax, at - expected)
-    expected = at + pulse.everyMs
+    expected = at + heartbeatTimer.everyMs
     status.beat(node, at)
     memory.isNodeComplete = !dispatcher.catchingUp
     status.setComplete(node, memory.isNodeComplete)
@@ -434,7 +434,7 @@ function startReporting(
       sync()
     }
   }
-  const pulse = new Pulse(status, report)
+  const heartbeatTimer = new HeartbeatTimer(status, report)
   report()
-  return pulse
+  return heartbeatTimer
 }

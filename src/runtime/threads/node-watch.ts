@@ -5,8 +5,8 @@ import type { Millis, NodeId } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { now } from './clock.js'
 import { type CorruptionReports, hasFullDisk } from './full-disk.js'
-import type { Life, MachineEvents } from './machine-options.js'
-import { Pulse, silenceMax } from './pulse.js'
+import { HeartbeatTimer, silenceMax } from './heartbeat-timer.js'
+import type { MachineEvents, NodeIncarnation } from './machine-options.js'
 
 /**
  * A node that is unresponsive for longer than this triggers a warning. Shorter pauses are common on a busy
@@ -19,17 +19,17 @@ const silentWarnMs = 1_000
  */
 const wakeMsMax = 200
 /** The cluster becomes idle only after this long without a write. */
-const restAfterWriteMs: Millis = 60_000
+const idleAfterWriteMs: Millis = 60_000
 /**
  * The cluster becomes idle only after this long without a request, which is enough to detect a node that has
  * hung since that request.
  */
-const restAfterRequestMs: Millis = 500
+const idleAfterRequestMs: Millis = 500
 /**
  * The cluster becomes idle only if every node has sent a heartbeat this recently, because a hung node takes
  * longer to detect while idle.
  */
-const restBeatMsMax: Millis = 150
+const idleHeartbeatAgeMsMax: Millis = 150
 
 /** The minimum interval between two reports of lost hints for one node. */
 const hintsReportEveryMs: Millis = 10_000
@@ -41,15 +41,15 @@ interface Silence {
   isReported: boolean
 }
 
-function isRunning({ hasStarted, isEnding, killed }: Life): boolean {
+function isRunning({ hasStarted, isEnding, killed }: NodeIncarnation): boolean {
   return hasStarted && !isEnding && killed === undefined
 }
 
 export class NodeWatch {
   private readonly status: StatusTable
-  private readonly lives: ReadonlyMap<NodeId, Life>
+  private readonly incarnations: ReadonlyMap<NodeId, NodeIncarnation>
   private readonly events: MachineEvents
-  private readonly damages: CorruptionReports
+  private readonly corruptionReports: CorruptionReports
   private readonly slow = new Map<NodeId, Silence>()
   /**
    * The number of lost hints last reported for each node's current incarnation, and the time of that report.
@@ -57,29 +57,29 @@ export class NodeWatch {
   private readonly hintsLost = new Map<NodeId, number>()
   private readonly hintsReportedAt = new Map<NodeId, Millis>()
   /** The timer that the owning thread uses to check on the nodes. */
-  readonly pulse: Pulse
+  readonly heartbeatTimer: HeartbeatTimer
   /** When the nodes last resumed their normal heartbeat rate. */
   private awakeSince = now()
-  private wasResting = false
+  private wasIdle = false
   /** The total number of writes on all nodes, and when that number last changed. */
   private writes = 0
   private writtenAt = now()
 
   constructor(
     status: StatusTable,
-    lives: ReadonlyMap<NodeId, Life>,
+    incarnations: ReadonlyMap<NodeId, NodeIncarnation>,
     events: MachineEvents,
-    damages: CorruptionReports,
+    corruptionReports: CorruptionReports,
   ) {
     this.status = status
-    this.lives = lives
+    this.incarnations = incarnations
     this.events = events
-    this.damages = damages
-    this.pulse = new Pulse(status, () => this.checkAll()).unref()
+    this.corruptionReports = corruptionReports
+    this.heartbeatTimer = new HeartbeatTimer(status, () => this.checkAll()).unref()
   }
 
   stop(): void {
-    this.pulse.stop()
+    this.heartbeatTimer.stop()
   }
 
   /** Call this when the node has exited, so that it no longer counts as slow. */
@@ -89,33 +89,33 @@ export class NodeWatch {
 
   private checkAll(): void {
     const at = now()
-    this.checkRest(at)
-    for (const [node, life] of this.lives) {
-      if (!isRunning(life)) continue
+    this.checkIdle(at)
+    for (const [node, incarnation] of this.incarnations) {
+      if (!isRunning(incarnation)) continue
       this.checkHints(node)
-      this.damages.check(node, this.lives.keys())
+      this.corruptionReports.check(node, this.incarnations.keys())
       this.checkDisk(node)
       this.checkHeartbeat(node, this.status.lastBeat(node), at)
     }
   }
 
-  private checkRest(at: Millis): void {
-    const { status, wasResting } = this
-    this.wasResting = status.isResting
-    if (wasResting && !this.wasResting) this.awakeSince = at
+  private checkIdle(at: Millis): void {
+    const { status, wasIdle } = this
+    this.wasIdle = status.isResting
+    if (wasIdle && !this.wasIdle) this.awakeSince = at
     if (at > this.awakeSince + wakeMsMax) status.endWaking()
     let writes = 0
-    for (const node of this.lives.keys())
+    for (const node of this.incarnations.keys())
       writes += status.counter(node, 'puts') + status.counter(node, 'replications')
     if (writes !== this.writes) this.writtenAt = at
     this.writes = writes
-    if (this.wasResting || this.slow.size > 0 || at <= this.writtenAt + restAfterWriteMs) return
+    if (this.wasIdle || this.slow.size > 0 || at <= this.writtenAt + idleAfterWriteMs) return
     const requestedAt = Math.max(this.awakeSince, status.greatest('requestedAt'))
-    if (at <= requestedAt + restAfterRequestMs) return
-    for (const [node, life] of this.lives)
-      if (isRunning(life) && at > status.lastBeat(node) + restBeatMsMax) return
+    if (at <= requestedAt + idleAfterRequestMs) return
+    for (const [node, incarnation] of this.incarnations)
+      if (isRunning(incarnation) && at > status.lastBeat(node) + idleHeartbeatAgeMsMax) return
     status.isResting = true
-    this.wasResting = true
+    this.wasIdle = true
   }
 
   /** A lost hint leaves a write one replica short until anti-entropy repairs it. */

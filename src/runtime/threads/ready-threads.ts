@@ -30,7 +30,7 @@ function youngMiB(): number {
   return Math.min(64, Math.max(8, Math.floor(availableBytes() / 64 / 2 ** 20)))
 }
 
-export function beginThread(): ReadyThread {
+export function spawnThread(): ReadyThread {
   const { href: filename } = findProgram(nodeProgram)
   // Load Piscina only now. In a bundle, a static import would fail before `findProgram` could throw its
   // clearer error.
@@ -58,12 +58,12 @@ export function beginThread(): ReadyThread {
 }
 
 /**
- * Ensures that `count` threads are ready for the next nodes. The second argument lists threads that were
+ * Ensures that `count` threads are ready for the next nodes. `spawned` lists threads that were
  * already spawned.
  */
-export function prepareThreads(count: number, begun: readonly ReadyThread[] = []): void {
-  for (const thread of begun) keep(thread)
-  while (ready.size < count) keep(beginThread())
+export function prepareThreads(count: number, spawned: readonly ReadyThread[] = []): void {
+  for (const thread of spawned) keep(thread)
+  while (ready.size < count) keep(spawnThread())
 }
 
 function keep(thread: ReadyThread): void {
@@ -75,7 +75,7 @@ function keep(thread: ReadyThread): void {
 
 export function takeThread(): ReadyThread {
   const [thread] = ready
-  if (thread === undefined) return beginThread()
+  if (thread === undefined) return spawnThread()
   ready.delete(thread)
   return thread
 }

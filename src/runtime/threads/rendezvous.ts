@@ -41,14 +41,14 @@ export const ownThreadId: number = workers.threadId
 
 /** Accepts calls to this name on this thread. Call the returned function to stop. */
 export function offer(name: string, greet: OnCall): () => void {
-  if (offers.size === 0) nodeProcess.on('workerMessage', hear)
+  if (offers.size === 0) nodeProcess.on('workerMessage', onWorkerMessage)
   offers.set(name, greet)
   return () => {
-    if (offers.delete(name) && offers.size === 0) nodeProcess.off('workerMessage', hear)
+    if (offers.delete(name) && offers.size === 0) nodeProcess.off('workerMessage', onWorkerMessage)
   }
 }
 
-function hear(value: unknown): void {
+function onWorkerMessage(value: unknown): void {
   if (typeof value !== 'object' || value === null || (value as Call).mark !== mark) return
   const { port, greeting, name } = value as Call & { readonly port: { [taken]?: boolean } }
   const greet = offers.get(name)

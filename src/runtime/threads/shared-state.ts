@@ -18,7 +18,7 @@ import { createMailbox } from '../shared/mailbox.js'
 import { createServingTable, ServingTable } from '../shared/serving-table.js'
 import { createStatusTable } from '../shared/status-table.js'
 import { clockMemory } from './clock.js'
-import { createBells } from './doorbell.js'
+import { createDoorbells } from './doorbell.js'
 import { createLeases } from './leases.js'
 
 export interface SharedState {
@@ -66,7 +66,7 @@ export function createTables(partitions: number): SharedState {
   return {
     status: createStatusTable(),
     counters: createCounters(),
-    bells: createBells(),
+    bells: createDoorbells(),
     mailboxes: [[]],
     memories: [],
     serving: createServingTable(partitions),

@@ -14,10 +14,10 @@ import { MailboxReader } from '../shared/mailbox-reader.js'
 import { MailboxWriter } from '../shared/mailbox-writer.js'
 import { StatusTable } from '../shared/status-table.js'
 import { Ringer } from './doorbell.js'
-import type { Exchange } from './exchange.js'
+import type { PortRouter } from './port-router.js'
 import { Links, type SharedState, type Wire, wireBetween } from './shared-state.js'
 
-function isNews({ message }: Envelope): boolean {
+function isSupervisorUpdate({ message }: Envelope): boolean {
   return message.type === 'nodes-changed' || message.type === 'ring-changed'
 }
 
@@ -27,7 +27,7 @@ const gatherBytes = 1024 * 1024
 export class Transport {
   readonly status: StatusTable
   readonly generation: number
-  readonly exchange: Exchange | undefined
+  readonly portRouter: PortRouter | undefined
   private readonly ringer: Ringer
   private readonly writers: (MailboxWriter | undefined)[] = []
   private readonly readers: (MailboxReader | undefined)[] = []
@@ -48,14 +48,14 @@ export class Transport {
     thread: NodeId,
     generation: number,
     messageBytesMax: number,
-    exchange?: Exchange,
+    portRouter?: PortRouter,
   ) {
     this.generation = generation
     this.thread = thread
     this.links = new Links(shared.links)
     this.status = new StatusTable(shared.status, shared.counters)
-    this.exchange = exchange
-    this.ringer = new Ringer(shared.bells, exchange)
+    this.portRouter = portRouter
+    this.ringer = new Ringer(shared.bells, portRouter)
     this.messageBytesMax = messageBytesMax
     for (let other = 0; other < shared.mailboxes.length; other++) {
       const wire = wireBetween(shared, thread, other)
@@ -77,7 +77,7 @@ export class Transport {
     const writer = this.writers[to]
     const generation = this.status.generation(to)
     if (writer === undefined || !this.status.isAlive(to, generation)) return 'dead'
-    if (this.links.isCut(this.thread, to) && !isNews(envelope)) return 'sent'
+    if (this.links.isCut(this.thread, to) && !isSupervisorUpdate(envelope)) return 'sent'
     if (Acknowledgements.accepts(envelope)) {
       const all = this.acknowledgements[to] as Acknowledgements
       // The recipient has restarted since the last acknowledgement was queued.
@@ -127,8 +127,8 @@ export class Transport {
       const generation = this.status.generation(peer)
       // The fence: frames from a dead incarnation are dropped, even if it wrote them after it was declared
       // dead.
-      const heard = this.status.isAlive(peer, generation) ? generation : -1
-      reader.drain(limits.gatherMessagesMax, gatherBytes, this.generation, heard, (bytes, start, end) => {
+      const producer = this.status.isAlive(peer, generation) ? generation : -1
+      reader.drain(limits.gatherMessagesMax, gatherBytes, this.generation, producer, (bytes, start, end) => {
         try {
           decodeMessage(bytes, start, end, receive)
         } catch (error) {
@@ -161,14 +161,14 @@ export class Transport {
   /** Records that this thread has received client requests. */
   noteRequests(at: Millis): void {
     this.status.setCounter(this.thread, 'requestedAt', at)
-    this.endRest()
+    this.endIdle()
   }
 
   /**
    * Called when a client starts sending requests. If the cluster is idle, wakes every thread that has a
    * heartbeat timer.
    */
-  endRest(): void {
+  endIdle(): void {
     const { status, ringer } = this
     if (!status.isResting) return
     status.isResting = false

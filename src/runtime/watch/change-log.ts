@@ -198,7 +198,7 @@ export class ChangeLog {
    * Notifies the clients that have lost changes. If their mailboxes are still full, `refused` is called
    * again.
    */
-  tellLosses(send: (client: NodeId, message: Changes) => void): void {
+  reportLosses(send: (client: NodeId, message: Changes) => void): void {
     for (const watcher of this.watchers.values()) {
       if (!watcher.areSomeLost) continue
       watcher.areSomeLost = false

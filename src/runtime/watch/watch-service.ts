@@ -15,7 +15,7 @@ import type { DispatcherTurn } from '../turn.js'
 import { ChangeLog } from './change-log.js'
 
 /** The delay before a client with a full mailbox is notified that it has lost changes. */
-const tellLossesAfterMs: Millis = 50
+const reportLossesAfterMs: Millis = 50
 
 export class WatchService {
   private readonly self: Address<'host'>
@@ -54,7 +54,7 @@ export class WatchService {
         return this.changesRefused(from.node)
       case 'changes-due':
         this.isDue = false
-        return this.log.tellLosses((client, changes) => this.send(client, changes))
+        return this.log.reportLosses((client, changes) => this.send(client, changes))
       case 'publish':
         return this.publish(envelope, message)
       case 'count-subscribers':
@@ -103,7 +103,7 @@ export class WatchService {
   /** Called when the client's mailbox is full. */
   private changesRefused(client: NodeId): void {
     this.log.refused(client)
-    this.turnAfter(tellLossesAfterMs)
+    this.turnAfter(reportLossesAfterMs)
   }
 
   private publish({ from, request }: Envelope, { channel, message }: Publish): void {

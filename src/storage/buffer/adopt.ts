@@ -17,7 +17,7 @@ import { entryHeaderBytes, entryState, entryWord, headerWord } from './layout.js
 import type { LiveEntries } from './live-entries.js'
 import { regainFreeSegment } from './reclaim.js'
 
-export type IsWhole = (key: Key, hash: number, value: Uint8Array) => boolean
+export type IsIntact = (key: Key, hash: number, value: Uint8Array) => boolean
 
 export interface Adoption {
   readonly objects: number
@@ -29,7 +29,7 @@ export interface Adoption {
 /** Initializes a newly created `entries` from the contents of its memory. */
 export function adoptMemory(
   entries: LiveEntries,
-  isWhole: IsWhole,
+  isIntact: IsIntact,
 ): Adoption & { readonly sequence: number } {
   const { index, words, arena } = entries
   index.clearUnusedArea()
@@ -44,9 +44,9 @@ export function adoptMemory(
   let dropped = 0
   for (let slot = 0; slot < index.slots; slot++) {
     for (let unit = index.unit(slot); unit !== 0; unit = index.unit(slot)) {
-      const verdict = checkSlot(entries, slot, unit, isWhole)
+      const verdict = checkSlot(entries, slot, unit, isIntact)
       if (verdict === 'whole') break
-      if (verdict === 'damaged' || !wasMoving) {
+      if (verdict === 'corrupt' || !wasMoving) {
         dropped++
         entries.isNodeComplete = false
         entries.hasAllRows = false
@@ -99,20 +99,20 @@ function checkSlot(
   entries: LiveEntries,
   slot: number,
   unit: number,
-  isWhole: IsWhole,
-): 'whole' | 'moving' | 'damaged' {
+  isIntact: IsIntact,
+): 'whole' | 'moving' | 'corrupt' {
   const { arena, index, words } = entries
   const hash = index.hash(slot)
-  if (!arena.canHold(unit, 0)) return 'damaged'
+  if (!arena.canHold(unit, 0)) return 'corrupt'
   if (words[unit * 2 + entryWord.hash] !== hash) return 'moving'
   const keyLength = entries.keyLength(unit)
   const valueLength = entries.valueLength(unit)
-  if (valueLength < 0 || !arena.canHold(unit, entryHeaderBytes + keyLength + valueLength)) return 'damaged'
+  if (valueLength < 0 || !arena.canHold(unit, entryHeaderBytes + keyLength + valueLength)) return 'corrupt'
   const key = entries.key(unit)
   const found = index.find(key, hash)
-  if (found !== slot) return found >= 0 && index.unit(found) === unit ? 'moving' : 'damaged'
+  if (found !== slot) return found >= 0 && index.unit(found) === unit ? 'moving' : 'corrupt'
   const value = entries.value(unit, keyLength)
-  return isWhole(key, hash >>> 0, value) ? 'whole' : 'damaged'
+  return isIntact(key, hash >>> 0, value) ? 'whole' : 'corrupt'
 }
 
 /** Adds all live entries to the arena's counts. Returns the sequence number of the newest. */

@@ -81,7 +81,7 @@ export const headerWord = {
 
 /** The first word of the pool table, and the number of words per pool (`poolWord` in pools.ts). */
 export const poolsWord = headerBytes / 4
-export const poolRowWords = 24
+export const poolRecordWords = 24
 
 /** Seven words, see `entryWord`. */
 export const entryHeaderBytes = 28
@@ -146,7 +146,7 @@ function geometry(budgetBytes: number): Geometry {
   const indexBytes = slotsAt(homes, 0) * slotBytes
   const smallBytes = smallestLevel(homes) === 0 ? 0 : slotsAt(homes, 1) * slotBytes
   const pools = budgetBytes < manyPoolsBytesMin ? fewPools : limits.bucketsWithMemoryMax
-  const tableByte = headerBytes + pools * poolRowWords * 4
+  const tableByte = headerBytes + pools * poolRecordWords * 4
   const rest = budgetBytes - tableByte - indexBytes - smallBytes - 4 * 64
   const segments = Math.floor(rest / (segmentBytes + 8))
   const indexByte = align(tableByte + segments * 8, 64)
@@ -214,7 +214,7 @@ export function geometryOf(memory: SharedArrayBuffer): Geometry {
     segments,
     segmentUnits,
     segmentUnitsShift: Math.log2(segmentUnits),
-    pools: (tableWord - poolsWord) / poolRowWords,
+    pools: (tableWord - poolsWord) / poolRecordWords,
     tableWord,
     indexWord,
     smallWord,

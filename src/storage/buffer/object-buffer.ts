@@ -20,7 +20,7 @@ import { latin1Write, setBytes } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
 import type { Stored } from '../../core/merkle/tree.js'
 import type { Located } from '../../core/versions/encoded-object.js'
-import { type Adoption, adoptMemory, dropFlushed, type IsWhole } from './adopt.js'
+import { type Adoption, adoptMemory, dropFlushed, type IsIntact } from './adopt.js'
 import { mainQueue, poolOf, type Queue, smallQueue } from './arena.js'
 import {
   entryHeaderBytes,
@@ -319,9 +319,9 @@ export class ObjectBuffer extends UnflushedEntries {
    * Takes over the memory of an incarnation that may have died at any instruction. Call it before anything
    * else.
    */
-  adopt(isWhole: IsWhole): Adoption {
+  adopt(isIntact: IsIntact): Adoption {
     assert(this.objects === 0, 'memory is adopted before it is used')
-    const { sequence, ...adoption } = adoptMemory(this, isWhole)
+    const { sequence, ...adoption } = adoptMemory(this, isIntact)
     this.puts = sequence
     this.canWrite = true
     return adoption

@@ -9,7 +9,7 @@
 import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
-import { geometryOf, poolRowWords, poolsWord } from './layout.js'
+import { geometryOf, poolRecordWords, poolsWord } from './layout.js'
 import type { Geometry } from './levels.js'
 
 /** The words of a pool's record. */
@@ -55,7 +55,7 @@ export class Pools {
     this.rows = pools
     this.queueUnits = new Int32Array((pools + 1) * 2)
     for (let pool = 1; pool <= pools; pool++) {
-      const name = nameAt(words, bytes, rowOf(pool))
+      const name = nameAt(words, bytes, recordOf(pool))
       if (name !== '') this.byName.set(name, pool)
     }
     this.size = this.byName.size
@@ -88,15 +88,15 @@ export class Pools {
     const { words, bytes } = this
     let pool = this.named(name)
     const isNew = pool === 0
-    for (pool ||= 1; isNew && pool <= this.rows && words[rowOf(pool)] !== 0; ) pool++
+    for (pool ||= 1; isNew && pool <= this.rows && words[recordOf(pool)] !== 0; ) pool++
     if (pool > this.rows) return false
-    const row = rowOf(pool)
-    words[row + poolWord.limitUnits] = Math.floor(limitBytes / 8)
+    const record = recordOf(pool)
+    words[record + poolWord.limitUnits] = Math.floor(limitBytes / 8)
     this.ghosts[pool] = undefined
     if (!isNew) return true
-    words[row + poolWord.evictions] = 0
-    latin1Write(bytes, name, (row + poolWord.name) * 4)
-    Atomics.store(words, row + poolWord.nameLength, name.length)
+    words[record + poolWord.evictions] = 0
+    latin1Write(bytes, name, (record + poolWord.name) * 4)
+    Atomics.store(words, record + poolWord.nameLength, name.length)
     this.byName.set(name, pool)
     this.changed()
     return true
@@ -105,7 +105,7 @@ export class Pools {
   /** Removes a bucket's limit. Its segments must go to pool 0 (`Arena.dissolve`). */
   remove(name: string): void {
     const pool = this.named(name)
-    Atomics.store(this.words, rowOf(pool) + poolWord.nameLength, 0)
+    Atomics.store(this.words, recordOf(pool) + poolWord.nameLength, 0)
     this.byName.delete(name)
     this.clearCounts(pool)
     this.changed()
@@ -119,7 +119,7 @@ export class Pools {
 
   /** True for pool 0, and for a pool that belongs to a bucket. */
   isUsed(pool: number): boolean {
-    return pool === 0 || (pool <= this.rows && this.words[rowOf(pool)] !== 0)
+    return pool === 0 || (pool <= this.rows && this.words[recordOf(pool)] !== 0)
   }
 
   // -- counts -------------------------------------------------------------------------------------------
@@ -130,9 +130,9 @@ export class Pools {
   }
 
   private clearCounts(pool: number): void {
-    const row = rowOf(pool)
-    this.words[row + poolWord.liveUnits] = 0
-    this.words[row + poolWord.objects] = 0
+    const record = recordOf(pool)
+    this.words[record + poolWord.liveUnits] = 0
+    this.words[record + poolWord.objects] = 0
     this.queueUnits.fill(0, pool * 2, pool * 2 + 2)
     this.ghosts[pool] = undefined
   }
@@ -140,19 +140,19 @@ export class Pools {
   /** Adds to a queue's counts of live units and entries. Not used for pool 0. */
   count(queue: number, units: number, entries: number): void {
     const { words, queueUnits } = this
-    const row = rowOf(queue >>> 1)
+    const record = recordOf(queue >>> 1)
     queueUnits[queue] = (queueUnits[queue] as number) + units
-    words[row + poolWord.liveUnits] = (words[row + poolWord.liveUnits] as number) + units
-    words[row + poolWord.objects] = (words[row + poolWord.objects] as number) + entries
+    words[record + poolWord.liveUnits] = (words[record + poolWord.liveUnits] as number) + units
+    words[record + poolWord.objects] = (words[record + poolWord.objects] as number) + entries
   }
 
   countEviction(pool: number): void {
-    const at = rowOf(pool) + poolWord.evictions
+    const at = recordOf(pool) + poolWord.evictions
     this.words[at] = (this.words[at] as number) + 1
   }
 
   limitUnits(pool: number): number {
-    return this.words[rowOf(pool) + poolWord.limitUnits] as number
+    return this.words[recordOf(pool) + poolWord.limitUnits] as number
   }
 
   /** Returns a queue's live units. Not used for pool 0. */
@@ -161,9 +161,9 @@ export class Pools {
   }
 
   private charge(pool: number): number {
-    const row = rowOf(pool)
-    const units = this.words[row + poolWord.liveUnits] as number
-    return Math.max(units, (this.words[row + poolWord.objects] as number) * entryUnitsMin)
+    const record = recordOf(pool)
+    const units = this.words[record + poolWord.liveUnits] as number
+    return Math.max(units, (this.words[record + poolWord.objects] as number) * entryUnitsMin)
   }
 
   /** Returns how many units the pool is over its limit, which is negative if it is under. */
@@ -191,13 +191,13 @@ export class Pools {
   }
 }
 
-function rowOf(pool: number): number {
-  return poolsWord + (pool - 1) * poolRowWords
+function recordOf(pool: number): number {
+  return poolsWord + (pool - 1) * poolRecordWords
 }
 
-function nameAt(words: Int32Array, bytes: Buffer, row: number): string {
-  const start = (row + poolWord.name) * 4
-  return latin1Slice(bytes, start, start + Atomics.load(words, row + poolWord.nameLength))
+function nameAt(words: Int32Array, bytes: Buffer, record: number): string {
+  const start = (record + poolWord.name) * 4
+  return latin1Slice(bytes, start, start + Atomics.load(words, record + poolWord.nameLength))
 }
 
 /**
@@ -208,8 +208,8 @@ export function mayBeLimited(words: Int32Array, bytes: Buffer, pools: number, pr
   const name = bucketOf(prefix as Key)
   if (name === '') return true
   for (let pool = 1; pool <= pools; pool++) {
-    const row = rowOf(pool)
-    if (Atomics.load(words, row) === name.length && nameAt(words, bytes, row) === name) return true
+    const record = recordOf(pool)
+    if (Atomics.load(words, record) === name.length && nameAt(words, bytes, record) === name) return true
   }
   return false
 }
@@ -222,12 +222,12 @@ export function poolUse(memory: SharedArrayBuffer, bucket: string): PoolUse | un
   const words = new Int32Array(memory, 0, memory.byteLength >>> 2)
   const bytes = Buffer.from(memory, 0, memory.byteLength)
   for (let pool = 1; pool <= geometryOf(memory).pools; pool++) {
-    const row = rowOf(pool)
-    if (nameAt(words, bytes, row) !== bucket) continue
+    const record = recordOf(pool)
+    if (nameAt(words, bytes, record) !== bucket) continue
     return {
-      objects: words[row + poolWord.objects] as number,
-      bytes: (words[row + poolWord.liveUnits] as number) * 8,
-      evictions: (words[row + poolWord.evictions] as number) >>> 0,
+      objects: words[record + poolWord.objects] as number,
+      bytes: (words[record + poolWord.liveUnits] as number) * 8,
+      evictions: (words[record + poolWord.evictions] as number) >>> 0,
     }
   }
   return undefined

@@ -62,7 +62,7 @@ export function writeStaleRow(
 }
 
 export class UnflushedEntries extends LiveEntries {
-  private readonly instead: Stored = { high: 0, low: 0, copies: 1 }
+  private readonly staleSignature: Stored = { high: 0, low: 0, copies: 1 }
   private readonly nextHashes = new Uint32Array(prefetchedAtOnce)
   /** The slots of the entries to be handed out next. */
   private readonly due: number[] = []
@@ -79,12 +79,12 @@ export class UnflushedEntries extends LiveEntries {
   }
 
   private rowOf(unit: number): Stored {
-    const { instead } = this
+    const { staleSignature } = this
     const { words } = this
-    instead.high = (words[unit * 2 + entryWord.storedHigh] as number) >>> 0
-    instead.low = (words[unit * 2 + entryWord.storedLow] as number) >>> 0
-    instead.copies = (((words[unit * 2 + entryWord.state] as number) & copiesMask) >>> copiesShift) + 1
-    return instead
+    staleSignature.high = (words[unit * 2 + entryWord.storedHigh] as number) >>> 0
+    staleSignature.low = (words[unit * 2 + entryWord.storedLow] as number) >>> 0
+    staleSignature.copies = (((words[unit * 2 + entryWord.state] as number) & copiesMask) >>> copiesShift) + 1
+    return staleSignature
   }
 
   /** Replaces the recorded signature of the key's row with one that was read from the store. */

@@ -54,21 +54,21 @@ export interface LogFiles {
 /** The log is inside the store's folder, so that a copy of that folder has both. */
 export const logFolder = 'redo'
 
-const nameBegins = 'redo-'
+const filePrefix = 'redo-'
 /** Windows has no O_DSYNC. On macOS it does not reach the disk, but fdatasync does. */
 const syncFlag = process.platform === 'linux' ? constants.O_DSYNC : undefined
 const zerosBytes = 512 * 1024
 
 export function openLogFiles(dir: string): LogFiles {
   makeDirectory(dir)
-  const path = (number: number) => join(dir, `${nameBegins}${number}`)
+  const path = (number: number) => join(dir, `${filePrefix}${number}`)
   const make = (number: number) => closeSync(openSync(path(number), 'wx', 0o600))
   return {
     numbers() {
       const found: number[] = []
       for (const name of readdirSync(dir)) {
-        const number = Number(name.slice(nameBegins.length))
-        if (name === `${nameBegins}${number}`) found.push(number)
+        const number = Number(name.slice(filePrefix.length))
+        if (name === `${filePrefix}${number}`) found.push(number)
       }
       return found
     },
@@ -135,7 +135,7 @@ class NodeLogFile implements LogFile {
   private file: number | undefined
   /** A second descriptor for the same file, opened with O_DSYNC. */
   private syncing: number | undefined
-  private underWay = 0
+  private inFlight = 0
   private isClosing = false
 
   constructor(path: string, number: number) {
@@ -152,9 +152,9 @@ class NodeLogFile implements LogFile {
       queueMicrotask(() => done(error as Error))
       return
     }
-    this.underWay++
+    this.inFlight++
     begin((isSyncing ? this.syncing : this.file) as number, (error) => {
-      this.underWay--
+      this.inFlight--
       if (this.isClosing) this.close()
       done(error)
     })
@@ -175,7 +175,7 @@ class NodeLogFile implements LogFile {
   }
 
   close(): void {
-    this.isClosing = this.underWay > 0
+    this.isClosing = this.inFlight > 0
     if (this.isClosing) return
     if (this.file !== undefined) closeSync(this.file)
     if (this.syncing !== undefined) closeSync(this.syncing)

@@ -3,7 +3,7 @@
 const url = (module) => new URL(`../../../dist/${module}.js`, import.meta.url).href
 const { openMemory } = await import(url('base/system/shared-memory'))
 const { StatusTable } = await import(url('runtime/shared/status-table'))
-const { Bell, Ringer } = await import(url('runtime/threads/doorbell'))
+const { Doorbell, Ringer } = await import(url('runtime/threads/doorbell'))
 const { Leases } = await import(url('runtime/threads/leases'))
 
 const wordsOf = (name) => new Int32Array(openMemory(name), 0, name.bytes >>> 2)
@@ -44,7 +44,7 @@ const orders = {
   echo({ bells, thread, to }) {
     const memory = openMemory(bells)
     const ringer = new Ringer(memory)
-    const bell = new Bell(memory, thread, 1, () => {
+    const bell = new Doorbell(memory, thread, 1, () => {
       bell.sleep(() => false)
       ringer.ring(to)
     })

@@ -23,7 +23,7 @@ import {
   StatusTable,
   statusTableBytes,
 } from '../../../dist/runtime/shared/status-table.js'
-import { Bell, createBells, Ringer } from '../../../dist/runtime/threads/doorbell.js'
+import { createDoorbells, Doorbell, Ringer } from '../../../dist/runtime/threads/doorbell.js'
 import { createLeases, Leases } from '../../../dist/runtime/threads/leases.js'
 import { temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
@@ -207,12 +207,12 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
 describe.skipIf(obstacle !== undefined)('threads of two processes', () => {
   test('wake each other', async () => {
     offer()
-    const bells = createBells()
+    const bells = createDoorbells()
     const other = await Other.start()
     await other.do('echo', { bells: describeMemory(bells), thread: 70, to: 1 })
     const ringer = new Ringer(bells)
     let woken = () => {}
-    const bell = new Bell(bells, 1, 1, () => woken())
+    const bell = new Doorbell(bells, 1, 1, () => woken())
     for (let round = 0; round < 2_000; round++) {
       await new Promise<void>((resolve) => {
         woken = resolve
@@ -226,13 +226,13 @@ describe.skipIf(obstacle !== undefined)('threads of two processes', () => {
 
   test('a thread that rings a process that was killed goes on, and wakes its successor', async () => {
     offer()
-    const bells = createBells()
+    const bells = createDoorbells()
     const ringer = new Ringer(bells)
     for (let life = 0; life < 2; life++) {
       const other = await Other.start()
       await other.do('echo', { bells: describeMemory(bells), thread: 70, to: 1 })
       await new Promise<void>((resolve) => {
-        const bell = new Bell(bells, 1, 1, () => {
+        const bell = new Doorbell(bells, 1, 1, () => {
           bell.close()
           resolve()
         })

@@ -139,7 +139,7 @@ describe('begins', () => {
     // Its last row is being written.
     dirty('bb')
     expect(flush.begin(2_000, 6)).toBe(false)
-    expect(flush.superfluous(undefined)).toEqual({ from: 0, to: 5 })
+    expect(flush.takeObsolete(undefined)).toEqual({ from: 0, to: 5 })
   })
 })
 
@@ -206,14 +206,14 @@ describe('of the log is superfluous', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     flushAt(flush, 20_000, 5)
-    expect(flush.superfluous(undefined)).toBeUndefined()
+    expect(flush.takeObsolete(undefined)).toBeUndefined()
     dirty('a')
     flushAt(flush, 40_000, 9)
-    expect(flush.superfluous(undefined)).toEqual({ from: 0, to: 5 })
-    expect(flush.superfluous(undefined)).toBeUndefined()
+    expect(flush.takeObsolete(undefined)).toEqual({ from: 0, to: 5 })
+    expect(flush.takeObsolete(undefined)).toBeUndefined()
     dirty('a')
     flushAt(flush, 60_000, 12)
-    expect(flush.superfluous(undefined)).toEqual({ from: 6, to: 9 })
+    expect(flush.takeObsolete(undefined)).toEqual({ from: 6, to: 9 })
   })
 
   it('all of it when nothing is unflushed; a later flush does not go back', () => {
@@ -221,9 +221,9 @@ describe('of the log is superfluous', () => {
     dirty('a')
     flushAt(flush, 20_000, 5)
     flushAt(flush, 40_000, 5)
-    expect(flush.superfluous(8)).toEqual({ from: 0, to: 8 })
-    expect(flush.superfluous(undefined)).toBeUndefined()
-    expect(flush.superfluous(9)).toEqual({ from: 9, to: 9 })
+    expect(flush.takeObsolete(8)).toEqual({ from: 0, to: 8 })
+    expect(flush.takeObsolete(undefined)).toBeUndefined()
+    expect(flush.takeObsolete(9)).toEqual({ from: 9, to: 9 })
   })
 })
 

@@ -7,7 +7,7 @@ import { AttachedCluster } from '../../../dist/client/attach/attached-cluster.js
 import type { AttachedThreads } from '../../../dist/client/attach/attached-threads.js'
 import { attachOver } from '../../../dist/client/attach/attachment.js'
 import type { Cluster } from '../../../dist/index.js'
-import { noExchange } from '../../../dist/runtime/threads/exchange.js'
+import { noPortRouter } from '../../../dist/runtime/threads/port-router.js'
 import { errorOf, openShared, openSmall } from '../../client/helpers.js'
 
 const cluster = await openShared()
@@ -22,7 +22,7 @@ async function attachRelayed(cluster: Cluster): Promise<Relayed> {
   const { port1, port2 } = new MessageChannel()
   attached.attach(port1, true)
   const attachment = await attachOver(port2, {
-    exchange: noExchange,
+    exchange: noPortRouter,
     log: () => {},
     closing: (attachment) => void attachment.close(),
     closed: (attachment) => attachment.end(),

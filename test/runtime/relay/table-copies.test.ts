@@ -49,7 +49,7 @@ function apply({ generations, invalidations, options, status }: Tables, { kind, 
   else if (kind === 'gone') invalidations.raise([tagSlot(name)], 'gone', number)
   else if (kind === 'key') invalidations.raiseKey(keySlot(name), number)
   else if (kind === 'clear') generations.set(name, generations.of(name) + 1)
-  else if (kind === 'option') options.set(options.rowOf(name), 'ttl', number)
+  else if (kind === 'option') options.set(options.entryOf(name), 'ttl', number)
   else if (kind === 'life') status.startLife(number)
   else if (kind === 'fence') status.fence(number, status.generation(number))
 }
@@ -65,7 +65,7 @@ const seenIn = ({ generations, invalidations, options, status }: Omit<Tables, 'l
   hasKeys: invalidations.hasKeys,
   rows: slots.map((slot) => invalidations.row(slot).toString('hex')),
   generations: names.map((name) => generations.of(name)),
-  options: names.map((name) => options.get(options.rowOf(name), 'ttl')),
+  options: names.map((name) => options.get(options.entryOf(name), 'ttl')),
   lives: [1, 2, 3].map((node) => [
     status.generation(node),
     status.isAlive(node, status.generation(node)),

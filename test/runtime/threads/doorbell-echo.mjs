@@ -6,15 +6,15 @@ import { workerData } from 'node:worker_threads'
 const { into, out, bells, self, partner, life, channel, urls } = workerData
 const { MailboxReader } = await import(urls.mailboxReader)
 const { MailboxWriter } = await import(urls.mailboxWriter)
-const { Bell, Ringer } = await import(urls.doorbell)
+const { Doorbell, Ringer } = await import(urls.doorbell)
 const { seededRandom, randomBelow } = await import(urls.random)
 
 const reader = new MailboxReader(into, 1024)
 const writer = new MailboxWriter(out, 1024)
 const random = seededRandom(life, self)
-const exchange = channel && (await import(urls.exchange)).exchangeOver(channel)
+const exchange = channel && (await import(urls.exchange)).portRouterOver(channel)
 const ringer = new Ringer(bells, exchange)
-const bell = new Bell(bells, self, life, () => setImmediate(run))
+const bell = new Doorbell(bells, self, life, () => setImmediate(run))
 bell.ref()
 exchange?.onPort((line) => bell.listen(line))
 

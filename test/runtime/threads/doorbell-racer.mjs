@@ -6,7 +6,7 @@ import { workerData } from 'node:worker_threads'
 
 const { into, bells, self, rounds, urls } = workerData
 const { MailboxReader } = await import(urls.mailboxReader)
-const { Bell } = await import(urls.doorbell)
+const { Doorbell } = await import(urls.doorbell)
 const { seededRandom, randomBelow } = await import(urls.random)
 
 const [ready, found, used] = [0, 16, 32]
@@ -14,7 +14,7 @@ const delayMax = 100_000
 const reader = new MailboxReader(into, 1024)
 const words = new Int32Array(rounds)
 const random = seededRandom(1)
-const bell = new Bell(bells, self, 1, () => setImmediate(run))
+const bell = new Doorbell(bells, self, 1, () => setImmediate(run))
 bell.ref()
 let delay = 0
 let wasEarly = true

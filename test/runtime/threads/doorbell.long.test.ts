@@ -9,8 +9,8 @@ import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { createMailbox } from '../../../src/runtime/shared/mailbox.js'
 import { MailboxReader } from '../../../src/runtime/shared/mailbox-reader.js'
 import { MailboxWriter } from '../../../src/runtime/shared/mailbox-writer.js'
-import { Bell, createBells, Ringer } from '../../../src/runtime/threads/doorbell.js'
-import { Switchboard } from '../../../src/runtime/threads/exchange.js'
+import { createDoorbells, Doorbell, Ringer } from '../../../src/runtime/threads/doorbell.js'
+import { Switchboard } from '../../../src/runtime/threads/port-router.js'
 import { type Built, build } from './object-buffer-build.js'
 
 describe('between threads', () => {
@@ -24,14 +24,14 @@ describe('between threads', () => {
       'src/runtime/shared/mailbox-reader.ts',
       'src/runtime/shared/mailbox-writer.ts',
       `${threads}/doorbell.ts`,
-      `${threads}/exchange.ts`,
+      `${threads}/port-router.ts`,
       'src/base/random.ts',
     ])
     urls = {
       mailboxReader: built.url('src/runtime/shared/mailbox-reader.js'),
       mailboxWriter: built.url('src/runtime/shared/mailbox-writer.js'),
       doorbell: built.url('src/runtime/threads/doorbell.js'),
-      exchange: built.url('src/runtime/threads/exchange.js'),
+      exchange: built.url('src/runtime/threads/port-router.js'),
       random: built.url('src/base/random.js'),
     }
   })
@@ -42,13 +42,13 @@ describe('between threads', () => {
 
   /** This thread (0) and another (1), with a mailbox each way. */
   class Pair {
-    readonly bells = createBells()
+    readonly bells = createDoorbells()
     readonly there = createMailbox(4096)
     readonly back = createMailbox(4096)
     readonly writer = new MailboxWriter(this.there, 1024)
     readonly reader = new MailboxReader(this.back, 1024)
     private woken: () => void = () => {}
-    private readonly bell = new Bell(this.bells, 0, 1, () => this.woken())
+    private readonly bell = new Doorbell(this.bells, 0, 1, () => this.woken())
     private readonly switchboard = new Switchboard(0)
     private readonly ringer: Ringer
     private readonly hasLines: boolean

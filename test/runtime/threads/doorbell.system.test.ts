@@ -3,8 +3,8 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
 import { describe, expect, test, vi } from 'vitest'
-import { Bell, createBells, Ringer } from '../../../src/runtime/threads/doorbell.js'
-import { exchangeOver, Switchboard } from '../../../src/runtime/threads/exchange.js'
+import { createDoorbells, Doorbell, Ringer } from '../../../src/runtime/threads/doorbell.js'
+import { portRouterOver, Switchboard } from '../../../src/runtime/threads/port-router.js'
 
 const idle = () => false
 
@@ -20,18 +20,18 @@ function ring(bells: SharedArrayBuffer, thread: number): void {
 
 describe('in one thread', () => {
   test('a ring wakes a sleeping thread', async () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     await new Promise<void>((resolve) => {
-      new Bell(bells, 3, 1, resolve).sleep(idle)
+      new Doorbell(bells, 3, 1, resolve).sleep(idle)
       ring(bells, 3)
     })
     expect(areQuiet(bells)).toBe(true)
   })
 
   test('only the first ring of a sleep is heard, and none while the thread is awake', async () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     let heard = 0
-    const bell = new Bell(bells, 1, 1, () => heard++)
+    const bell = new Doorbell(bells, 1, 1, () => heard++)
     ring(bells, 1)
     bell.sleep(idle)
     ring(bells, 1)
@@ -43,18 +43,18 @@ describe('in one thread', () => {
   })
 
   test('a thread that has work does not fall asleep', () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     let heard = 0
-    const bell = new Bell(bells, 1, 1, () => heard++)
+    const bell = new Doorbell(bells, 1, 1, () => heard++)
     bell.sleep(() => true)
     expect(heard).toBe(1)
     expect(areQuiet(bells)).toBe(true)
   })
 
   test('a ring between the last check and the sleep is heard', () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     let heard = 0
-    const bell = new Bell(bells, 1, 1, () => heard++)
+    const bell = new Doorbell(bells, 1, 1, () => heard++)
     bell.sleep(() => {
       ring(bells, 1)
       return false
@@ -63,9 +63,9 @@ describe('in one thread', () => {
   })
 
   test('a thread that something else woke sleeps again and is woken by the bell', async () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     await new Promise<void>((resolve) => {
-      const bell = new Bell(bells, 1, 1, resolve)
+      const bell = new Doorbell(bells, 1, 1, resolve)
       bell.sleep(idle)
       bell.sleep(idle)
       bell.sleep(idle)
@@ -75,9 +75,9 @@ describe('in one thread', () => {
   })
 
   test('a thread that something else woke is not rung until it sleeps again', async () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     let heard = 0
-    const bell = new Bell(bells, 1, 1, () => heard++)
+    const bell = new Doorbell(bells, 1, 1, () => heard++)
     bell.sleep(idle)
     bell.awaken()
     ring(bells, 1)
@@ -91,9 +91,9 @@ describe('in one thread', () => {
   })
 
   test('a closed bell is silent', async () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     let heard = 0
-    const bell = new Bell(bells, 1, 1, () => heard++)
+    const bell = new Doorbell(bells, 1, 1, () => heard++)
     bell.sleep(idle)
     bell.close()
     ring(bells, 1)
@@ -106,7 +106,7 @@ describe('in one thread', () => {
   test('a referenced bell keeps the process, one that is not does not', () => {
     const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     const before = timers()
-    const bell = new Bell(createBells(), 1, 1, () => {})
+    const bell = new Doorbell(createDoorbells(), 1, 1, () => {})
     bell.sleep(idle)
     expect(timers()).toBe(before)
     bell.ref()
@@ -120,15 +120,15 @@ describe('in one thread', () => {
   })
 
   test('a thread that is rung often gets a line, but not before it listens', async () => {
-    const bells = createBells()
+    const bells = createDoorbells()
     const { port1, port2 } = new MessageChannel()
     const switchboard = new Switchboard(0)
     switchboard.join(1, port1)
-    const exchange = exchangeOver(port2)
+    const exchange = portRouterOver(port2)
     const ringer = new Ringer(bells, switchboard)
     const notify = vi.spyOn(Atomics, 'notify')
     let heard = () => {}
-    const bell = new Bell(bells, 1, 7, () => heard())
+    const bell = new Doorbell(bells, 1, 7, () => heard())
     const ringOften = async () => {
       for (let i = 0; i < 40; i++) {
         await new Promise<void>((resolve) => {
@@ -155,7 +155,7 @@ describe('in one thread', () => {
   /** Rings one more thread and waits until it wakes; earlier rings have arrived by then. */
   async function onceAnotherWasWoken(bells: SharedArrayBuffer): Promise<void> {
     await new Promise<void>((resolve) => {
-      new Bell(bells, 9, 1, resolve).sleep(idle)
+      new Doorbell(bells, 9, 1, resolve).sleep(idle)
       ring(bells, 9)
     })
     await turn()

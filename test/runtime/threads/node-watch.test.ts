@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { loggedEvents } from '../../../src/client/operator/logged-events.js'
 import type { StatusTable } from '../../../src/runtime/shared/status-table.js'
 import type { CorruptionReports } from '../../../src/runtime/threads/full-disk.js'
-import type { Life, MachineEvents } from '../../../src/runtime/threads/machine-options.js'
+import type { MachineEvents, NodeIncarnation } from '../../../src/runtime/threads/machine-options.js'
 
 // The watch takes Node's own timers, which a test cannot move. Paths from the root name the sources themselves, which Vitest can mock.
 vi.mock('/src/runtime/threads/clock.js', () => ({
@@ -40,7 +40,9 @@ function watchNode() {
     slow: () => told.push('slow'),
     responsive: () => told.push('responsive'),
   }
-  const lives = new Map([[2, { hasStarted: true, isEnding: false, killed: undefined } as unknown as Life]])
+  const lives = new Map([
+    [2, { hasStarted: true, isEnding: false, killed: undefined } as unknown as NodeIncarnation],
+  ])
   const damages = { check() {} } as unknown as CorruptionReports
   const watch = new NodeWatch(
     status as unknown as StatusTable,
@@ -92,7 +94,7 @@ test('the cluster rests a minute after a write, and half a second after a read',
   const ask = (writes: number) => {
     Object.assign(asked, { at: Date.now(), writes: asked.writes + writes })
     status.isResting = false
-    watch.pulse.adjust()
+    watch.heartbeatTimer.adjust()
   }
   expect(isRestingAfter(100_000)).toBe(false)
   ask(1)

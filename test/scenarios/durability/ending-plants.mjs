@@ -14,5 +14,5 @@ export const plants = () => ({
         before(`folder of node ${node}`)(original)(dir, identity, node, ...more),
   },
   'storage/high-water.js': { openHighWater: before('stores made') },
-  'runtime/restart/recover.js': { beginLife: before('stores open') },
+  'runtime/restart/recover.js': { startIncarnation: before('stores open') },
 })

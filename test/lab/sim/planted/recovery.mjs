@@ -69,7 +69,7 @@ export const recoveryBugs = [
       (table, slot, unit, ...rest) => {
         const verdict = checkSlot(table, slot, unit, ...rest)
         const isUnflushed = verdict === 'whole' && (table.state(unit) & entryState.unflushed) !== 0
-        return isUnflushed ? 'damaged' : verdict
+        return isUnflushed ? 'corrupt' : verdict
       },
     found: lost,
   },

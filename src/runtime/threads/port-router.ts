@@ -4,7 +4,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { NodeId } from '../../base/units.js'
 
-export interface Exchange {
+export interface PortRouter {
   /** Sends a port to the thread that currently has this number. */
   pass(to: NodeId, port: MessagePort): void
   /** Registers a listener for the ports that arrive for this thread. */
@@ -33,7 +33,7 @@ function listen(channel: MessagePort, listener: (message: PassPort) => void): vo
  * Creates the router for a thread other than the owning thread. Call it before any message arrives on the
  * channel.
  */
-export function exchangeOver(channel: MessagePort): Exchange {
+export function portRouterOver(channel: MessagePort): PortRouter {
   // Until this thread listens, it closes incoming ports. Their senders try again later.
   let onPort = (port: MessagePort) => port.close()
   listen(channel, ({ port }) => onPort(port))
@@ -46,13 +46,13 @@ export function exchangeOver(channel: MessagePort): Exchange {
 }
 
 /** The router for a thread in another process, which ports cannot reach. */
-export const noExchange: Exchange = {
+export const noPortRouter: PortRouter = {
   pass: (_to, port) => port.close(),
   onPort: () => {},
 }
 
 /** The owning thread's router. */
-export class Switchboard implements Exchange {
+export class Switchboard implements PortRouter {
   private readonly channels = new Map<NodeId, MessagePort>()
   /** Listeners that stand in for threads in other processes. */
   private readonly listeners = new Map<NodeId, (port: MessagePort) => void>()

@@ -9,28 +9,28 @@ import type { Millis } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { clearInterval, setInterval } from './clock.js'
 
-const beatMs: Millis = 50
-const restingBeatMs: Millis = 1_000
+const heartbeatMs: Millis = 50
+const idleHeartbeatMs: Millis = 1_000
 
 /**
  * Returns how long a node may go without a heartbeat before it counts as slow. While the cluster is idle, the
  * owning thread detects a slow node within three seconds.
  */
 export function silenceMax(status: StatusTable): Millis {
-  return status.isAwake ? 6 * beatMs : 1_900
+  return status.isAwake ? 6 * heartbeatMs : 1_900
 }
 
-export class Pulse {
+export class HeartbeatTimer {
   private readonly status: StatusTable
-  private readonly beat: () => void
+  private readonly onTick: () => void
   /** The interval until the next heartbeat. */
-  everyMs = beatMs
+  everyMs = heartbeatMs
   private timer: NodeJS.Timeout
 
-  constructor(status: StatusTable, beat: () => void) {
+  constructor(status: StatusTable, onTick: () => void) {
     this.status = status
-    this.beat = beat
-    this.timer = setInterval(this.due, beatMs)
+    this.onTick = onTick
+    this.timer = setInterval(this.tick, heartbeatMs)
   }
 
   /**
@@ -38,12 +38,12 @@ export class Pulse {
    * called.
    */
   get isLate(): boolean {
-    return this.everyMs !== beatMs && !this.status.isResting
+    return this.everyMs !== heartbeatMs && !this.status.isResting
   }
 
   /** Fires immediately if the cluster is no longer idle. Call it whenever the thread wakes. */
   adjust(): void {
-    if (this.isLate) this.due()
+    if (this.isLate) this.tick()
   }
 
   /** Lets the process exit while the timer is running. */
@@ -58,19 +58,19 @@ export class Pulse {
 
   /** Fires one last time, then stops. */
   end(): void {
-    this.beat()
+    this.onTick()
     this.stop()
   }
 
-  private readonly due = (): void => {
-    const everyMs = this.status.isResting ? restingBeatMs : beatMs
+  private readonly tick = (): void => {
+    const everyMs = this.status.isResting ? idleHeartbeatMs : heartbeatMs
     if (everyMs !== this.everyMs) {
       this.everyMs = everyMs
       const isKept = this.timer.hasRef()
       clearInterval(this.timer)
-      this.timer = setInterval(this.due, everyMs)
+      this.timer = setInterval(this.tick, everyMs)
       if (!isKept) this.timer.unref()
     }
-    this.beat()
+    this.onTick()
   }
 }

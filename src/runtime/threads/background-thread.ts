@@ -12,7 +12,7 @@ import { findProgram } from '../../program.js'
 import type { MessagePort } from './rendezvous.js'
 import { threadFlags } from './thread-flags.js'
 
-type Answer<R> =
+type Reply<R> =
   | { readonly piece: Uint8Array }
   | { readonly result: R }
   | { readonly code: ErrorCode | undefined; readonly reason: string; readonly details: ErrorDetails }
@@ -26,9 +26,9 @@ const niceIncrement = process.platform === 'linux' ? 5 : 0
 
 /**
  * Runs `work`, an export of the program, and yields its chunks. `work` receives `input` with a `port` added,
- * and calls `givePieces`. If it closes the port, the cluster was closed.
+ * and calls `sendChunks`. If it closes the port, the cluster was closed.
  */
-export async function* takePieces<R>(
+export async function* receiveChunks<R>(
   program: () => URL,
   work: string,
   input: object,
@@ -56,12 +56,12 @@ export async function* takePieces<R>(
   isClosed.catch(() => {})
   try {
     for (;;) {
-      const answered = new Promise<Answer<R>>((resolve) => port.once('message', resolve))
+      const replied = new Promise<Reply<R>>((resolve) => port.once('message', resolve))
       port.postMessage('next')
-      const answer = await Promise.race([answered, isLost, isClosed])
-      if ('result' in answer) return answer.result
-      if (!('piece' in answer)) throw errorOf(answer)
-      const { buffer, byteOffset, length } = answer.piece
+      const reply = await Promise.race([replied, isLost, isClosed])
+      if ('result' in reply) return reply.result
+      if (!('piece' in reply)) throw errorOf(reply)
+      const { buffer, byteOffset, length } = reply.piece
       yield Buffer.from(buffer, byteOffset, length)
     }
   } finally {
@@ -73,26 +73,26 @@ export async function* takePieces<R>(
   }
 }
 
-function errorOf({ code, reason, details }: Extract<Answer<never>, { readonly reason: string }>): Error {
+function errorOf({ code, reason, details }: Extract<Reply<never>, { readonly reason: string }>): Error {
   return code === undefined ? new Error(reason) : new RingspunError(code, reason, details)
 }
 
 /**
  * The worker's side: sends one chunk per request, until there are none left or the caller closes the port.
  */
-export async function givePieces<R>(port: MessagePort, pieces: AsyncGenerator<Uint8Array, R>): Promise<void> {
+export async function sendChunks<R>(port: MessagePort, pieces: AsyncGenerator<Uint8Array, R>): Promise<void> {
   const closed = new Promise<false>((resolve) => port.once('close', () => resolve(false)))
   for (;;) {
-    const made = pieces.next().then(
-      ({ done, value }): Answer<R> => (done === true ? { result: value } : { piece: value }),
-      ({ code, message, details }: RingspunError): Answer<R> => ({ code, reason: message, details }),
+    const prepared = pieces.next().then(
+      ({ done, value }): Reply<R> => (done === true ? { result: value } : { piece: value }),
+      ({ code, message, details }: RingspunError): Reply<R> => ({ code, reason: message, details }),
     )
     const isAsked = await Promise.race([new Promise((resolve) => port.once('message', resolve)), closed])
     if (isAsked === false) return void (await pieces.return(undefined as R))
-    const answer = await made
-    const piece = 'piece' in answer ? answer.piece : undefined
+    const reply = await prepared
+    const piece = 'piece' in reply ? reply.piece : undefined
     const isWhole = piece !== undefined && piece.length === piece.buffer.byteLength
-    port.postMessage(answer, isWhole ? [piece.buffer as ArrayBuffer] : [])
+    port.postMessage(reply, isWhole ? [piece.buffer as ArrayBuffer] : [])
     if (piece === undefined) return
   }
 }
