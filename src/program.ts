@@ -1,14 +1,15 @@
-// The places of files that are loaded by name. scripts/build.mjs bundles each program into one file beside the package's entry: it loads in
-// a third of the time that its modules take. The first file of a program is small, and loads the rest.
+// The locations of the files that are loaded by name. scripts/build.mjs bundles each program into one file
+// next to the package's entry point, which loads in a third of the time that the separate modules would take.
+// A program's first file is small, and loads the rest.
 //
-// Invariant: each function returns `new URL(text, import.meta.url)`. Tools that copy what a program needs, such as Next.js with
-// `output: 'standalone'`, find the files by that.
+// Invariant: each function returns `new URL(string, import.meta.url)`. File tracers, such as Next.js with
+// `output: 'standalone'`, rely on that pattern to find the files.
 
 import { existsSync } from 'node:fs'
 import { arch, platform } from 'node:os'
 import { RingspunError } from './base/errors.js'
 
-/** Of a node's thread. */
+/** The program of a node's thread. */
 export function nodeProgram(): URL {
   return new URL('./node.cjs', import.meta.url)
 }
@@ -17,7 +18,7 @@ export function nodeRest(): URL {
   return new URL('./node-rest.cjs', import.meta.url)
 }
 
-/** Of the process that holds the nodes of a data directory for others. */
+/** The program of the holder process, which hosts a data directory's nodes for other processes. */
 export function holderProgram(): URL {
   return new URL('./holder.cjs', import.meta.url)
 }
@@ -26,17 +27,18 @@ export function holderRest(): URL {
   return new URL('./holder-rest.cjs', import.meta.url)
 }
 
-/** What operators ask of a process with nodes. */
+/** The code that serves operator requests in a process that hosts nodes. */
 export function operatorProgram(): URL {
   return new URL('./operator.cjs', import.meta.url)
 }
 
-/** Of the command `ringspun serve`. */
+/** The program of the `ringspun serve` command. */
 export function serveProgram(): URL {
   return new URL('./serve.js', import.meta.url)
 }
 
-// The binaries of three packages, which make their names at run time. Tools know the value of `platform()`, not that of `process.platform`.
+// The native binaries of three packages that compute their paths at run time. File tracers can evaluate
+// `platform()`, but not `process.platform`.
 const host = `${platform()}-${arch()}`
 
 export function storeBinary(): URL {
@@ -55,13 +57,16 @@ export function koffiBinaries(): URL[] {
   ]
 }
 
-/** Fails in the bundle of an application: it has no such file beside it, or no address at all. */
+/**
+ * Resolves a program's location. It throws inside an application's bundle, which has no such file next to it,
+ * or no URL at all.
+ */
 export function findProgram(program: () => URL): URL {
   try {
     const found = program()
     if (existsSync(found)) return found
   } catch {
-    // A bundle of CommonJS has no `import.meta.url`.
+    // A CommonJS bundle has no `import.meta.url`.
   }
   throw new RingspunError('bundled', 'ringspun is in a bundle, and does not find the programs of its threads')
 }

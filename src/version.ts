@@ -1,4 +1,5 @@
-// The version of the package, for status, INFO and the data directory. test/tidy holds it against package.json.
+// The package version, as used in status, INFO and the data directory. test/tidy checks that it matches
+// package.json.
 
 /** The version of this package. */
 export const version = '0.1.0'

@@ -1,6 +1,9 @@
 // Assertions that also run in production: a broken invariant stops the node before the fault spreads.
 
-/** For invariants of this code, never for input from outside. `invariant` is the text of the log entry. */
+/**
+ * Asserts an internal invariant. Never use it to validate external input. `invariant` is the text that gets
+ * logged.
+ */
 export function assert(condition: boolean, invariant: string): asserts condition {
   if (!condition) throw new Error(`invariant broken: ${invariant}`)
 }

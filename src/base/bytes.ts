@@ -1,28 +1,29 @@
-// A reader and a growing writer for the binary formats of objects, contexts and messages. Little-endian, lengths before
-// contents. The reader never reads past its end, and never allocates by a length that it has not checked: for bytes that do not
-// fit it throws `Malformed`.
+// A reader and a growable writer for the binary formats of objects, contexts and messages. Numbers are
+// little-endian, and lengths precede contents. The reader never reads past its end, and never allocates based
+// on an unchecked length. It throws `Malformed` for invalid input.
 
-/** Thrown for bytes that are cut off or out of range. Callers turn it into an error of their own. */
+/** Thrown for input that is truncated or out of range. Callers translate it into their own errors. */
 export class Malformed extends Error {}
 
-/** For a `catch` that handles damage: throws every other error again. */
+/** Rethrows any error other than `Malformed`. Use it in a `catch` that handles corruption. */
 export function onlyMalformed(error: unknown): asserts error is Malformed {
   if (!(error instanceof Malformed)) throw error
 }
 
-// Methods that every Buffer has and Node's types omit. On short texts they are several times faster than toString and write.
+// Methods that every Buffer has but Node's types omit. For short strings they are several times faster than
+// `toString` and `write`.
 interface TextBuffer extends Buffer {
   latin1Slice(start: number, end: number): string
   latin1Write(text: string, start: number, length: number): number
   utf8Slice(start: number, end: number): string
 }
 
-/** One character a byte. */
+/** Decodes bytes as Latin-1, one character per byte. */
 export function latin1Slice(bytes: Buffer, start: number, end: number): string {
   return (bytes as TextBuffer).latin1Slice(start, end)
 }
 
-/** One character a byte. */
+/** Writes a string as Latin-1, one byte per character. */
 export function latin1Write(bytes: Buffer, text: string, start: number): void {
   ;(bytes as TextBuffer).latin1Write(text, start, text.length)
 }
@@ -36,12 +37,14 @@ export function textOf(bytes: Uint8Array, start: number, end: number): string {
 
 const set = Uint8Array.prototype.set
 
-/** `target.set(source, at)` without the look-up of `set` through three prototypes of a Buffer. */
+/**
+ * Equivalent to `target.set(source, at)`, but avoids looking up `set` through a Buffer's three prototypes.
+ */
 export function setBytes(target: Uint8Array, source: Uint8Array, at: number): void {
   set.call(target, source, at)
 }
 
-/** Four bytes, little-endian, which must be within `bytes`. */
+/** Reads a little-endian 32-bit integer, without a bounds check. */
 export function int32At(bytes: Uint8Array, at: number): number {
   return (
     (bytes[at] as number) |
@@ -54,39 +57,42 @@ export function int32At(bytes: Uint8Array, at: number): number {
 const float = new Float64Array(1)
 const floatBytes = new Uint8Array(float.buffer)
 
-/** Eight bytes as a double, which must be within `bytes`. */
+/** Reads a double, without a bounds check. */
 export function float64At(bytes: Uint8Array, at: number): number {
   for (let i = 0; i < 8; i++) floatBytes[i] = bytes[at + i] as number
   return float[0] as number
 }
 
-/** The internal class of Buffers: its constructor is faster than `subarray`. */
+/** The internal class of Buffers, whose constructor is faster than `subarray`. */
 const BufferView = (
   Buffer as unknown as {
     readonly [Symbol.species]: new (of: ArrayBufferLike, at: number, length: number) => Buffer
   }
 )[Symbol.species]
 
-/** A view of these bytes, which must be within `bytes`. */
+/** Returns a view of a range, which must lie within `bytes`. */
 export function viewOf(bytes: Uint8Array, start: number, end: number): Buffer {
   return new BufferView(bytes.buffer, bytes.byteOffset + start, end - start)
 }
 
-/** The same for an ArrayBuffer: reading a Buffer's `buffer` property takes as long as making the view. */
+/**
+ * Like `viewOf`, for an ArrayBuffer. It avoids reading a Buffer's `buffer` property, which takes as long as
+ * creating the view.
+ */
 export function viewIn(memory: ArrayBufferLike, start: number, end: number): Buffer {
   return new BufferView(memory, start, end - start)
 }
 
 const slabBytes = 64 * 1024
-/** Below this many bytes, copying by words is faster than the native copy and the view that it needs. */
+/** Below this many bytes, copying word by word is faster than the native copy plus the view that it needs. */
 const wordCopyMax = 256
 let slab = Buffer.allocUnsafeSlow(slabBytes).buffer
 let slabView = new DataView(slab)
 let slabUsed = 0
 
 /**
- * Uninitialised memory, to be filled at once. Small pieces share slabs, and each keeps its whole slab alive: for messages, not
- * for stored objects.
+ * Allocates uninitialized memory, which the caller must fill immediately. Small allocations share slabs, and
+ * each keeps its whole slab alive, so use this for messages but not for stored objects.
  */
 export function freshBytes(length: number): Buffer {
   if (length > slabBytes / 8) return Buffer.allocUnsafeSlow(length)
@@ -99,7 +105,7 @@ export function freshBytes(length: number): Buffer {
   return viewIn(slab, slabUsed - length, slabUsed)
 }
 
-/** A copy of its own, in memory from `freshBytes`. */
+/** Copies bytes into memory from `freshBytes`. */
 export function copyBytes(source: Uint8Array): Buffer {
   const copy = freshBytes(source.length)
   setBytes(copy, source, 0)
@@ -131,7 +137,7 @@ export class Writer {
     this.length = 0
   }
 
-  /** Makes room for `count` more bytes. */
+  /** Ensures capacity for `count` more bytes. */
   reserve(count: number): void {
     if (this.length + count <= this.bytes.length) return
     const grown = Buffer.allocUnsafeSlow(Math.max(this.bytes.length * 2, this.length + count))
@@ -156,14 +162,14 @@ export class Writer {
     this.length += 4
   }
 
-  /** Any double; integers up to 2^53 are exact. */
+  /** Writes a double, which represents integers up to 2^53 exactly. */
   f64(value: number): void {
     this.reserve(8)
     this.view.setFloat64(this.length, value, true)
     this.length += 8
   }
 
-  /** 0 <= value < 2^53, in 1 to 8 bytes of seven bits, the lowest first. */
+  /** Writes an integer with 0 <= value < 2^53 as 1 to 8 groups of seven bits, least significant first. */
   varint(value: number): void {
     this.reserve(8)
     let rest = value
@@ -180,14 +186,14 @@ export class Writer {
     this.length += source.length
   }
 
-  /** One byte a character, without the length. */
+  /** Writes a string with one byte per character and no length prefix. */
   latin1(text: string): void {
     this.reserve(text.length)
     latin1Write(this.bytes, text, this.length)
     this.length += text.length
   }
 
-  /** A copy of all bytes written. */
+  /** Returns a copy of all bytes written. */
   copy(): Buffer {
     const { view, length } = this
     if (length > wordCopyMax) return copyBytes(viewOf(this.bytes, 0, length))
@@ -204,7 +210,7 @@ export class Reader {
   readonly bytes: Buffer
   at: number
   end: number
-  /** The ArrayBuffer of `bytes`, and the offset in it; set by the first view. */
+  /** The ArrayBuffer behind `bytes` and the offset into it, cached when the first view is created. */
   private memory: ArrayBufferLike | undefined
   private offset = 0
 
@@ -264,7 +270,7 @@ export class Reader {
     throw new Malformed('number too long')
   }
 
-  /** A view of the next `count` bytes. */
+  /** Returns a view of the next `count` bytes. */
   raw(count: number): Buffer {
     const at = this.take(count)
     if (this.memory === undefined) {

@@ -1,8 +1,8 @@
-// The right name for a misspelt one, for error messages.
+// Suggests the intended name for a misspelled one, for error messages.
 
 /**
- * The name that is at most two edits away, or one for words of up to five letters. If none is, the only name that begins with the word, and
- * otherwise undefined.
+ * Returns the closest name within two edits, or within one edit for words of up to five letters. Failing
+ * that, returns the only name that starts with the word, or undefined.
  */
 export function closest(misspelt: string, names: readonly string[]): string | undefined {
   const word = misspelt.toLowerCase()
@@ -19,7 +19,7 @@ export function closest(misspelt: string, names: readonly string[]): string | un
   return longer.length === 1 ? longer[0] : undefined
 }
 
-/** The Levenshtein distance, in which two letters that have changed places are one edit. */
+/** Returns the Levenshtein distance, counting a transposition of adjacent letters as one edit. */
 function editsBetween(a: string, b: string): number {
   let before: readonly number[] = []
   let row: readonly number[] = Array.from({ length: b.length + 1 }, (_, j) => j)

@@ -1,16 +1,25 @@
-// CRC-32 (ISO 3309, as in zlib, gzip and PNG). Short inputs, which most objects are, are summed here by tables, eight or
-// sixteen bytes at a time ("slicing", Kounavis and Berry 2005): the call of zlib and the view for it take longer. Long ones go
-// to zlib.
+// CRC-32 (ISO 3309, as in zlib, gzip and PNG). Short inputs, which include most objects, are computed here
+// with lookup tables, eight or sixteen bytes at a time ("slicing", Kounavis and Berry 2005). For them,
+// calling zlib and creating the view for it would take longer. Long inputs go to zlib.
 
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import { int32At } from './bytes.js'
 
-/** From this length on zlib is faster. 145 bytes: 110 ns by tables, 219 by zlib; 600 bytes: 410 and 323. */
+/**
+ * The length from which zlib is faster. 145 bytes take 110 ns with tables and 219 ns with zlib, while 600
+ * bytes take 410 ns and 323 ns.
+ */
 const longBytes = 320
-/** The same for a DataView, which reads four bytes at once: 121 bytes take 70 ns instead of 121. */
+/**
+ * The threshold for a DataView, which is higher because it reads four bytes at once: 121 bytes take 70 ns
+ * instead of 121 ns.
+ */
 const longViewBytes = 640
 
-/** Row i: the sum of each byte value followed by i zero bytes. One array, because sixteen would each cost a look-up. */
+/**
+ * Sixteen lookup tables, of which table i holds the CRC of each byte value followed by i zero bytes. They
+ * share one array, because separate arrays would each cost a lookup.
+ */
 const table = new Int32Array(16 * 256)
 for (let byte = 0; byte < 256; byte++) {
   let sum = byte
@@ -22,7 +31,7 @@ for (let at = 256; at < table.length; at++) {
   table[at] = (sum >>> 8) ^ (table[sum & 0xff] as number)
 }
 
-/** The sum of four bytes, the lowest first, followed by `rows` others. */
+/** Returns the CRC contribution of a little-endian word that is followed by `rows` more bytes. */
 function slice(word: number, rows: number): number {
   const row = rows * 256
   return (
@@ -33,7 +42,10 @@ function slice(word: number, rows: number): number {
   )
 }
 
-/** Of the bytes `start` to `end`. `begin`: the sum of the bytes before them, or a seed. 0 <= sum < 2^32. */
+/**
+ * Returns the CRC of the bytes from `start` to `end`. `begin` is the CRC of the preceding bytes, or a seed. 0
+ * <= result < 2^32.
+ */
 export function crc32(bytes: Uint8Array, begin = 0, start = 0, end = bytes.length): number {
   if (end - start >= longBytes) {
     return zlibCrc32(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end), begin)
@@ -52,7 +64,7 @@ export function crc32(bytes: Uint8Array, begin = 0, start = 0, end = bytes.lengt
   return ~sum >>> 0
 }
 
-/** The same for a DataView. */
+/** Like `crc32`, for a DataView. */
 export function crc32In(view: DataView, begin: number, start: number, end: number): number {
   if (end - start >= longViewBytes) {
     return zlibCrc32(new Uint8Array(view.buffer, view.byteOffset + start, end - start), begin)
@@ -71,7 +83,10 @@ export function crc32In(view: DataView, begin: number, start: number, end: numbe
   return ~sum >>> 0
 }
 
-/** For each power of two, four tables of 256: the sum after that many zero bytes, without inversions. Made on first use. */
+/**
+ * For each power of two, four tables of 256 entries that advance a CRC over that many zero bytes, without the
+ * inversions. They are built on first use.
+ */
 const shifts: Int32Array[] = []
 
 function shift(by: Int32Array, sum: number): number {
@@ -100,8 +115,9 @@ function shiftOf(power: number): Int32Array {
 }
 
 /**
- * Turns the sum of `length` bytes that was begun with `begin` into the one begun with `other`, without reading the bytes. CRCs
- * are linear: the difference of the two beginnings is carried over `length` zero bytes, as in zlib's crc32_combine.
+ * Converts the CRC of `length` bytes seeded with `begin` into the CRC seeded with `other`, without reading
+ * the bytes. CRCs are linear, so the difference between the seeds is advanced over `length` zero bytes, as in
+ * zlib's crc32_combine.
  */
 export function crc32Begun(sum: number, begin: number, other: number, length: number): number {
   let difference = begin ^ other

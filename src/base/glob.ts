@@ -1,7 +1,8 @@
-// Patterns of the Redis protocol, for keys, channels and settings: * ? [abc] [^a-z], and \ before a literal character. They match
-// bytes, not characters.
+// Redis glob patterns, for keys, channels and settings: * ? [abc] [^a-z], and \ to escape a character. They
+// match bytes, not characters.
 //
-// Invariant: at most (length of the pattern) x (length of the key) steps, because a mismatch goes back to the last star only.
+// Invariant: matching takes at most (pattern length) x (key length) steps, because a mismatch backtracks only
+// to the last star.
 
 const star = 42
 const question = 63
@@ -11,7 +12,7 @@ const caret = 94
 const dash = 45
 const backslash = 92
 
-/** Bytes of a pattern. */
+/** The maximum size of a pattern. */
 export const patternBytesMax = 4096
 
 export function globMatches(pattern: Uint8Array, text: Uint8Array): boolean {
@@ -41,14 +42,17 @@ export function globMatches(pattern: Uint8Array, text: Uint8Array): boolean {
   return p === pattern.length
 }
 
-/** The bytes with which every match begins. */
+/** Returns the prefix with which every match starts. */
 export function literalPrefix(pattern: Uint8Array): Uint8Array {
   const special = [star, question, open, backslash]
   const end = pattern.findIndex((byte) => special.includes(byte))
   return end < 0 ? pattern : pattern.subarray(0, end)
 }
 
-/** Matches `byte` with the element at `at`. Returns the place of the next element, or -1. */
+/**
+ * Matches `byte` against the pattern element at `at`. Returns the position of the next element, or -1 on a
+ * mismatch.
+ */
 function step(pattern: Uint8Array, at: number, byte: number): number {
   const token = pattern[at]
   if (token === question) return at + 1
@@ -57,7 +61,10 @@ function step(pattern: Uint8Array, at: number, byte: number): number {
   return token === byte ? at + 1 : -1
 }
 
-/** The same for a class such as [a-z]. Without its `]` it ends with the pattern, as in Redis. */
+/**
+ * Like `step`, for a character class such as [a-z]. As in Redis, a class without its `]` extends to the end
+ * of the pattern.
+ */
 function stepClass(pattern: Uint8Array, start: number, byte: number): number {
   let at = start
   const negated = pattern[at] === caret

@@ -1,4 +1,5 @@
-// A growing list of hashes, 4 to 8 bytes each: an array of numbers would take more, and fill the collector's heap.
+// A growable list of hashes, which takes 4 to 8 bytes per hash. An array of numbers would take more, and
+// would fill the garbage-collected heap.
 
 export class HashList {
   hashes = new Int32Array(16)
@@ -9,7 +10,7 @@ export class HashList {
     this.hashes[this.count++] = hash
   }
 
-  /** Makes room for `count` more. */
+  /** Ensures capacity for `count` more hashes. */
   reserve(count: number): void {
     if (this.count + count <= this.hashes.length) return
     const grown = new Int32Array(Math.max(2 * this.hashes.length, this.count + count))
@@ -17,13 +18,13 @@ export class HashList {
     this.hashes = grown
   }
 
-  /** Valid until the next change. */
+  /** A view of all hashes, valid until the next change. */
   get all(): Int32Array {
     return this.hashes.subarray(0, this.count)
   }
 }
 
-/** Each hash once, in place. */
+/** Removes the duplicates from a sorted array, in place. */
 export function unique(sorted: Int32Array): Int32Array {
   let count = 0
   for (let i = 0; i < sorted.length; i++) {

@@ -1,5 +1,5 @@
-// A binary heap, smallest first, for timers and for the events of the simulated world. Callers that need the order of insertion
-// among equal items compare an insertion number last.
+// A binary min-heap, for timers and for the simulator's events. It is not stable, so callers that need
+// insertion order among equal items break ties with a sequence number.
 
 export class Heap<T> {
   private readonly items: T[] = []

@@ -1,25 +1,29 @@
-// Internal keys: `bucket NUL key`, and `bucket#generation NUL key` after the first clear of the bucket. A clear begins the next
-// generation, and no request reads or writes keys of an earlier one any more.
+// The format of internal keys: `bucket NUL key`, or `bucket#generation NUL key` once the bucket has been
+// cleared. Each clear starts a new generation, after which no request reads or writes the keys of earlier
+// ones.
 //
-// Invariants: hash, partition, checksum and context of a key are those of the key without its generation. The keys of a bucket sort
-// by generation, so that those of all earlier ones are one range.
+// Invariants: a key's hash, partition, checksum and context do not depend on its generation. A bucket's keys
+// sort by generation, so all earlier generations form a single range.
 
 import type { Key } from './units.js'
 
-/** No bucket's name has this character. */
+/** This character never occurs in a bucket name. */
 const mark = '#'
 const base = 36
-/** Has seven digits. */
+/** The highest generation, which has seven digits in base 36. */
 export const generationMax = 0xffff_ffff
 
-/** What all keys of a bucket begin with. A generation is the number of its digits, then the digits, base 36: 35 is `#1z`, 36 `#210`. */
+/**
+ * Returns the prefix of all keys in a bucket. A generation is written as its digit count followed by its
+ * digits in base 36, so 35 is `#1z` and 36 is `#210`.
+ */
 export function bucketPrefix(bucket: string, generation = 0): string {
   if (generation === 0) return `${bucket}\0`
   const digits = generation.toString(base)
   return `${bucket}${mark}${digits.length}${digits}\0`
 }
 
-/** The key by which an object is placed on the ring. */
+/** Strips the generation, leaving the key that determines the object's position on the ring. */
 export function withoutGeneration(key: string): string {
   const at = key.indexOf(mark)
   if (at < 0) return key
@@ -34,7 +38,7 @@ export function bucketOf(key: Key): string {
   return at < 0 ? prefix : prefix.slice(0, at)
 }
 
-/** The generation that a prefix without its NUL names. */
+/** Parses the generation from a prefix that excludes its NUL. */
 export function generationOfPrefix(prefix: string): number {
   const at = prefix.indexOf(mark)
   return at < 0 ? 0 : Number.parseInt(prefix.slice(at + 2), base)

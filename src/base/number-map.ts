@@ -1,16 +1,20 @@
-// A map from request numbers to pending requests, for tables with many insertions and removals. A built-in Map allocates a new
-// table every so many insertions, and the old table refers to it: once one table is in the collector's old generation,
-// everything in later tables survives until a full collection. That cost a sixth of the processor time of puts.
+// A map from request IDs to pending requests, optimized for frequent insertion and removal. A built-in Map
+// periodically allocates a new table, to which the old table keeps a reference. Once one table reaches the
+// garbage collector's old generation, everything in later tables therefore survives until a full collection.
+// That cost a sixth of the CPU time of puts.
 //
-// Open addressing with linear probing; a removal moves its followers back (Knuth, TAOCP 6.4, algorithm R). Invariant: there is
-// no empty slot between a key's home slot and its slot.
+// This map uses open addressing with linear probing and backward-shift deletion (Knuth, TAOCP 6.4, algorithm
+// R). Invariant: there is no empty slot between a key's home slot and its actual slot.
 
-/** Odd, near 2^32 / golden ratio: consecutive numbers get distant home slots. */
+/**
+ * The Fibonacci hashing multiplier: an odd number near 2^32 / golden ratio, which gives consecutive IDs
+ * distant home slots.
+ */
 const spread = 0x9e3779b1 | 0
 const fewestSlots = 8
 
 export class NumberMap<V> implements Iterable<[number, V]> {
-  /** 0 is empty. */
+  /** The key 0 marks an empty slot. */
   private keys = new Int32Array(fewestSlots)
   private values: (V | undefined)[] = emptied(fewestSlots)
   private shift = 29
@@ -31,7 +35,7 @@ export class NumberMap<V> implements Iterable<[number, V]> {
     }
   }
 
-  /** Undefined for 0, which is no request. */
+  /** Returns the value for a key. The key 0 is not a valid request ID, and always yields undefined. */
   get(key: number): V | undefined {
     return this.values[this.place(key | 0)]
   }
@@ -40,7 +44,7 @@ export class NumberMap<V> implements Iterable<[number, V]> {
     return this.get(key) !== undefined
   }
 
-  /** 1 <= key < 2^32. */
+  /** Sets the value for a key, where 1 <= key < 2^32. */
   set(key: number, value: V): void {
     const known = key | 0
     if (known === 0) throw new Error('invariant broken: 0 is the number of no request')
@@ -75,7 +79,7 @@ export class NumberMap<V> implements Iterable<[number, V]> {
     return true
   }
 
-  /** A copy, in no particular order: the map may change while it is read. */
+  /** Returns a snapshot in no particular order, so the map may be modified during iteration. */
   entries(): [number, V][] {
     const { keys, values } = this
     const found: [number, V][] = []

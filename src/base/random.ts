@@ -1,7 +1,8 @@
-// Seeded random numbers for everything that must be repeatable: xoshiro128** (Blackman and Vigna), with integers only, so a
-// seed gives the same numbers on every engine. Not for secrets.
+// Seeded random numbers for everything that must be reproducible. The generator is xoshiro128** (Blackman and
+// Vigna), which uses only integer arithmetic, so a seed gives the same numbers on every engine. It is not
+// cryptographically secure.
 
-/** Returns numbers in [0, 1). Pure code gets one passed in, and never calls Math.random. */
+/** Returns numbers in [0, 1). Pure code has a generator injected, and never calls `Math.random`. */
 export type Random = () => number
 
 /** Mixes a seed and a stream number into 32 bits (the finalizer of MurmurHash3, public domain). */
@@ -12,7 +13,9 @@ function mix(seed: number, stream: number): number {
   return (h ^ (h >>> 16)) >>> 0
 }
 
-/** Streams of one seed are independent: dropping one does not change the others. */
+/**
+ * Creates a generator. The streams of one seed are independent, so removing one does not affect the others.
+ */
 export function seededRandom(seed: number, stream = 0): Random {
   let a = mix(seed, stream * 4 + 1) | 1
   let b = mix(seed, stream * 4 + 2)
@@ -35,12 +38,12 @@ function rotate(value: number, by: number): number {
   return (value << by) | (value >>> (32 - by))
 }
 
-/** An integer in [0, below). */
+/** Returns an integer in [0, below). */
 export function randomBelow(random: Random, below: number): number {
   return Math.floor(random() * below)
 }
 
-/** A copy in random order, each order equally likely. */
+/** Returns a uniformly shuffled copy. */
 export function shuffled<T>(items: readonly T[], random: Random): T[] {
   const mixed = [...items]
   for (let i = mixed.length - 1; i > 0; i--) {

@@ -1,5 +1,5 @@
-// Names for the numbers that all parts share, so that a signature tells the unit. They are plain numbers at run time. `Key` is
-// branded, because mixing it up with another text would lose data.
+// Type aliases for the numbers used throughout the code, so that a signature shows the unit. They are plain
+// numbers at run time. `Key` is branded, because confusing it with another string would lose data.
 
 declare const brand: unique symbol
 export type Brand<T, Name extends string> = T & { readonly [brand]: Name }
@@ -13,14 +13,18 @@ export type NodeId = number
 /** Index of a partition, 0 <= partition < Q. */
 export type Partition = number
 
-/** Names one life of a node for ever: drawn at random, and persisted before the first write of that life. 1 <= x < 2^53. */
+/**
+ * Uniquely identifies one run of a node. It is chosen at random, and persisted before that run's first write.
+ * 1 <= x < 2^53.
+ */
 export type Incarnation = number
 
-/** Unique among the open requests of a requester. 0 <= id < 2^32. */
+/** A request ID, which is unique among a requester's pending requests. 0 <= id < 2^32. */
 export type RequestId = number
 
 /**
- * `bucket + NUL + key`, one character a byte (codes 0 to 255). A string, because maps and comparisons of JavaScript are fastest
- * with strings; bytes, so that any key is legal.
+ * An internal key, `bucket + NUL + key`, as a binary string with one character per byte (codes 0 to 255). It
+ * is a string because JavaScript's maps and comparisons are fastest with strings, and binary so that any key
+ * is valid.
  */
 export type Key = Brand<string, 'Key'>

@@ -1,10 +1,10 @@
-// Loads a program with the code that V8 has made of it in earlier processes, and keeps that code for later ones. So a process
-// that begins while others wait for it has less to compile.
+// Loads a program using V8's code cache from earlier processes, and saves that cache for later ones. A
+// process that starts while others are waiting for it then has less to compile.
 //
-//     FOLDER/code-NAME:  what the code belongs to (4), checksum of the code (4), lives that have added to it (4), code
+//     FOLDER/code-NAME:  fingerprint (4), checksum of the code (4), runs that have added to it (4), code
 //
-// Invariant: V8 gets only code that this user has written, whole, for the same program, version of V8 and flags. Without it, or when it
-// cannot be kept, the program is compiled as ever.
+// Invariant: V8 is given only intact code that this user wrote for the same program, V8 version and flags. If
+// there is no such cache, or it cannot be saved, the program is compiled as usual.
 
 import {
   closeSync,
@@ -24,11 +24,17 @@ import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 
 const headBytes = 12
-/** A function is compiled at its first call. The first lives of a holder call different ones: in a new directory, and after a crash. */
+/**
+ * How many runs add to the cache. V8 compiles a function on its first call, and a holder process's first runs
+ * call different functions, for example in a new directory and after a crash.
+ */
 const livesMax = 3
-/** From the start of a program: its functions have been called, and V8 has not dropped any yet. */
+/**
+ * The delay from the program's start to saving the cache. By then its functions have been called, and V8 has
+ * not discarded any yet.
+ */
 const keepAfterMs = 1_500
-/** Far more than it takes. */
+/** The age at which a temporary file counts as abandoned. Writing the cache takes far less time. */
 const makingMsMax = 60_000
 
 const head = '(function (exports, require, module, __filename, __dirname) { '
@@ -39,12 +45,12 @@ interface KeptCode {
 }
 
 /**
- * Returns what the program exports, a file in CommonJS. It cannot use `import()`, which fails in code that V8 has kept. `folder`: where
- * code is kept; undefined keeps none.
+ * Loads a CommonJS program and returns its exports. The program cannot use `import()`, which fails in cached
+ * code. `folder` is where the cache is kept, or undefined to disable caching.
  */
 export function loadProgram(path: string, folder: string | undefined): unknown {
   const load = createRequire(path)
-  // Windows does not say whose file it is.
+  // Windows does not report a file's owner.
   if (folder === undefined || process.geteuid === undefined) return load(path)
   const source = `${head}${readFileSync(path, 'utf8')}\n})`
   const owner = crc32(`${process.version} ${process.arch} ${cachedDataVersionTag()}`, crc32(source))
@@ -63,7 +69,7 @@ export function loadProgram(path: string, folder: string | undefined): unknown {
   return program.exports
 }
 
-/** Undefined when there is none that can be trusted. */
+/** Reads the cache file. Returns undefined if there is none that can be trusted. */
 export function readCode(file: string, owner: number): KeptCode | undefined {
   try {
     const descriptor = openSync(file, 'r')
@@ -82,12 +88,15 @@ export function readCode(file: string, owner: number): KeptCode | undefined {
   }
 }
 
-/** Threads that run the same program want to keep its code at the same time: one of them makes it. */
+/**
+ * Saves the cache. Threads that run the same program try to do so at the same time, and only one of them
+ * proceeds.
+ */
 export function keepCode(file: string, owner: number, lives: number, make: () => Buffer): void {
   if ((readCode(file, owner)?.lives ?? 0) >= lives) return
   const temporary = `${file}.new`
   try {
-    // Left by a process that was killed.
+    // Remove a temporary file left by a killed process.
     const begunAt = statSync(temporary, { throwIfNoEntry: false })?.mtimeMs ?? Date.now()
     if (Date.now() > begunAt + makingMsMax) unlinkSync(temporary)
     const descriptor = openSync(temporary, 'wx', 0o600)
@@ -103,6 +112,7 @@ export function keepCode(file: string, owner: number, lives: number, make: () =>
     }
     renameSync(temporary, file)
   } catch {
-    // Another thread makes it, the disk is full, or the folder is gone. The next process compiles again.
+    // Another thread is writing the cache, the disk is full, or the folder is gone. The next process simply
+    // compiles again.
   }
 }

@@ -1,34 +1,40 @@
-// Functions of the C library that Node does not have, called through koffi, an optional dependency. A thread loads them at the first call.
+// Bindings for C library functions that Node.js does not expose. They are called through koffi, an optional
+// dependency, which each thread loads on first use.
 
 import { getSystemErrorName } from 'node:util'
 import { loadPackage } from './load-package.js'
 
 export interface Libc {
   readonly pageBytes: number
-  /** The address of the first byte. */
+  /** Returns the address of the first byte. */
   addressOf(memory: ArrayBufferLike): bigint
-  /** Why the last call failed, for instance 'ENOSPC'. */
+  /** Returns the errno name of the last failed call, for example 'ENOSPC'. */
   errorName(): string
   madvise(from: bigint, bytes: number, advice: number): number
   mmap(at: bigint, bytes: number, protection: number, flags: number, file: number, from: number): bigint
   memfdCreate(name: string, flags: number): number
-  /** `fcntl` with one number as its argument. */
+  /** `fcntl` with an integer argument. */
   control(file: number, command: number, value: number): number
-  /** `fcntl` with the address of what it reads. */
+  /** `fcntl` with a pointer argument. */
   controlBy(file: number, command: number, value: Int16Array): number
-  /** Answers the number of an error; 0: it has worked. */
+  /** `posix_fallocate`. Returns an error number, or 0 on success. */
   allocate(file: number, from: number, bytes: number): number
-  /** Answers a descriptor that Node does not know. In a worker thread Node closes its own ones when the thread ends. */
+  /**
+   * Returns a descriptor that Node.js does not track. Node.js closes its own descriptors when a worker thread
+   * exits.
+   */
   open(path: string, flags: number): number
   close(file: number): number
-  /** Writes the reading and the writing end of a new pipe to `ends`. */
+  /** Creates a pipe, and stores its read and write ends in `ends`. */
   pipe(ends: Int32Array, flags: number): number
 }
 
 let known: Libc | undefined
 let isLoaded = false
 
-/** Undefined without koffi, or on a system that lacks one of the functions. */
+/**
+ * Returns the bindings, or undefined if koffi is unavailable or the system is missing one of the functions.
+ */
 export function libc(): Libc | undefined {
   if (!isLoaded) {
     isLoaded = true

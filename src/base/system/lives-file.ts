@@ -1,9 +1,10 @@
-// The file under the status table, when other processes use it. It has a name in the data directory, so the next process that opens the
-// directory finds it and declares all lives of the last one dead (fenceLastHolder). Readers in other processes look at the table for each
-// read: they stop at once, even in a loop that never lets their event loop run.
+// The file that backs the status table when other processes use it. It lives in the data directory, so the
+// next process to open the directory can find it and mark all incarnations of the previous holder process as
+// dead (`fenceLastHolder`). Readers in other processes check the table on every read, so they stop
+// immediately, even in a loop that never yields to the event loop.
 //
-// Invariant: all words of the table read as "dead" when they have the greatest value (src/runtime/shared/status-table.ts). So a process
-// can fence the table of another version.
+// Invariant: every word of the table means "dead" at its maximum value (src/runtime/shared/status-table.ts).
+// A process can therefore fence a table from a different version.
 
 import { randomBytes } from 'node:crypto'
 import {
@@ -21,8 +22,8 @@ import { join } from 'node:path'
 
 const prefix = 'lives-'
 /**
- * Written one after the other. A reader that sees the first number of fences may still see old lives; the second number makes it look
- * again.
+ * The two values that are written to every word, one pass after the other. A reader that sees the first fence
+ * count may still see old incarnations, and the second value makes it check again.
  */
 const deadWords = [0x7fff_fffe, 0x7fff_ffff]
 
@@ -31,14 +32,15 @@ export interface LivesFile {
   readonly path: string
 }
 
-/** Makes a file of so many zeros. */
+/** Creates a zero-filled file of the given size. */
 export function createLivesFile(directory: string, bytes: number): LivesFile {
   mkdirSync(directory, { recursive: true, mode: 0o700 })
   const path = join(directory, `${prefix}${process.pid}-${randomBytes(4).toString('hex')}`)
   const descriptor = openSync(path, 'wx+', 0o600)
   try {
-    // The disk gives the room now: a full disk is an error here, and would end the process (SIGBUS) at a later store.
-    // A file system that copies each block that is written (btrfs) may still run out of room then.
+    // Allocate the disk blocks up front. A full disk is a plain error here, but would kill the process
+    // (SIGBUS) on a later write to the mapping. A copy-on-write file system such as btrfs may still run out
+    // of space then.
     writeFileSync(descriptor, Buffer.alloc(bytes))
     return { descriptor, path }
   } catch (error) {
@@ -53,8 +55,9 @@ export function removeLivesFile({ descriptor, path }: LivesFile): void {
 }
 
 /**
- * Declares all lives of the process that held the nodes of this data directory dead. Call it after the directory is locked, and before the
- * first node starts: from then on no other process reads the memory that the last holder has left.
+ * Marks all incarnations of this data directory's previous holder process as dead. Call it after locking the
+ * directory and before starting the first node. From then on, no other process reads the memory that the
+ * previous holder left behind.
  */
 export function fenceLastHolder(directory: string): void {
   if (!existsSync(directory)) return
@@ -69,12 +72,13 @@ export function fenceLastHolder(directory: string): void {
     } finally {
       closeSync(file)
     }
-    // At its first call `rmSync` loads a module of Node.js, which takes the start of a process longer than all of this.
+    // Avoid `rmSync`: its first call loads a Node.js module, which would add more to startup than this whole
+    // function.
     unlinkSync(path)
   }
 }
 
-/** Writes from the file's beginning. */
+/** Writes all the bytes, starting at the beginning of the file. */
 function writeAll(file: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at, bytes.length - at, at)
 }

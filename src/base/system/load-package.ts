@@ -1,9 +1,12 @@
-// Loads packages at their first use. Tools that copy what a program needs follow `load('name')`, and not `createRequire(url)('name')`, which
-// rolldown makes of a `load` that is used once.
+// Loads packages lazily. File tracers, which copy a program's dependencies, can follow `load('name')` but not
+// `createRequire(url)('name')`. rolldown turns a `load` that is used only once into the latter.
 
 import { createRequire } from 'node:module'
 
-/** `unknown`: the package has no types, or its user names them. */
+/**
+ * Loads a package. The result is `unknown`, because the package either has no types or the caller supplies
+ * them.
+ */
 export function loadPackage(name: 'koffi' | 'piscina' | 'fs-native-extensions'): unknown {
   const load = createRequire(import.meta.url)
   if (name === 'koffi') return load('koffi')

@@ -1,4 +1,4 @@
-// How much memory this process may use. Default sizes follow from it.
+// Determines how much memory this process may use, from which the default sizes are derived.
 
 import { totalmem } from 'node:os'
 

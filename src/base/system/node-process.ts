@@ -1,4 +1,4 @@
-// The `process` of Node itself. Jest gives its tests a copy that has all values but hears no events.
+// The real `process` object. Jest gives its tests a copy that has all the values but receives no events.
 
 import { runInThisContext } from 'node:vm'
 

@@ -1,10 +1,10 @@
-// Makes all memory that threads share. Each piece begins at a page of its own, and its pages go back to the system as soon as
-// no thread refers to it. The process that holds the nodes for others offers its memory to them: then the pages are those of files
-// (shared-pages.ts), and other processes open the same pages by a name.
+// Allocates all memory that threads share. Each region starts on its own page, and its pages are returned to
+// the system as soon as no thread refers to it. The holder process offers its memory to other processes. The
+// regions are then backed by files (shared-pages.ts), which other processes map by name.
 //
-// V8 takes "growable" memory page by page; it never grows here. A plain SharedArrayBuffer comes from malloc, which fills
-// reused memory with zeros and so makes pages resident that are never used.
-// Every view needs an explicit length: a view without one tracks the length, and its reads take twice as long.
+// The buffers are "growable" because V8 allocates such memory page by page, although they never grow. A plain
+// SharedArrayBuffer comes from malloc, which zeroes reused memory and so makes unused pages resident. Every
+// view needs an explicit length, because a length-tracking view takes twice as long to read.
 
 import {
   closeSync,
@@ -24,7 +24,7 @@ import { createLivesFile, type LivesFile, removeLivesFile } from './lives-file.j
 import { nodeProcess, runtime } from './node-process.js'
 import { MemoryFile, type MemoryName, nameOf, replacePages, tryPages } from './shared-pages.js'
 
-/** What a piece of shared memory is for. */
+/** The purpose of a shared memory region. */
 export type SharedMemoryName =
   | 'status table'
   | 'counters'
@@ -46,7 +46,7 @@ export type SharedMemoryName =
   | 'acknowledged writes'
   | 'word of one thread'
 
-/** Memory that is never offered: only the process that makes it uses it. */
+/** The regions that are never offered to other processes, because only their creator uses them. */
 const ownNames: ReadonlySet<SharedMemoryName> = new Set([
   'native gate',
   'put times',
@@ -54,7 +54,7 @@ const ownNames: ReadonlySet<SharedMemoryName> = new Set([
   'word of one thread',
 ])
 
-/** `bytes` of zeros. */
+/** Allocates a zero-filled region. */
 export function createSharedMemory(name: SharedMemoryName, bytes: number): SharedArrayBuffer {
   try {
     const memory = allocate(bytes)
@@ -70,19 +70,22 @@ function allocate(bytes: number): SharedArrayBuffer {
 }
 
 interface Offer {
-  /** Holds all pieces but the largest, so that a process with many clients needs few descriptors. */
+  /**
+   * The file that backs all regions but the largest, so that a process with many clients needs few
+   * descriptors.
+   */
   readonly common: MemoryFile
-  /** For the status table, which takes it. */
+  /** The file for the status table, until that table is created and takes it over. */
   lives: LivesFile | undefined
   readonly directory: string
   readonly since: number
-  /** What the last holder has left. */
+  /** The memory that the previous holder process left behind. */
   readonly kept: readonly KeptMemory[]
 }
 
 let offer: Offer | undefined
 
-/** Why this process cannot share memory with others; undefined when it can. */
+/** Returns the reason why this process cannot share memory with others, or undefined if it can. */
 export function canMapMemory(): string | undefined {
   if (process.platform !== 'linux') return 'only Linux can put shared pages under the memory of V8'
   if (runtime !== 'node') return 'only Node.js can share memory between processes'
@@ -101,9 +104,10 @@ export function canMapMemory(): string | undefined {
 }
 
 /**
- * From now on, other processes of the same user can open the memory that this thread makes, until the function that it returns is called.
- * `directory` belongs to these processes, in the data directory. Throws the reason where memory cannot be shared: also a disk that has no
- * room for the status table, which has `statusBytes`.
+ * Lets other processes of the same user map the memory that this thread creates, until the returned function
+ * is called. `directory` is the folder for these processes within the data directory, and `statusBytes` is
+ * the size of the status table. Throws if memory cannot be shared, which includes a disk with no space for
+ * the status table.
  */
 export function offerMemory(directory: string, statusBytes: number): () => void {
   const obstacle = canMapMemory()
@@ -126,10 +130,13 @@ export function offerMemory(directory: string, statusBytes: number): () => void 
   }
 }
 
-/** Closes the files of memory that this process has dropped. Other processes keep their pages. */
+/**
+ * Closes the files behind regions that this process has garbage-collected. Other processes keep their
+ * mappings.
+ */
 const dropped = new FinalizationRegistry((close: () => void) => close())
 
-/** Puts pages that other processes can open under new memory. */
+/** Backs a new region with pages that other processes can map. */
 function share(name: SharedMemoryName, memory: SharedArrayBuffer, made: Offer): MemoryName {
   const { common, directory, since } = made
   const bytes = memory.byteLength
@@ -140,7 +147,8 @@ function share(name: SharedMemoryName, memory: SharedArrayBuffer, made: Offer): 
     replacePages(memory, descriptor, 0)
     return nameOf(descriptor, 0, bytes)
   }
-  // A wiped node gets a new object buffer. The pages of the old one are free once its own file is closed.
+  // A wiped node gets a new object buffer. With a separate file, the old buffer's pages are freed once that
+  // file is closed.
   const hasOwnFile = keptNames.has(name)
   const file = hasOwnFile ? new MemoryFile() : common
   if (hasOwnFile) dropped.register(memory, () => file.close())
@@ -150,12 +158,12 @@ function share(name: SharedMemoryName, memory: SharedArrayBuffer, made: Offer): 
   return hasOwnFile ? { ...place, keeping: { kind: name, directory, since } } : place
 }
 
-/** Memory that the next holder may take over. */
+/** The regions that the next holder process may take over. */
 const keptNames: ReadonlySet<SharedMemoryName> = new Set(['object buffer', 'invalidations'])
 
 /**
- * Memory that the last holder has made for this purpose, and that another process still has. Undefined when there is none, or none that
- * `isWanted`.
+ * Maps a region of this kind that the previous holder process created and another process still has open.
+ * Returns undefined if there is none, or none for which `isWanted` returns true.
  */
 export function takeOverMemory(
   kind: SharedMemoryName,
@@ -174,7 +182,7 @@ export function takeOverMemory(
       names.set(memory, { ...place, keeping: { kind, directory, since } })
       return memory
     } catch {
-      // The process that had it has ended since.
+      // The process that had it open has since exited.
     }
   }
   return undefined
@@ -182,12 +190,15 @@ export function takeOverMemory(
 
 const names = new WeakMap<SharedArrayBuffer, MemoryName>()
 
-/** Where other processes find this memory. Undefined when it was made before memory was offered. */
+/**
+ * Returns the name by which other processes can map this region, or undefined if it was created before memory
+ * was offered.
+ */
 export function describeMemory(memory: SharedArrayBuffer): MemoryName | undefined {
   return names.get(memory)
 }
 
-/** Memory of other processes, by the text of its name. */
+/** The regions mapped from other processes, keyed by their stringified names. */
 const opened = new Map<string, WeakRef<SharedArrayBuffer>>()
 const openedMemory = new WeakSet<SharedArrayBuffer>()
 const forgotten = new FinalizationRegistry((key: string) => {
@@ -195,8 +206,9 @@ const forgotten = new FinalizationRegistry((key: string) => {
 })
 
 /**
- * The memory that another process has described: the same object for the same name. Throws the reason when that process has ended, belongs
- * to another user, or is not visible from here, as in another container.
+ * Maps a region that another process has described, and returns the same object for the same name. Throws if
+ * that process has exited, belongs to another user, or is not visible from here, for example because it is in
+ * another container.
  */
 export function openMemory(name: MemoryName): SharedArrayBuffer {
   const { path, file, from, bytes, keeping } = name
@@ -219,10 +231,10 @@ export function openMemory(name: MemoryName): SharedArrayBuffer {
   return memory
 }
 
-/** Uses the pages of a file that another process has open. */
+/** Maps the pages of a file that another process has open. */
 function mapFile({ path, file, from, bytes }: MemoryName): { memory: SharedArrayBuffer; descriptor: number } {
   const gone = `the process that made ${path} has ended, or is not visible from here`
-  // Looked at before it is opened, since opening a device or a pipe of a stranger may have an effect.
+  // Check the inode before opening, because opening an unrelated device or pipe could have side effects.
   if (statSync(path, { throwIfNoEntry: false })?.ino !== file) throw new Error(gone)
   const descriptor = openSync(path, 'r+')
   try {
@@ -237,7 +249,10 @@ function mapFile({ path, file, from, bytes }: MemoryName): { memory: SharedArray
   }
 }
 
-/** True for memory of another process. The wake-ups of V8 do not reach from one to the other (wake-pipe.ts). */
+/**
+ * Whether the region was mapped from another process. V8's wake-ups do not cross process boundaries
+ * (wake-pipe.ts).
+ */
 export function isOpenedMemory(memory: SharedArrayBuffer): boolean {
   return openedMemory.has(memory)
 }
@@ -246,8 +261,9 @@ export function isOpenedMemory(memory: SharedArrayBuffer): boolean {
 const announcedBytesMax = 1024 * 1024 * 1024
 
 /**
- * Makes V8 collect unused shared memory soon. V8 counts only memory that is not shared, and would keep gigabytes of closed
- * clusters until the heap itself is full. These buffers count for as much, and their pages are never touched.
+ * Prompts V8 to collect unused shared memory soon. V8 does not count shared memory, and would retain
+ * gigabytes from closed clusters until the heap itself filled up. This allocates ordinary buffers of the same
+ * size, which V8 does count, and never touches their pages.
  */
 export function collectSharedMemorySoon(bytes: number): void {
   try {
@@ -258,29 +274,31 @@ export function collectSharedMemorySoon(bytes: number): void {
   }
 }
 
-/** These processors complete loads in program order. */
+/** Whether the CPU completes loads in program order. */
 export const ordersLoads = process.arch === 'x64' || process.arch === 'ia32'
 
 /**
- * Loads a word that other threads write, before all later loads. A plain load costs a tenth of an atomic one. Not written as one function, so
- * that V8 has room to inline it wherever a hit of a cache looks at shared memory.
+ * Loads a word that other threads write, ordered before all later loads. A plain load costs a tenth of an
+ * atomic one. There is a separate function for each case, so that it is small enough for V8 to inline
+ * wherever a cache hit reads shared memory.
  */
 export const loadWord: (words: Int32Array, at: number) => number = ordersLoads
   ? (words, at) => words[at] as number
   : (words, at) => Atomics.load(words, at)
 
-// Memory that outlives the process that made it. Each process that uses it keeps its file open, and notes where in the directory of the
-// processes. So the next holder finds it as long as one of them lives, and nothing stays when the last of them has ended.
+// Memory that outlives the process that created it. Each process that uses such a region keeps its file open,
+// and records the location in a note in the processes' directory. The next holder process can thus find the
+// region as long as one of them is alive, and nothing remains once the last has exited.
 //
-// Invariant: only pieces that one holder has offered together are found together. Whether their content is of use is decided elsewhere
-// (src/storage/buffer/layout.ts).
+// Invariant: regions are found together only if one holder offered them together. Whether their contents are
+// usable is decided elsewhere (src/storage/buffer/layout.ts).
 
-/** What a holder says about memory that the next one may want. */
+/** A holder process's description of a region that its successor may want. */
 export interface Keeping {
-  /** What the memory is for. */
+  /** The purpose of the region. */
   readonly kind: string
   readonly directory: string
-  /** When the holder has offered its memory. */
+  /** When the holder process offered its memory. */
   readonly since: number
 }
 
@@ -291,24 +309,24 @@ export interface KeptMemory extends MemoryName {
 
 const prefix = 'kept-'
 
-/** The notes of this thread. */
+/** The paths of the notes that this thread has written. */
 const own = new Set<string>()
 
-/** Notes that this process has the file open. The function that it returns removes the note. */
+/** Writes a note that this process has the file open, and returns a function that removes the note. */
 function noteMemory(descriptor: number, { from, bytes }: MemoryName, keeping: Keeping): () => void {
   const { directory } = keeping
   const path = join(directory, `${prefix}${process.pid}-${descriptor}`)
   const note: KeptMemory = { ...nameOf(descriptor, from, bytes), keeping, version }
   if (own.size === 0) {
     nodeProcess.once('exit', removeOwn)
-    // Processes that were killed have left theirs.
+    // Clean up the notes that killed processes left behind.
     readNotes(directory)
   }
   own.add(path)
   try {
     writeFileSync(path, JSON.stringify(note), { mode: 0o600 })
   } catch {
-    // Without a note the memory ends with its holder.
+    // Without a note, the memory is simply lost when its holder exits.
   }
   return () => {
     if (own.delete(path) && own.size === 0) nodeProcess.off('exit', removeOwn)
@@ -324,11 +342,14 @@ function remove(path: string): void {
   try {
     unlinkSync(path)
   } catch {
-    // Another process has removed it.
+    // Another process has already removed it.
   }
 }
 
-/** The memory of the last holder that living processes have. Removes the notes of earlier ones. */
+/**
+ * Returns the previous holder's regions that live processes still have open, and removes the notes of earlier
+ * holders.
+ */
 function findKeptMemory(directory: string): KeptMemory[] {
   const notes = readNotes(directory)
   const last = Math.max(...Array.from(notes.values(), ({ keeping }) => keeping.since))
@@ -340,7 +361,7 @@ function findKeptMemory(directory: string): KeptMemory[] {
   return [...notes.values()]
 }
 
-/** The notes of living processes, by path. Removes all others. */
+/** Returns the notes of live processes, by path, and removes all others. */
 function readNotes(directory: string): Map<string, KeptMemory> {
   const notes = new Map<string, KeptMemory>()
   const names = existsSync(directory) ? readdirSync(directory) : []
@@ -354,7 +375,7 @@ function readNotes(directory: string): Map<string, KeptMemory> {
   return notes
 }
 
-/** Undefined when the process has ended, or is of another version. */
+/** Returns undefined if the note's process has exited or runs a different version. */
 function readNote(path: string): KeptMemory | undefined {
   try {
     const note = JSON.parse(readFileSync(path, 'utf8')) as KeptMemory

@@ -1,15 +1,17 @@
-// Puts pages of a file under a SharedArrayBuffer, so that several processes read and write the same memory. Linux only.
+// Backs a SharedArrayBuffer with the pages of a file, so that several processes read and write the same
+// memory. It works only on Linux.
 //
-// V8 takes the memory of a growable SharedArrayBuffer from the system for this buffer alone, in whole pages, and gives it back by
-// munmap. So mmap can put other pages in their place. No specification promises this: `tryPages` and test/assumptions hold it.
+// V8 gives each growable SharedArrayBuffer its own mapping of whole pages, and releases it with munmap, so
+// mmap can replace those pages. No specification guarantees this, so `tryPages` and test/assumptions verify
+// it.
 //
-// Files without a name (memfd) need no room in /dev/shm. They are sealed: no process can make one shorter, which would end every
-// process that uses its last pages.
+// Anonymous files (memfd) need no space in /dev/shm. They are sealed against shrinking, which would kill
+// every process that uses the last pages.
 
 import { fstatSync, ftruncateSync, readFileSync, readSync, writeSync } from 'node:fs'
 import { type Libc, libc } from './libc.js'
 
-// Of <sys/mman.h> and <fcntl.h>.
+// Constants from <sys/mman.h> and <fcntl.h>.
 const readAndWrite = 0x3
 const sharedAndFixed = 0x11
 const closeOnExec = 0x1
@@ -18,14 +20,14 @@ const noExecution = 0x8
 const addSeals = 1033
 const noSealsAndNoShrinking = 0x1 | 0x2
 
-/** Where another process of the same user finds a piece of memory. Plain data. */
+/** The location at which another process of the same user can find a memory region. It is plain data. */
 export interface MemoryName {
   readonly path: string
-  /** The file's number (inode), since numbers of processes and descriptors are used again. */
+  /** The file's inode, which is checked because process IDs and descriptors are reused. */
   readonly file: number
   readonly from: number
   readonly bytes: number
-  /** Set for memory that the next holder may want (shared-memory.ts). */
+  /** Set for a region that the next holder process may want (shared-memory.ts). */
   readonly keeping?: { readonly kind: string; readonly directory: string; readonly since: number }
 }
 
@@ -36,16 +38,19 @@ function system(): Libc {
   return found
 }
 
-/** `bytes`, and what is missing to a whole page. */
+/** Rounds `bytes` up to a whole number of pages. */
 function wholePages(bytes: number): number {
   const { pageBytes } = system()
   return Math.ceil(bytes / pageBytes) * pageBytes
 }
 
-/** Memory whose pages could not be replaced. V8 must not give back an address that may belong to other memory by now. */
+/**
+ * Keeps alive the buffers whose pages could not be replaced. V8 must not unmap their addresses, which may
+ * belong to other memory by now.
+ */
 const lost: SharedArrayBuffer[] = []
 
-/** Replaces the pages of new memory, which no other thread knows yet. */
+/** Replaces the pages of a new buffer, which no other thread may know yet. */
 export function replacePages(memory: SharedArrayBuffer, file: number, from: number): void {
   const { pageBytes, addressOf, mmap, errorName } = system()
   const at = addressOf(memory)
@@ -55,7 +60,7 @@ export function replacePages(memory: SharedArrayBuffer, file: number, from: numb
   throw new Error(`the pages of a file cannot be used as memory (mmap: ${errorName()})`)
 }
 
-/** A sealed file without a name. It grows by pieces. */
+/** A sealed anonymous file, which grows one region at a time. */
 export class MemoryFile {
   readonly descriptor: number
   private bytes = 0
@@ -64,14 +69,14 @@ export class MemoryFile {
     const { memfdCreate, control, errorName } = system()
     const flags = closeOnExec | allowSealing
     let file = memfdCreate('ringspun', flags | noExecution)
-    // Linux before 6.3 does not know the last flag.
+    // Linux before 6.3 does not support MFD_NOEXEC_SEAL.
     if (file < 0) file = memfdCreate('ringspun', flags)
     if (file < 0) throw new Error(`no file can be made in memory (memfd_create: ${errorName()})`)
     this.descriptor = file
     control(file, addSeals, noSealsAndNoShrinking)
   }
 
-  /** Adds so many bytes of zeros, and answers where they begin. */
+  /** Appends a zero-filled region, and returns its offset. */
   add(bytes: number): number {
     const from = this.bytes
     const more = wholePages(bytes)
@@ -81,7 +86,10 @@ export class MemoryFile {
     return from
   }
 
-  /** Takes the pages now, so that a lack of memory is an error here. Later it would end the process (SIGBUS). */
+  /**
+   * Allocates the pages up front, so that running out of memory is a plain error here rather than a SIGBUS
+   * later.
+   */
   private allocate(from: number, bytes: number): void {
     if (system().allocate(this.descriptor, from, bytes) !== 0)
       throw new Error(`the system cannot allocate ${bytes} bytes of memory`)
@@ -93,8 +101,8 @@ export class MemoryFile {
 }
 
 /**
- * True where the kernel never promises more memory than it has (vm.overcommit_memory = 2). Everywhere else pages are taken when they are
- * first used, and a lack of memory is met by the kernel's OOM killer, as for all memory of a process.
+ * Whether the kernel never overcommits memory (vm.overcommit_memory = 2). Otherwise pages are allocated on
+ * first use, and the OOM killer deals with a shortage, as it does for all other memory.
  */
 function isStrict(): boolean {
   try {
@@ -104,7 +112,7 @@ function isStrict(): boolean {
   }
 }
 
-/** Names pages of an open file of this process. */
+/** Returns the name of a range in a file that this process has open. */
 export function nameOf(descriptor: number, from: number, bytes: number): MemoryName {
   const path = `/proc/${process.pid}/fd/${descriptor}`
   return { path, file: fstatSync(descriptor).ino, from, bytes }
@@ -112,7 +120,10 @@ export function nameOf(descriptor: number, from: number, bytes: number): MemoryN
 
 const mark = 0x7269_6e67
 
-/** Replaces the pages of new memory by the first of this file, and throws the reason where that does not work. `make` makes 8 bytes or more. */
+/**
+ * Tests that a new buffer's pages can be replaced with the start of this file, and throws the reason if not.
+ * `make` must allocate at least 8 bytes.
+ */
 export function tryPages(make: () => SharedArrayBuffer, file: number): void {
   const memory = ownPages(make)
   replacePages(memory, file, 0)
@@ -125,9 +136,9 @@ export function tryPages(make: () => SharedArrayBuffer, file: number): void {
     throw new Error('the file system does not keep files and memory the same')
 }
 
-/** Makes memory, and checks that V8 has taken exactly its pages from the system. */
+/** Allocates a buffer, and checks that V8 has mapped exactly its pages. */
 function ownPages(make: () => SharedArrayBuffer): SharedArrayBuffer {
-  // Another thread may take neighbouring pages at the same moment.
+  // Retry, because another thread may map neighboring pages at the same moment.
   for (let tries = 0; tries < 3; tries++) {
     const before = mappings()
     const memory = make()
@@ -142,7 +153,7 @@ function ownPages(make: () => SharedArrayBuffer): SharedArrayBuffer {
 
 type Mapping = readonly [begin: bigint, end: bigint]
 
-/** The addresses that this process can use. */
+/** Returns this process's readable and writable address ranges. */
 function mappings(): Mapping[] {
   const found = readFileSync('/proc/self/maps', 'latin1').matchAll(/^([0-9a-f]+)-([0-9a-f]+) rw/gm)
   return Array.from(found, ([, begin, end]) => [BigInt(`0x${begin}`), BigInt(`0x${end}`)])

@@ -1,12 +1,14 @@
-// Lets threads wait for words of one piece of memory that several processes use. Threads of one process are woken by V8. Each thread that
-// waits also marks in shared memory for which words it does, so that a thread of another process knows whose pipe to write to:
+// Lets threads wait on words in a memory region that several processes share. V8 wakes the threads of the
+// same process. Each waiting thread also sets a mark in shared memory for the words that it waits on, so that
+// a thread in another process knows whose pipe to write to:
 //
-//     waiting thread: mark, then look at the word          waking thread: change the word, then look at the marks
+//     waiting thread: set the mark, then read the word waking thread: change the word, then read the marks
 //
-// Invariant: no wake-up is lost, since all four steps are sequentially consistent. One too many is possible: a mark has 32 bits, and
-// words share them.
+// Invariant: no wake-up is lost, because all four steps are sequentially consistent. Spurious wake-ups are
+// possible, because a mark has only 32 bits, which the words share.
 //
-// Words of the table: whether other processes use the memory | a mark for each thread | for each thread its kind and its pipe
+// The table consists of a flag that says whether other processes use the memory, one mark per thread, and
+// then each thread's kind and pipe.
 
 import { describeMemory, isOpenedMemory } from './shared-memory.js'
 import { listenForWakes, PipeWriters, pipeWords } from './wake-pipe.js'
@@ -15,12 +17,12 @@ import { wakeWaiters, whenWoken } from './waking.js'
 const headerWords = 1
 const rowWords = 1 + pipeWords
 
-/** Words of the table of so many threads. */
+/** Returns the size in words of the table for this many threads. */
 export function waitWords(threads: number): number {
   return headerWords + threads * (1 + rowWords)
 }
 
-/** Call once for new memory, which has the table at `at`. */
+/** Initializes the table at `at`. Call it once for a new region. */
 export function prepareWaits(memory: SharedArrayBuffer, at: number): void {
   if (describeMemory(memory) !== undefined) new Int32Array(memory, at * 4, 1)[0] = 1
 }
@@ -39,12 +41,15 @@ export class SharedWaits {
   private readonly thread: number
   /** Undefined while only this process uses the memory. */
   private readonly pipes: PipeWriters | undefined
-  /** This thread has the memory from another process. */
+  /** Whether this thread mapped the memory from another process. */
   private readonly isRemote: boolean
   private readonly open = new Set<Wait>()
   private stopListening: (() => void) | undefined
 
-  /** `words` begins where the memory does. The table is at `at`, for so many `threads`, of which this is number `thread`. */
+  /**
+   * `words` must start at the beginning of the region. The table is at `at` and has entries for `threads`
+   * threads, of which this one is `thread`.
+   */
   constructor(words: Int32Array, at: number, threads: number, thread: number) {
     this.words = words
     this.marksAt = at + headerWords
@@ -69,8 +74,9 @@ export class SharedWaits {
   }
 
   /**
-   * Has the event loop call `onWoken` when the word is changed and this thread woken. Undefined: the word is not `seen`, and there is no call.
-   * The function that it returns gives up the wait.
+   * Calls `onWoken` from the event loop once the word has changed and this thread is woken, and returns a
+   * function that cancels the wait. If the word no longer equals `seen`, it returns undefined and never calls
+   * `onWoken`.
    */
   whenWoken(at: number, seen: number, onWoken: () => void): (() => void) | undefined {
     const { words, open, pipes } = this
@@ -105,17 +111,19 @@ export class SharedWaits {
     if (this.pipes !== undefined) Atomics.store(this.words, this.marksAt + this.thread, mark)
   }
 
-  /** Another process has woken this thread, for one of these waits or for another reason. */
+  /**
+   * Checks the pending waits after another process has woken this thread, possibly for an unrelated reason.
+   */
   private look(): void {
     for (const { at, seen, end } of [...this.open]) {
       if (Atomics.load(this.words, at) === seen) continue
       end()
-      // V8 has a wait for this word too, and would keep it until a thread of this process changes the word.
+      // V8 is also waiting on this word, and would keep that wait until a thread of this process changed it.
       wakeWaiters(this.words, at)
     }
   }
 
-  /** A thread that has ended waits no more. */
+  /** Clears the mark of a thread that has exited. */
   forget(thread: number): void {
     Atomics.store(this.words, this.marksAt + thread, 0)
   }

@@ -1,19 +1,24 @@
-// Wakes threads of other processes, which V8's wake-ups (waking.ts) do not reach. Each thread that shares memory with other processes has one
-// pipe; a byte in it wakes the event loop. Three words of shared memory name the pipe, so that any process of the user can open it.
+// Wakes threads in other processes, which V8's wake-ups (waking.ts) cannot reach. Each thread that shares
+// memory with other processes has one pipe, and writing a byte to it wakes that thread's event loop. Three
+// words of shared memory identify the pipe, so that any process of the same user can open it.
 //
-// Node must not know the descriptor that a socket reads from: at the end of a worker thread it would close the number twice, and the second
-// time the number may belong to the store of another node. So the pipe is made by the C library.
+// The pipe is created through the C library, because Node.js must not track the descriptor that the socket
+// reads from. It would close the descriptor twice when a worker thread exits, and by the second time the
+// number may belong to another node's store.
 
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { libc } from './libc.js'
 
-/** Process, descriptor, and the file's number, since the first two are used again. Process 0: no pipe. */
+/**
+ * A pipe is identified by a process ID, a descriptor, and an inode, because the first two are reused. Process
+ * ID 0 means that there is no pipe.
+ */
 export const pipeWords = 3
 const descriptorWord = 1
 const fileWord = 2
 
-/** Of <fcntl.h>. */
+/** From <fcntl.h>. */
 const closeOnExec = 0x8_0000
 
 interface OwnPipe {
@@ -31,7 +36,8 @@ function openOwn(): OwnPipe {
   if (system === undefined || system.pipe(ends, closeOnExec) !== 0)
     throw new Error('a pipe could not be created')
   const [reading, writing] = ends as unknown as [number, number]
-  // One descriptor for both ends: without a writing end, the socket would end when the last other process leaves.
+  // Use one descriptor for both ends. Without a write end, the socket would reach EOF when the last other
+  // process left.
   const flags = constants.O_RDWR | constants.O_NONBLOCK | closeOnExec
   const descriptor = system.open(`/proc/self/fd/${reading}`, flags)
   system.close(reading)
@@ -43,7 +49,7 @@ function openOwn(): OwnPipe {
     for (const onWake of [...listeners]) onWake()
     return true
   }
-  // The types of Node 20 lack `onread` here. It saves the buffer that a stream would allocate for each wake-up.
+  // Node 20's types omit `onread` here. It avoids the buffer that a stream would allocate for each wake-up.
   const options = {
     fd: descriptor,
     readable: true,
@@ -56,8 +62,8 @@ function openOwn(): OwnPipe {
 }
 
 /**
- * Has the event loop call `onWake` each time that another process wakes this thread, for whatever reason. Names the thread's pipe in the words
- * from `at` on. The function that it returns ends the calls.
+ * Calls `onWake` from the event loop whenever another process wakes this thread, for any reason. Publishes
+ * the thread's pipe in the words starting at `at`, and returns a function that stops listening.
  */
 export function listenForWakes(words: Int32Array, at: number, onWake: () => void): () => void {
   own ??= openOwn()
@@ -73,7 +79,7 @@ export function listenForWakes(words: Int32Array, at: number, onWake: () => void
   }
 }
 
-/** Undefined when the process or its file is gone. */
+/** Returns undefined if the process or its file is gone. */
 function inodeOf(path: string): number | undefined {
   try {
     return statSync(path).ino
@@ -89,17 +95,17 @@ interface Writer {
 
 const oneByte = new Uint8Array(1)
 
-/** Wakes threads by their pipes. */
+/** Wakes threads by writing to their pipes. */
 export class PipeWriters {
   private readonly words: Int32Array
-  /** By the place of the words that name the pipe. */
+  /** The open pipes, keyed by the offset of the words that identify them. */
   private readonly writers = new Map<number, Writer>()
 
   constructor(words: Int32Array) {
     this.words = words
   }
 
-  /** Wakes the thread whose pipe is named from `at` on, if it is still there. */
+  /** Wakes the thread whose pipe is identified by the words at `at`, if that thread still exists. */
   wake(at: number): void {
     const known = this.writers.get(at)
     const writer = known?.file === (this.words[at + fileWord] as number) >>> 0 ? known : this.open(at)
@@ -107,7 +113,7 @@ export class PipeWriters {
     try {
       writeSync(writer.descriptor, oneByte)
     } catch (error) {
-      // A full pipe wakes its thread anyway. Otherwise the thread has ended.
+      // A full pipe wakes its thread anyway. Any other error means that the thread has exited.
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') this.forget(at)
     }
   }
@@ -118,7 +124,7 @@ export class PipeWriters {
     const owner = Atomics.load(words, at)
     const file = (words[at + fileWord] as number) >>> 0
     const path = `/proc/${owner}/fd/${words[at + descriptorWord]}`
-    // The number may belong to another file by now, which must not be touched.
+    // The descriptor may refer to a different file by now, which must not be touched.
     if (owner === 0 || inodeOf(path) !== file) return undefined
     const descriptor = this.openPath(path)
     if (descriptor === undefined) return undefined
@@ -129,13 +135,13 @@ export class PipeWriters {
     return undefined
   }
 
-  /** Undefined when the thread has ended. */
+  /** Returns undefined if the thread has exited. */
   private openPath(path: string): number | undefined {
     try {
       return openSync(path, constants.O_WRONLY | constants.O_NONBLOCK)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EMFILE') return undefined
-      // A thread that is not woken would wait for ever.
+      // A thread that is not woken would wait forever, so close the other pipes and retry.
       if (this.writers.size === 0) throw error
       this.close()
       return this.openPath(path)

@@ -1,19 +1,24 @@
-// Waits for words of shared memory, and wakes the threads that wait. A waiting thread names the value that it has seen: when
-// the word has changed already, it does not wait. So no wake-up is lost between the look and the wait.
+// Waits on words of shared memory, and wakes the waiting threads. A waiter passes the value that it last saw,
+// and does not wait if the word has already changed. No wake-up is therefore lost between the check and the
+// wait.
 
 /** Wakes all threads that wait for this word. Change the word first. */
 export function wakeWaiters(words: Int32Array, at: number): void {
   Atomics.notify(words, at)
 }
 
-/** Blocks this thread until it is woken or `msMax` are over; returns at once when the word is not `seen`. */
+/**
+ * Blocks this thread until it is woken or `msMax` has elapsed. Returns immediately if the word no longer
+ * equals `seen`.
+ */
 export function blockUntilWoken(words: Int32Array, at: number, seen: number, msMax?: number): void {
   Atomics.wait(words, at, seen, msMax)
 }
 
 /**
- * Has the event loop call `onWoken` when this thread is woken. False: the word is not `seen`, and there is no call.
- * On Node 20 to 26 such a wait wakes the event loop but does not keep it alive.
+ * Calls `onWoken` from the event loop when this thread is woken. If the word no longer equals `seen`, it
+ * returns false and never calls `onWoken`. On Node 20 to 26, such a wait wakes the event loop but does not
+ * keep it alive.
  */
 export function whenWoken(words: Int32Array, at: number, seen: number, onWoken: () => void): boolean {
   const wait = Atomics.waitAsync(words, at, seen)

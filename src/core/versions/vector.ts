@@ -1,12 +1,13 @@
-// Version vectors, Dynamo 4.4: the write events that a reader or a replica has seen. Sorted arrays of a few entries.
+// Version vectors (Dynamo 4.4), which record the write events that a reader or replica has seen. A vector is
+// a short sorted array.
 //
-// Invariants: sorted by actor, then by line; each (actor, line) once; no entry of a line that the actor's entry without a line
-// covers.
+// Invariants: entries are sorted by actor and then by line, and each (actor, line) occurs once. There is no
+// entry for a line that the actor's entry without a line already covers.
 
 import { coversRetry, isSeriesEntry } from './attempts.js'
 import type { ClockEntry, Dot, VersionVector } from './object.js'
 
-/** True when the vector covers this event, or the attempt that it comes from. */
+/** Whether the vector covers this event, or the attempt that created it. */
 export function seen(clock: VersionVector, { actor, counter, line = counter, attempt }: Dot): boolean {
   for (const entry of clock) {
     if (entry.actor === actor) {
@@ -33,7 +34,10 @@ export function coversEntry(clock: VersionVector, { actor, counter, line }: Cloc
   return false
 }
 
-/** Covers what either covers. Returns `a` or `b` itself when that one covers the other. */
+/**
+ * Returns a vector that covers everything that either vector covers. If one already covers the other, that
+ * same array is returned.
+ */
 export function join(a: VersionVector, b: VersionVector): VersionVector {
   const joined: ClockEntry[] = []
   // Bit 0: the result equals `a` so far. Bit 1: it equals `b`.
@@ -49,7 +53,7 @@ export function join(a: VersionVector, b: VersionVector): VersionVector {
     if (order <= 0) i++
     if (order >= 0) j++
     if (full?.actor === entry.actor && full.counter >= entry.counter) {
-      // The vector that has this entry is not the result.
+      // A vector that contains this redundant entry cannot be the result.
       if (order <= 0) same &= 2
       if (order >= 0) same &= 1
       continue
@@ -63,27 +67,27 @@ export function join(a: VersionVector, b: VersionVector): VersionVector {
   return (same & 2) !== 0 ? b : joined
 }
 
-/** The order within a vector; undefined comes last. */
+/** The sort order within a vector. Undefined sorts last. */
 function byLine(a: ClockEntry | undefined, b: ClockEntry | undefined): number {
   if (a === undefined || b === undefined) return a === undefined ? 1 : -1
   return a.actor - b.actor || (a.line ?? 0) - (b.line ?? 0)
 }
 
-/** The later one first. */
+/** Sorts the later entry first. */
 function byAge(a: ClockEntry, b: ClockEntry): number {
   return b.counter - a.counter || b.time - a.time
 }
 
-/** Adds this event, as the latest of its actor. */
+/** Adds this event as the latest of its actor. */
 export function advance(clock: VersionVector, { actor, counter }: Dot, time: number): VersionVector {
   return join(clock, [{ actor, counter, time }])
 }
 
 /**
  * Removes the oldest entries until `entriesMax` are left, except those for which `keep` is true (Dynamo 4.4).
- * A forgotten event may come back as a sibling, but no event is lost. Only the coordinator of a put prunes a
- * clock, because merges would not converge otherwise. Series entries (attempts.ts) are removed first,
- * since they matter only for the rare put that was retried.
+ * A pruned event may come back as a sibling, but no event is lost. Only the coordinator of a put prunes a
+ * clock, because merges would not converge otherwise. Series entries (attempts.ts) are removed first, since
+ * they matter only for the rare put that was retried.
  */
 export function prune(
   clock: VersionVector,
@@ -99,7 +103,9 @@ export function prune(
   return clock.filter((entry) => !removed.has(entry))
 }
 
-/** Prunes the series entries and the other entries to `entriesMax` each, so that neither displaces the other. */
+/**
+ * Prunes the series entries and the other entries to `entriesMax` each, so that neither displaces the other.
+ */
 export function pruneEachKind(
   clock: VersionVector,
   entriesMax: number,

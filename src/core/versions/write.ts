@@ -1,7 +1,8 @@
-// Makes the new version of a put, Dynamo 4.3 and 4.4: it replaces exactly what its writer had seen.
+// Creates the new version for a put (Dynamo 4.3 and 4.4), which replaces exactly the versions that its writer
+// had seen.
 //
 // Invariants: the new clock covers every sibling and has an entry for each of their actors. It has at most
-// `entriesMax` entries of coordinators and as many of series (attempts.ts), unless the siblings or recent
+// `entriesMax` coordinator entries and as many series entries (attempts.ts), unless the siblings or recent
 // replacements need more. The caller supplies an unused dot, and limits the number of siblings.
 
 import { limits } from '../../base/limits.js'
@@ -12,8 +13,9 @@ import { nextTimestamp } from './timestamp.js'
 import { advance, coversEntry, join, prune, pruneEachKind, seen } from './vector.js'
 
 /**
- * The object after a put. Siblings that `context` has not seen stay; without a context all stay. `local` must hold all earlier
- * writes of the dot's actor to this key, because the new clock covers them.
+ * Returns the object after a put. Siblings that `context` has not seen are kept, and without a context all
+ * are kept. `local` must hold all earlier writes to this key by the dot's actor, because the new clock covers
+ * them.
  */
 export function write(
   local: StoredObject | undefined,
@@ -27,7 +29,7 @@ export function write(
   if (conflicts === 'last-write-wins') {
     return { clock: [{ actor, counter, time: timeSeconds }], siblings: [sibling] }
   }
-  // A value of a data type has no siblings.
+  // A CRDT value never has siblings, so it is always replaced.
   const siblings = (local?.siblings ?? []).filter(
     (present) => present.type === undefined && (context === undefined || !seen(context.clock, present.dot)),
   )
@@ -39,10 +41,13 @@ export function write(
 }
 
 /**
- * Removes the oldest entries (Dynamo 4.4), except three kinds. Entries of siblings. Entries younger than the time that a copy
- * may be under way, because a copy of a replaced version may still arrive. And entries of versions that this very write
- * replaces, here or on other nodes: a replica that misses this write still has them, and they would become siblings of the new
- * version. The next write may remove those.
+ * Prunes the oldest clock entries (Dynamo 4.4). Three kinds are kept:
+ *
+ * - Entries of current siblings.
+ * - Entries younger than the maximum transit time, because a copy of a replaced version may still arrive.
+ * - Entries of the versions that this very write replaces, here or on other nodes. A replica that misses this
+ *   write still has those versions, which would otherwise become siblings of the new one. The next write may
+ *   prune these entries.
  */
 function prunedClock(
   clock: VersionVector,
@@ -63,14 +68,17 @@ function prunedClock(
   return prune(shorter, limits.siblingsMax + entriesMax, ({ actor }) => present.has(actor))
 }
 
-/** A copy of a version that is covered by a later entry may still be under way. */
+/**
+ * Returns the cutoff for young entries. A copy of a version covered by an entry later than this may still be
+ * in flight.
+ */
 function youngAt(timeSeconds: number): number {
   return timeSeconds - limits.travelMsMax / 1000
 }
 
 /**
- * The context of the writer after its write: its own context and its own event, without siblings that it has not read. Cut as
- * an object's clock is.
+ * Returns the writer's context after its write: its previous context plus its own event, excluding siblings
+ * that it has not read. It is pruned like an object's clock.
  */
 export function contextAfter(
   object: StoredObject,
@@ -90,7 +98,7 @@ export function contextAfter(
   }
 }
 
-/** Greater than every stamp that the writer, the coordinator and the stored object have seen. */
+/** Returns a timestamp greater than any that the writer, the coordinator or the stored object has seen. */
 export function nextWriteTimestamp(
   local: StoredObject | undefined,
   context: Context | undefined,
