@@ -1,5 +1,6 @@
-// Dynamo 4.7: replicas compare hash trees, which shows cheaply whether and where they differ, and mend the differences
-// without a client. No acknowledged write is lost, and no deleted value comes back.
+// Anti-entropy (Dynamo 4.7). Replicas compare hash trees, which shows cheaply whether and where they differ,
+// and repair the differences without a client request. No acknowledged write is lost, and no deleted value
+// comes back.
 
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
@@ -39,7 +40,7 @@ function filled(seed: number, options: { nodes?: number; antiEntropyEveryMs?: nu
   return world
 }
 
-/** Makes an object as a write does, without a write. */
+/** Builds the object that a write would create, without performing the write. */
 function oneValue(
   counter: number,
   text: string,
@@ -53,7 +54,7 @@ function oneValue(
   return { clock: [{ ...dot, time: 1 }], siblings: [sibling] }
 }
 
-/** Puts a write into one replica that no other replica gets. */
+/** Stores a version at one replica only. */
 function plant(world: World, node: number, key: string, value: string): void {
   const internal = internalKey(key)
   const hash = hashOf(world.ring, internal)
@@ -81,7 +82,7 @@ describe('replicas that are equal', () => {
     })
   })
 
-  it('are found equal when every object is read, too', () => {
+  it('are also found equal by a deep audit, which reads every object', () => {
     const world = filled(2)
     const report = audit(world, reading)
     expect(report).toMatchObject({ differing: 0, damaged: 0, corrected: 0 })
@@ -90,7 +91,7 @@ describe('replicas that are equal', () => {
 })
 
 describe('nodes that find no difference', () => {
-  it('compare ever more rarely, and as often as before once they find one', () => {
+  it('compare less and less often, and speed up again once they find one', () => {
     const world = filled(5, { antiEntropyEveryMs: 20 })
     const all = [1, 2, 3].map((node) => nodeOf(world, node))
     const comparisonsASecond = (seconds: number): number => {
@@ -116,14 +117,14 @@ describe('one key that differs', () => {
     plant(world, node, 'k17', 'known to one')
     const report = audit(world, mending)
     const equalPairs = world.ring.partitions * 2
-    // A request and an answer for the root, for two levels (the last one twice) and for one page of keys.
+    // A request and a response for the root, for two levels (the last one twice) and for one page of keys.
     const path = 2 * (1 + 1 + 2 + 1) - 2
     const comparisons = report.messages - 2 * equalPairs
     expect(comparisons).toBeLessThanOrEqual(2 * path)
     expect(report.differing).toBeGreaterThanOrEqual(1)
     expect(report.keys.every((key) => key === internalKey('k17'))).toBe(true)
     expect(report.listed).toBeLessThanOrEqual(8)
-    // The other replicas may get it only from the first.
+    // The other replicas may need a second round, since only one replica had the version.
     audit(world, mending)
     expect(valuesAtEach(world, 'k17')).toEqual(
       Array.from({ length: 3 }, () => ['known to one', 'value of k17']),
@@ -131,7 +132,7 @@ describe('one key that differs', () => {
     expect(audit(world, looking).messages).toBe(2 * equalPairs)
   })
 
-  it('is found and mended by the nodes themselves', () => {
+  it('is found and repaired without an audit', () => {
     const world = filled(4, { antiEntropyEveryMs: 20 })
     plant(world, 2, 'k3', 'known to one')
     const done = world.runUntil(
@@ -144,7 +145,7 @@ describe('one key that differs', () => {
 })
 
 describe('a node that was wiped', () => {
-  it('is equal again without a client, and reports the cost', () => {
+  it('catches up within 10 seconds, without a client request', () => {
     const world = filled(5)
     takeDown(world, [2])
     nodeOf(world, 2).wipe()
@@ -161,8 +162,8 @@ describe('a node that was wiped', () => {
   })
 })
 
-describe('a lost copy', () => {
-  it('an object whose bytes changed on the disk is taken from another replica', () => {
+describe('a lost replica', () => {
+  it('is restored from another node when its bytes are corrupt on disk', () => {
     const world = filled(6)
     untilFlushed(world)
     const [node] = preference(world, 'k5') as [number]
@@ -172,7 +173,7 @@ describe('a lost copy', () => {
     const bytes = Uint8Array.from(disk.peek(row) as Uint8Array)
     bytes[bytes.length - 6] = (bytes[bytes.length - 6] as number) ^ 0x10
     disk.commit([{ row, value: bytes }], 'disk', () => {})
-    // The copy in memory would hide the damage.
+    // Restart the node, because its copy in memory would hide the corruption.
     takeDown(world, [node])
     world.start()
     settle(world)
@@ -186,7 +187,7 @@ describe('a lost copy', () => {
     expect(copyAt(world, node, 'k5')).toEqual(copyAt(world, preference(world, 'k5')[1] as number, 'k5'))
   })
 
-  it('a hint for which there was no room: the node is made equal when it is back', () => {
+  it('is restored when its node returns, even if there was no room for a hint', () => {
     const before = limits.hintBytesMax
     const world = startWorld({ seed: 7, nodes: 4, antiEntropyEveryMs: 1_000_000 })
     try {
@@ -207,7 +208,7 @@ describe('a lost copy', () => {
   })
 })
 
-describe('the trees', () => {
+describe('the hash trees', () => {
   it.each(seeds(0, 11))('match the objects after any sequence of events (%i)', (seed) => {
     const world = startWorld({
       seed: 100 + seed,
@@ -247,8 +248,8 @@ describe('the trees', () => {
   })
 })
 
-describe('buckets with fewer copies than others', () => {
-  it('are copied to their replicas only', () => {
+describe('buckets with fewer replicas than others', () => {
+  it('are synced only to their own replicas', () => {
     const world = startWorld({ seed: 9, nodes: 4, antiEntropyEveryMs: 10 })
     for (const key of keys) {
       const n = 1 + (keys.indexOf(key) % 3)
@@ -261,7 +262,7 @@ describe('buckets with fewer copies than others', () => {
     settle(world, 20_000)
     for (const key of keys) {
       const n = 1 + (keys.indexOf(key) % 3)
-      // The only copy was wiped.
+      // The only replica was wiped.
       if (n === 1 && preference(world, key)[0] === 2) continue
       const holders = preference(world, key).filter((node) => copyAt(world, node, key) !== undefined)
       expect(holders, key).toEqual(preference(world, key).slice(0, n))
@@ -270,10 +271,10 @@ describe('buckets with fewer copies than others', () => {
   })
 })
 
-describe('one key of very many', () => {
+describe('one differing key', () => {
   const count = runs(20_000)
 
-  it(`among ${count} that are equal costs a few messages and one transfer`, { timeout: 600_000 }, () => {
+  it(`among ${count} equal keys costs a few messages and one transfer`, { timeout: 600_000 }, () => {
     const world = startWorld({
       seed: 8,
       nodes: 2,
@@ -304,7 +305,8 @@ describe('one key of very many', () => {
     settle(world)
     const report = audit(world, mending)
     expect(report).toMatchObject({ differing: 1, pulled: 1, pushed: 0, keys: [internalKey('k7')] })
-    // The root, two levels, the last one again, and page by page the keys of one leaf, a thousandth of all.
+    // The root, two levels, the last level again, and then the pages of one leaf, which holds a thousandth of
+    // the keys.
     const pages = Math.ceil((2 * count) / 1024 / 512) + 1
     expect(report.messages).toBeLessThanOrEqual(2 * (4 + pages))
     expect(report.listed).toBeLessThan(20 + (3 * count) / 1024)

@@ -1,5 +1,5 @@
-// Audits that an operator requests: many at once of one partition, one of more keys than fit a page, and one of a node
-// whose mailbox is full.
+// Audits requested by an operator: concurrent audits of one partition, an audit of more keys than fit in a
+// page, and an audit of a node whose mailbox is full.
 
 import { describe, expect, it } from 'vitest'
 import { singleAddress, supervisorThread, vnodeAddress } from '../../../src/core/protocol/address.js'
@@ -17,9 +17,9 @@ import { runs } from '../../support/runs.js'
 
 const latest = 'last-write-wins' as const
 
-describe('a partition of more keys than a page', () => {
+describe('a partition with more keys than fit in a page', () => {
   it.each([2, 1, 3].slice(0, runs(3)))(
-    'is compared page by page, and a replica gets the objects that it lacks (seed %i)',
+    'is compared page by page, and each replica receives its missing objects (seed %i)',
     (seed) => {
       const world = startWorld({ seed, nodes: 2, n: 2, partitions: 1, memoryBytes: 4 * 1024 * 1024 })
       for (let i = 0; i < 700; i++) mustPut(world, `both-${i}`, 'b', { w: 2, conflicts: latest })
@@ -63,8 +63,8 @@ describe('a partition of more keys than a page', () => {
   )
 })
 
-describe('audits of one partition at once', () => {
-  it('wait for each other; those beyond the limit are refused, and all are answered', () => {
+describe('concurrent audits of one partition', () => {
+  it('are queued up to a limit and refused beyond it, and all get a response', () => {
     const world = startWorld({ seed: 4, nodes: 3, partitions: 1 })
     mustPut(world, 'k', 'v', { w: 3 })
     const asked = Array.from({ length: 100 }, () => world.client.audit(0, { repairs: true, deep: true }))
@@ -82,7 +82,7 @@ describe('audits of one partition at once', () => {
     ).toBe(true)
   })
 
-  it('at a node whose mailbox is full are refused at once', () => {
+  it('are refused immediately if the mailbox of the node is full', () => {
     const world = startWorld({ seed: 5, nodes: 3, partitions: 1, gossipEveryMs: 1_000 })
     world.jam(2, 5_000)
     const client = singleAddress('client', supervisorThread)

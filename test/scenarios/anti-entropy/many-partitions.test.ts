@@ -15,7 +15,7 @@ import { expectTrueTrees } from '../../lab/sim/trees.js'
 import { runs } from '../../support/runs.js'
 
 it.each((['md5', 'halfsip'] as const).slice(0, runs(2)))(
-  'replicas of 1,040 partitions are compared and mended (hash %s)',
+  'replicas of 1,040 partitions are compared and repaired (hash %s)',
   (hash) => {
     const world = startWorld({ seed: 1, nodes: 4, partitions: 1_040, hash })
     const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)

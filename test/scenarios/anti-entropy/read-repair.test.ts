@@ -1,5 +1,5 @@
-// Read repair, Dynamo 5: after its answer, a read mends the replicas that lack a version of the key, once. When the
-// replicas are equal it costs nothing.
+// Read repair (Dynamo 5). After it has responded, a read updates the replicas that are missing a version of
+// the key, once. It costs nothing when the replicas are equal.
 
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../src/base/random.js'
@@ -22,7 +22,7 @@ import {
 import { Workload } from '../../lab/sim/workload.js'
 import { seeds } from '../../support/runs.js'
 
-/** Counts the copies that are sent while `act` runs and shortly after. */
+/** Counts the `replicate` messages that are sent while `act` runs and shortly after. */
 function copiesSent(world: World, act: () => void): number {
   const before = world.transcript.lines.length
   act()
@@ -30,7 +30,7 @@ function copiesSent(world: World, act: () => void): number {
   return world.transcript.lines.slice(before).filter((line) => line.includes(' replicate ')).length
 }
 
-/** A world in which the third replica has missed the writes of the given function. */
+/** Returns a world in which the third replica has missed the writes of `act`. */
 function missed(seed: number, act: (world: World, key: string) => void): { world: World; key: string } {
   const world = startWorld({ seed, nodes: 3 })
   const key = keyLedBy(world, 1)
@@ -44,7 +44,7 @@ function missed(seed: number, act: (world: World, key: string) => void): { world
 }
 
 describe('a replica that missed a write', () => {
-  it('has it after one read, and the next read sends nothing', () => {
+  it('is repaired by one read, and the next read sends no repair', () => {
     const { world, key } = missed(1, (w, k) => {
       const { object } = mustGet(w, k)
       mustPut(w, k, 'after', { w: 2, context: { clock: object?.clock ?? [], stamp: 0 } })
@@ -55,7 +55,7 @@ describe('a replica that missed a write', () => {
     expect(copiesSent(world, () => values(world, key))).toBe(0)
   })
 
-  it('that created the key, too', () => {
+  it('is also repaired if that write created the key', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     const key = keyLedBy(world, 2)
     const [first, second, third] = preference(world, key) as [number, number, number]
@@ -68,7 +68,7 @@ describe('a replica that missed a write', () => {
     expect(valuesAtEach(world, key)).toEqual([['new'], ['new'], ['new']])
   })
 
-  it('learns that the key was deleted: the value does not come back', () => {
+  it('is also repaired if that write was a delete, and the value does not come back', () => {
     const { world, key } = missed(3, (w, k) => {
       const { object } = mustGet(w, k)
       mustPut(w, k, '', { w: 2, change: 'delete', context: { clock: object?.clock ?? [], stamp: 0 } })
@@ -81,8 +81,8 @@ describe('a replica that missed a write', () => {
   })
 })
 
-describe('replicas that each have a sibling which the other lacks', () => {
-  it('have both after one read', () => {
+describe('replicas that hold different siblings', () => {
+  it('all hold both siblings after one read', () => {
     const world = startWorld({ seed: 4, nodes: 3 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [number, number, number]
@@ -99,18 +99,18 @@ describe('replicas that each have a sibling which the other lacks', () => {
 })
 
 describe('a read', () => {
-  it('does not wait for the replica that it mends, nor for one that is silent', () => {
+  it('does not wait for a stale replica that does not respond', () => {
     const { world, key } = missed(5, (w, k) => mustPut(w, k, 'after', { w: 2 }))
     const third = preference(world, key)[2] as number
     world.network.cutLink(third, 0)
     const begun = world.now()
     expect(values(world, key, { r: 2 }).sort()).toEqual(['after', 'before'])
     expect(world.now() - begun).toBeLessThan(5)
-    // It has not answered, so the gateway does not know what it lacks.
+    // The replica has not responded, so the gateway does not know that it is stale.
     expect(copiesSent(world, () => {})).toBe(0)
   })
 
-  it('of equal replicas sends no copy, after any sequence of events', () => {
+  it('of equal replicas sends no repair, after any sequence of events', () => {
     for (const seed of seeds(1, 40)) {
       const world = startWorld({ seed, nodes: 4 })
       const nemesis = (_: World, random: Random, step: number) => {

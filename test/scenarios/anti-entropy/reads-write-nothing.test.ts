@@ -1,11 +1,11 @@
-// A read of equal replicas writes to no disk (Riak's verify_no_writes_on_read): no commit, no copy.
+// A read of equal replicas causes no commit on any node (Riak's verify_no_writes_on_read).
 
 import { describe, expect, it } from 'vitest'
 import type { Done, Store } from '../../../src/storage/store.js'
 import { mustGet, mustPut, settle, startWorld, untilFlushed } from '../../lab/sim/helpers.js'
 
 describe('a key that all replicas have', () => {
-  it.each([1, 2, 3])('read 1,000 times with r = %i writes nothing to any disk', (r) => {
+  it.each([1, 2, 3])('can be read 1,000 times with r = %i without a disk write', (r) => {
     let written = 0
     const counting = (_node: number, inner: Store): Store => ({
       commit(writes, level, done: Done) {

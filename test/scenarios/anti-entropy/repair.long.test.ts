@@ -1,5 +1,6 @@
-// Replicas find and mend their differences, on threads and RocksDB: after a node was wiped, after its files were
-// deleted, and after the loss of single objects. Also what an operator can see and do.
+// Anti-entropy on real threads and RocksDB. Replicas find and repair their differences after a node was
+// wiped, after its files were deleted, and after single objects were lost. The file also tests the operator's
+// commands for hints.
 
 import { rmSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
@@ -24,12 +25,12 @@ function isWhole(cluster: LocalCluster): boolean {
   return cluster.status().nodes.every(({ state, complete }) => state === 'up' && complete)
 }
 
-/** The objects mended by periodic syncs, which no operator requested. */
+/** The number of objects repaired by periodic syncs, which no operator requested. */
 function mendedByItself(cluster: LocalCluster): number {
   return cluster.status().nodes.reduce((sum, node) => sum + node.mended, 0)
 }
 
-/** Deletes or damages rows in the store of a closed node. */
+/** Deletes or corrupts rows in the store of a closed node. */
 async function damage(
   dir: string,
   change: (store: Store, done: (error?: Error) => void) => void,
@@ -50,8 +51,8 @@ function rowOf(cluster: LocalCluster, key: string): string {
   return objectRow(partitionOf(ring, hashOf(ring, internal)), internal)
 }
 
-describe('replicas on threads', () => {
-  test('that are equal exchange one root each, whether they were just written or read back from disk', async () => {
+describe('anti-entropy on real threads', () => {
+  test('equal replicas exchange one root each, both after writing and after reopening', async () => {
     const dir = temporary()
     const cluster = await openCluster({ dir })
     await fill(cluster)
@@ -72,7 +73,7 @@ describe('replicas on threads', () => {
     expect(await again.verify()).toMatchObject({ equal: true, listed: 2 * keys.length, damaged: 0 })
   })
 
-  test('a wiped node becomes equal again without any request of a client', async () => {
+  test('a wiped node catches up without a client request', async () => {
     const cluster = await openCluster({ dir: temporary() })
     await fill(cluster)
     await cluster.faults.wipe(2)
@@ -82,7 +83,7 @@ describe('replicas on threads', () => {
     expect(cluster.status().nodes[1]?.objects).toBe(keys.length)
   })
 
-  test('objects that are missing or damaged in a store are found, and fetched from other replicas', async () => {
+  test('objects that are missing or corrupt in a store are found, and fetched from other replicas', async () => {
     const dir = temporary()
     const cluster = await openCluster({ dir })
     await fill(cluster)
@@ -109,13 +110,13 @@ describe('replicas on threads', () => {
     )
     expect(found.damaged).toBeGreaterThan(0)
     const { mended } = await again.admin.repair({ deep: true })
-    // The audit has corrected the trees, so periodic syncs may mend the objects before this repair does.
+    // The audit has corrected the trees, so periodic syncs may repair the objects before this call does.
     await until('all three are mended', () => mended + mendedByItself(again) >= 3)
     expect(mended + mendedByItself(again)).toBe(3)
     expect(await again.verify()).toMatchObject({ equal: true, damaged: 0 })
   })
 
-  test('a directory without its hash trees is read to build them again', async () => {
+  test('missing hash trees are rebuilt from the stored objects', async () => {
     const dir = temporary()
     const cluster = await openCluster({ dir })
     await fill(cluster)
@@ -126,7 +127,7 @@ describe('replicas on threads', () => {
     expect(await again.verify()).toMatchObject({ equal: true })
   })
 
-  test('the other nodes fill the deleted directory of one node', async () => {
+  test('a node whose directory was deleted is refilled by the other nodes', async () => {
     const dir = temporary()
     const cluster = await openCluster({ dir })
     await fill(cluster)
@@ -138,13 +139,16 @@ describe('replicas on threads', () => {
   })
 })
 
-/** The hints for node 2. On a busy machine other nodes may be slow, too, and have hints. */
+/**
+ * Counts only the hints for node 2. On a busy machine, other nodes may also be slow and have hints stored for
+ * them.
+ */
 async function hintsForTwo(cluster: LocalCluster): Promise<number> {
   const reports = (await cluster.admin.hints()).filter(({ owner }) => owner === 2)
   return reports.reduce((sum, { count }) => sum + count, 0)
 }
 
-describe('hints, for an operator', () => {
+describe('an operator', () => {
   async function withHints(): Promise<{ cluster: LocalCluster; kept: number; lines: string[] }> {
     const lines: string[] = []
     const cluster = await openCluster({
@@ -162,7 +166,7 @@ describe('hints, for an operator', () => {
     return { lines, cluster, kept }
   }
 
-  test('can be seen, and their delivery paused and resumed', async () => {
+  test('can list hints, and pause and resume their delivery', async () => {
     const { cluster, kept } = await withHints()
     expect(kept).toBeGreaterThan(0)
     for (const report of await cluster.admin.hints()) {
@@ -177,7 +181,7 @@ describe('hints, for an operator', () => {
     expect(await cluster.verify()).toMatchObject({ equal: true })
   })
 
-  test('can be dropped, and anti-entropy brings back their objects', async () => {
+  test('can drop hints, and anti-entropy restores their objects', async () => {
     const { cluster, lines } = await withHints()
     await cluster.admin.dropHints(2)
     await until('they are gone', () => cluster.status().nodes.every(({ hints }) => hints === 0))

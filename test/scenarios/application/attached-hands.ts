@@ -1,4 +1,4 @@
-// Threads of the application that carry out commands of a test on an attached cluster.
+// Application threads that attach to a cluster and run a test's commands.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -14,7 +14,7 @@ interface Said {
   readonly code?: string
 }
 
-/** A worker that carries out commands. */
+/** A worker thread that runs commands. */
 export class Hand {
   readonly worker: Worker
 

@@ -1,4 +1,5 @@
-// Attached threads die, idle, come in numbers and meet changes of members: the cluster goes on, and nothing of them is left behind.
+// Attached threads die, sit idle, reach their limit and go through membership changes. The cluster keeps
+// working, and a thread that has exited leaves nothing behind.
 
 import { Worker } from 'node:worker_threads'
 import { expect, test } from 'vitest'
@@ -14,7 +15,7 @@ function attached({ machine: { status } }: LocalCluster): number[] {
   return numbers.filter((thread) => status.isAlive(thread, status.generation(thread)))
 }
 
-test('nodes die and are wiped under the load of three threads, and no thread misses a write of its own', async () => {
+test('three threads read their own writes while nodes are killed and wiped', async () => {
   const { cluster, hands } = await attachedHands(3, { nodes: 4, dir: temporary(), dw: 0 })
   const end = Date.now() + 3_000
   const loads = hands.map((hand, name) => hand.say('load', { name: `h${name}`, until: end }))
@@ -34,7 +35,7 @@ test('nodes die and are wiped under the load of three threads, and no thread mis
   }
 })
 
-test('a thread that is ended in the middle of its requests leaves nothing behind', async () => {
+test('a thread that is terminated with requests in flight leaves nothing behind', async () => {
   const { cluster, hands } = await attachedHands(3)
   const [one, two, three] = hands as [Hand, Hand, Hand]
   await one.say('freeze', { count: 2_000 })
@@ -42,7 +43,7 @@ test('a thread that is ended in the middle of its requests leaves nothing behind
   expect(before.length).toBe(3)
   await one.worker.terminate()
   await until('its number is free', () => attached(cluster).length === 2)
-  // The other threads go on. The next thread gets the same number, but none of the old messages.
+  // The other threads continue. The next thread gets the same number, but none of the old messages.
   expect(await two.do('put', { key: 'k', value: 'on' })).toBeGreaterThanOrEqual(2)
   const next = new Hand(cluster.handle())
   await next.do('attach')
@@ -70,7 +71,7 @@ test('attached threads also use a node that joins later', async () => {
   }
 })
 
-test('requests of other threads in progress end before the cluster is closed', async () => {
+test('the in-flight requests of other threads complete before the cluster closes', async () => {
   const { cluster, hands } = await attachedHands(2, { dir: temporary() })
   await Promise.all(hands.map((hand) => hand.do('begin', { count: 300 })))
   await cluster.close()
@@ -78,7 +79,7 @@ test('requests of other threads in progress end before the cluster is closed', a
   expect(await hands[0]?.say('put', { key: 'k', value: 'v' })).toEqual({ code: 'closed' })
 })
 
-test('an idle worker learns that the cluster is closed, and does not end silently', async () => {
+test('an idle worker that attaches to a closed cluster gets an error instead of exiting silently', async () => {
   const cluster = await openCluster()
   const handle = cluster.handle()
   await cluster.close()
@@ -99,7 +100,7 @@ test('an idle worker learns that the cluster is closed, and does not end silentl
   }
 })
 
-test('threads beyond the limit are refused with the reason', async () => {
+test('threads beyond the limit are refused with too-many-clients', async () => {
   const { cluster, hands } = await attachedHands(1)
   const [crowd] = hands as [Hand]
   await crowd.do('attachMore', { count: limits.clientsMax - 1 })

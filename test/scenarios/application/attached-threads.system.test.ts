@@ -1,4 +1,5 @@
-// Other threads of the application (Cluster.attach): each has its own connection to the nodes, and gets the same news as the opener.
+// Application threads that use `Cluster.attach`. Each has its own connection to the nodes, and gets the same
+// notifications as the owning thread.
 
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -36,7 +37,10 @@ test('three threads read and write the same keys, each over its own connection',
   ])
 })
 
-/** Loads the library again, as Jest does for each of its test files: with a `process` that hears no events. */
+/**
+ * Loads the library a second time, as Jest does for each test file: with a `process` object that receives no
+ * events.
+ */
 function loadAgain(): typeof library {
   const path = fileURLToPath(new URL('../../../dist/ringspun.cjs', import.meta.url))
   const names = ['exports', 'require', 'module', '__filename', '__dirname', 'process']
@@ -66,7 +70,7 @@ async function heard(hand: Hand, r: number): Promise<void> {
   while ((await known()) !== r) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
-test('every thread can set the properties of a bucket; they hold in all threads, and stay', async () => {
+test('any thread can set the properties of a bucket, and they take effect in all threads', async () => {
   const { cluster, hands } = await attachedHands(2)
   const [one, two] = hands as [Hand, Hand]
   await one.do('setBucket', { name: 'carts', properties: { r: 1 } })
@@ -85,7 +89,7 @@ test('after a close, requests on either side fail with a clear error', async () 
   const handle = cluster.handle()
   await cluster.close()
   const [hand] = hands as [Hand]
-  // The news of the close comes over another channel than the request, and may arrive a moment later.
+  // The close notification uses a different channel than the request, and may arrive a moment later.
   let said = await hand.say('get', { key: 'k' })
   for (let i = 0; i < 1_000 && said.code !== 'closed'; i++) said = await hand.say('get', { key: 'k' })
   expect(said).toEqual({ code: 'closed' })
@@ -95,7 +99,7 @@ test('after a close, requests on either side fail with a clear error', async () 
   expect(() => cluster.handle()).toThrow('closed')
 })
 
-test('a handle of another version, a damaged one, and one for the opener itself are refused', async () => {
+test('attach refuses a handle of another version, a malformed handle, and a handle used in the owning thread', async () => {
   const cluster = await openCluster()
   const handle = cluster.handle()
   for (const wrong of [

@@ -1,5 +1,5 @@
-// A thread of the application that uses a cluster which another thread has opened. It carries out commands of the test
-// and reports the results.
+// An application thread that uses a cluster opened by another thread. It runs the test's commands and reports
+// the results.
 
 import { parentPort, workerData } from 'node:worker_threads'
 
@@ -11,7 +11,7 @@ let bucket
 let outcomes = []
 const further = []
 
-/** The same clock on all threads. */
+/** A clock that all threads share. */
 const hrtime = () => Number(process.hrtime.bigint())
 const ofDeaths = ['coordinator-lost', 'quorum-lost', 'unavailable']
 
@@ -25,7 +25,7 @@ async function again(request) {
   }
 }
 
-/** The state and the life of each node: `1:up:4`. */
+/** The number, state and start count of each node, such as `1:up:4`. */
 function lives() {
   return cluster
     .status()
@@ -54,8 +54,8 @@ const orders = {
   properties: async ({ name }) => cluster.bucket(name).properties,
   status: async () => cluster.status(),
   /**
-   * Writes and reads keys of its own until it is ended, and counts the results. When a node dies and a put is refused
-   * or has an unknown outcome, it writes the same value under the same key again.
+   * Writes this thread's keys and reads them back until the time `until`, and counts the stale reads. If a
+   * put is refused or indeterminate because a node died, it is retried with the same value.
    */
   async load({ name, until }) {
     const seen = { puts: 0, missed: 0, how: [] }
@@ -72,7 +72,10 @@ const orders = {
     }
     return seen
   },
-  /** Puts keys of its own and reads them, until it is told to stop. Reports every put and read with its times. */
+  /**
+   * Writes and reads this thread's keys until the time `until`. Returns every put and read with its start and
+   * end time.
+   */
   async record({ name, until }) {
     const puts = []
     const reads = []
@@ -90,7 +93,7 @@ const orders = {
     }
     return { puts, reads }
   },
-  /** Sends many requests, and reports their results on request. */
+  /** Starts many puts. The command `outcomes` reports their results. */
   async begin({ count }) {
     outcomes = Array.from({ length: count }, (_, i) =>
       bucket.put(`begun.${i}`, i).then(
@@ -101,7 +104,7 @@ const orders = {
     await new Promise((resolve) => setImmediate(resolve))
   },
   outcomes: async () => [...new Set(await Promise.all(outcomes))],
-  /** Sends many requests, and then blocks this thread for ever. */
+  /** Starts many puts, and then blocks this thread forever. */
   async freeze({ count }) {
     for (let i = 0; i < count; i++) bucket.put(`frozen.${i}`, 'x'.repeat(500)).catch(() => {})
     await new Promise((resolve) => setImmediate(resolve))

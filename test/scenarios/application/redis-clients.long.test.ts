@@ -1,5 +1,5 @@
-// The tests of Redis clients on a real cluster: three node threads, RocksDB, one copy fsynced before the answer. They
-// use dist/, since a worker cannot load TypeScript.
+// Runs the Redis client tests against a real cluster: three node threads, RocksDB, and one replica fsynced
+// before the response. The tests use dist/, because a worker cannot load TypeScript.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

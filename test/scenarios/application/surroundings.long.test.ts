@@ -1,5 +1,5 @@
-// Environments of a cluster: a process that preloads modules, a log that no process reads, a large machine, a small
-// container. The cluster works in all of them without options.
+// Environments of a cluster: a process that preloads modules, a log that no process reads, a large machine, a
+// small container. The cluster works in all of them without options.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ const command = fileURLToPath(new URL('../../../dist/cli/main.cjs', import.meta.
 const standardError = new URL('../../../dist/client/standard-error.js', import.meta.url)
 const MiB = 1024 * 1024
 
-/** Starts an application in a process of its own; `stdout` has its output. */
+/** Starts an application in a child process, with piped standard streams. */
 function begin(command: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): ChildProcess {
   const child = spawn(command, args, {
     stdio: ['pipe', 'pipe', 'pipe'],
@@ -32,8 +32,8 @@ async function textOf(child: ChildProcess, name: 'stdout' | 'stderr'): Promise<s
   return text
 }
 
-describe('what the application preloads', () => {
-  test('is loaded in its own thread, and in none of the nodes', async () => {
+describe('a module that the application preloads', () => {
+  test('is loaded in the application thread, and in no node thread', async () => {
     const dir = temporary()
     const agent = join(dir, 'an agent.cjs')
     writeFileSync(agent, `process._rawDebug('loaded', require('node:worker_threads').threadId)\n`)
@@ -67,14 +67,14 @@ describe('what the application preloads', () => {
     ['underscores', ['--experimental_loader', 'a', '--no_warnings'], '', ['--no_warnings']],
     ["Yarn's Plug'n'Play", ['--import', 'a'], '--require /p/.pnp.cjs', ['--require', '/p/.pnp.cjs']],
     ["Plug'n'Play alone", [], '--require /p/.pnp.cjs', undefined],
-  ])('flags of threads: %s', (_name, execArgv, options, expected) => {
+  ])('the flags of node threads: %s', (_name, execArgv, options, expected) => {
     const found = threadFlags(execArgv, { NODE_OPTIONS: options, HOME: '/h' })
     expect(found).toEqual(expected && { execArgv: expected, env: { HOME: '/h' } })
   })
 })
 
 describe('a log that no process reads', () => {
-  test('and that is closed does not end the application', async () => {
+  test('does not crash the application when its pipe is closed', async () => {
     const child = begin(process.execPath, [program, 'unread'])
     await once(child.stdout as NodeJS.ReadableStream, 'data')
     child.stderr?.destroy()
@@ -83,7 +83,7 @@ describe('a log that no process reads', () => {
     expect({ status, said }).toEqual({ status: 0, said: '{"value":1}\n' })
   })
 
-  test.runIf(existsSync('/dev/full'))('and whose disk is full does not end it either', async () => {
+  test.runIf(existsSync('/dev/full'))('does not crash the application when its disk is full', async () => {
     const child = begin('sh', [
       '-c',
       `exec "$0" "$1" unread 2>/dev/full </dev/null`,
@@ -94,7 +94,7 @@ describe('a log that no process reads', () => {
     expect({ status, said }).toEqual({ status: 0, said: '"open"\n{"value":1}\n' })
   })
 
-  test('takes no more memory than a pipe and 64 KiB', async () => {
+  test('buffers at most 64 KiB beyond the capacity of the pipe', async () => {
     const lines = 'for (let i = 0; i < 9999; i++) writeError("x".repeat(99))'
     const report = 'process.stdout.write(String(process.stderr.writableLength), () => process.exit())'
     const script = `import { writeError } from '${standardError}'; ${lines}; ${report}`
@@ -114,20 +114,20 @@ async function threadsOfServer(env: NodeJS.ProcessEnv): Promise<number> {
 }
 
 test.runIf(process.platform === 'linux')(
-  'the command has 16 threads for its stores, or as many as asked for',
+  'the command line uses 16 libuv threads, unless UV_THREADPOOL_SIZE is set',
   async () => {
     const four = await threadsOfServer({ UV_THREADPOOL_SIZE: '4' })
     expect((await threadsOfServer({ UV_THREADPOOL_SIZE: undefined })) - four).toBe(12)
   },
 )
 
-test.runIf(process.platform === 'linux')('the memory of closed clusters comes back', async () => {
+test.runIf(process.platform === 'linux')('the memory of closed clusters is released', async () => {
   const sizes = JSON.parse(await textOf(begin(process.execPath, [program, 'again']), 'stdout')) as number[]
-  // In MiB. Ten of them would be 1,280 more.
+  // The sizes are in MiB. Ten leaked clusters would add 1,280.
   expect((sizes.at(-1) ?? 0) - (sizes[0] ?? 0), sizes.join()).toBeLessThan(3 * 128)
 })
 
-describe('without options', () => {
+describe('the default node count and memory', () => {
   test.each([
     ['two cores', 2, 8192, 3, 256],
     ['eight cores', 8, 16_384, 8, 256],
@@ -143,7 +143,7 @@ describe('without options', () => {
     expect(memoryDefault(nodes, undefined, roomMiB * MiB)).toBe(memoryMiB * MiB)
   })
 
-  test('a cluster has room for the requested memory, on any machine', () => {
+  test('leave room for the requested nodes and memory, on any machine', () => {
     expect(nodesDefault(7, 2, 100 * MiB)).toBe(7)
     expect(memoryDefault(3, 16 * MiB, 100 * MiB)).toBe(256 * MiB)
     expect(memoryDefault(3, 4 * MiB, 100 * MiB)).toBe(64 * MiB)

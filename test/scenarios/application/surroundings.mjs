@@ -1,4 +1,4 @@
-// An application that is started in unusual ways; its first argument names what it does.
+// An application that the tests start in unusual environments. Its first argument selects the scenario.
 
 import { readFileSync, rmSync } from 'node:fs'
 import { Cluster } from '../../../dist/ringspun.js'
@@ -13,14 +13,14 @@ async function useOnce() {
 }
 
 const stories = {
-  /** The preloaded modules count themselves. */
+  /** The preloaded module prints a line in each thread that loads it. */
   async preloaded() {
     const cluster = await Cluster.open({ dir, nodes: 3, memory: 16 * 1024 * 1024 })
     await cluster.bucket('b').put('a', 1)
     say({ value: (await cluster.bucket('b').get('a')).value })
     await cluster.close()
   },
-  /** Each death of a node writes a line to the log, which no process reads. */
+  /** Each node death writes a line to the log, which no process reads. */
   async unread() {
     const cluster = await Cluster.open({ nodes: 3, memory: 16 * 1024 * 1024 })
     process.stdin.resume()

@@ -1,4 +1,4 @@
-// Fills a bucket and clears it, again and again, until it is killed. Prints what it is about to do, and what is done.
+// Fills and clears a bucket in a loop until the process is killed. Prints a line after each step.
 
 import { Cluster } from '../../../dist/ringspun.js'
 

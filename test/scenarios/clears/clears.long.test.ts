@@ -1,4 +1,5 @@
-// `clear` of a whole bucket begins its next generation. Afterwards no thread finds an earlier value, not even after a restart.
+// `clear` starts a bucket's next generation. Afterwards no thread finds an earlier value, not even after a
+// restart.
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,7 +20,7 @@ import { attachedHands, type Hand } from '../application/attached-hands.js'
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => [`k${i}`, i] as const)
 
 test.each(some(['halfsip', 'md5'] as const, 1))(
-  'a cleared bucket is empty, and can be written at once: %s',
+  'a cleared bucket is empty, and can be written immediately: %s',
   async (hash) => {
     const cluster = await openCluster({ hash })
     const bucket = cluster.bucket<number>('carts')
@@ -40,7 +41,7 @@ test.each(some(['halfsip', 'md5'] as const, 1))(
   },
 )
 
-test('a clear of any thread holds in all threads when it has returned', async () => {
+test('a clear by any thread is visible in all threads once it returns', async () => {
   const { cluster, hands } = await attachedHands(2, { dir: temporary() })
   const [one, two] = hands as [Hand, Hand]
   const bucket = cluster.bucket<string>('default')
@@ -55,7 +56,7 @@ test('a clear of any thread holds in all threads when it has returned', async ()
   }
 })
 
-test('a clear needs no node: what it could not count is gone as well', async () => {
+test('a clear works while nodes are unreachable, and also removes the keys that it could not count', async () => {
   const cluster = await openCluster({ nodes: 3 })
   const bucket = cluster.bucket<number>('carts')
   await bucket.putMany(numbers(200), { w: 3 })
@@ -99,14 +100,14 @@ test('while all threads write and read, no read sees a value from before the las
       const cleared = clears.find(({ begun, ended }) => put.ended < begun && ended < read.begun)
       expect(cleared, `${value} was cleared before the read began`).toBeUndefined()
     }
-    // A put that was called after the last clear stays.
+    // A put that started after the last clear must survive.
     const mayBeGone = clears.some(({ begun, ended }) => ended > read.put.begun && begun < read.ended)
     if (!mayBeGone) expect(read.values).toContain(read.put.value)
   }
   expect(clears.length).toBeGreaterThan(3)
 })
 
-test('a listing that is open while its bucket is cleared goes on among the new keys', async () => {
+test('a listing that is open while its bucket is cleared continues with the new keys', async () => {
   const bucket = (await openCluster()).bucket<number>('carts')
   await bucket.putMany(numbers(300))
   const page = await bucket.scan({ limit: 50 })
@@ -118,13 +119,13 @@ test('a listing that is open while its bucket is cleared goes on among the new k
     }
     found.push(textOf(key))
   }
-  // Pages that were asked for before the clear may still come.
+  // Pages that were requested before the clear may still arrive.
   expect(found.length).toBeLessThan(300)
   const rest = await all(bucket.keys({ cursor: page.cursor }))
   expect(rest.map(textOf).filter((key) => key !== 'new')).toEqual([])
 })
 
-test('cleared values stay away after a restart, and an older version does not open the directory', async () => {
+test('cleared values stay deleted after a restart, and an older version refuses the directory', async () => {
   const dir = temporary()
   let cluster = await openCluster({ dir })
   await cluster.bucket('carts').putMany(numbers(100))
@@ -146,7 +147,7 @@ test('cleared values stay away after a restart, and an older version does not op
   expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-invalid' })
 })
 
-test('a bucket in memory alone is cleared without the disk, and keeps what is durable later', async () => {
+test('a memory-only bucket is cleared without disk writes, and keeps its later durable writes', async () => {
   const dir = temporary()
   const file = () => readFileSync(join(dir, 'buckets.json'), 'utf8')
   let cluster = await openCluster({ dir })

@@ -10,7 +10,10 @@ import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js
 
 const script = fileURLToPath(new URL('./clearer.mjs', import.meta.url))
 
-/** Kills the process some time after it has filled the bucket again. Answers all that it has said. */
+/**
+ * Kills the process `delayMs` after it has filled the bucket for the third time. Returns the lines that it
+ * printed.
+ */
 async function clearUntilKilled(dir: string, round: number, delayMs: number): Promise<string[]> {
   const child = spawn(process.execPath, [script, dir, String(round)], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -26,7 +29,7 @@ async function clearUntilKilled(dir: string, round: number, delayMs: number): Pr
   return said
 }
 
-test('a clear that the process does not survive has happened, or not', { timeout: 120_000 }, async () => {
+test('a clear is atomic when the process is killed', { timeout: 120_000 }, async () => {
   const dir = temporary()
   const random = seededRandom(7)
   for (let round = 1; round <= 4; round++) {
@@ -38,7 +41,7 @@ test('a clear that the process does not survive has happened, or not', { timeout
     const last = said.findLast((line) => line.startsWith('filled'))?.slice('filled '.length)
     const values = found.flatMap((result) => result.values)
     const context = `round ${round}: ${said.slice(-2).join(', ')}; found ${new Set(values).size} values`
-    // After the last words the process may have begun to fill the bucket again.
+    // After its last line, the process may have started to fill the bucket again.
     if (said.at(-1)?.startsWith('cleared')) expect(values, context).not.toContain(last)
     else expect([0, 20], context).toContain(values.filter((value) => value === last).length)
   }
