@@ -211,7 +211,7 @@ export class Checks {
       if (seconds >= downSecondsMax && this.nemesis.counts.has('rot')) this.hadDoubleFault = true
       if (dispatcher === undefined || storage === undefined) continue
       if (dispatcher.queued > queuedMax)
-        this.fail('a limit is passed', `node ${node}: ${dispatcher.queued} messages wait`)
+        this.fail('a limit is passed', `node ${node}: ${dispatcher.queued} messages are queued`)
       const { unflushedBytes, capacityBytes } = storage.memory
       if (unflushedBytes > capacityBytes)
         this.fail('a limit is passed', `node ${node}: ${unflushedBytes} unflushed bytes`)
