@@ -1,6 +1,6 @@
-// Conditional puts while another node becomes the first of a preference list, without any failure. Gateways learn of a
-// ring at different moments and ask different nodes, but only one node decides. So at most one of many `absent` puts of
-// a key wins, and a lock that is made of them has one holder.
+// Conditional puts while the first node of a preference list changes, without any failure. Gateways learn of
+// a new ring at different times and ask different nodes, but only one node decides. So at most one of several
+// `absent` puts of a key wins, and a lock built on such puts has one holder.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -12,7 +12,7 @@ import { seeds } from '../../support/runs.js'
 const everyMs = 10
 const racers = 4
 
-/** How a bucket asks for copies: n and w. */
+/** The pairs of n and w under test. */
 const settings = [
   [3, 2],
   [3, 3],
@@ -33,7 +33,10 @@ function gateway(random: () => number): { readonly via?: NodeId } {
   return via === 0 ? {} : { via }
 }
 
-/** Several clients put the same new key at nearly the same time, through several gateways; then the next key. */
+/**
+ * Several clients put the same new key at nearly the same time, through different gateways. Then they move on
+ * to the next key.
+ */
 function race(world: World, name: string, index: number, seen: Seen): void {
   const [n, w] = settings[index % settings.length] as (typeof settings)[number]
   const random = seededRandom(world.seed, index)
@@ -65,7 +68,9 @@ function race(world: World, name: string, index: number, seen: Seen): void {
   next()
 }
 
-/** Each takes the lock with an `absent` put, and gives it back by deleting what it has put. */
+/**
+ * Each client acquires the lock with an `absent` put, and releases it by deleting the version that it wrote.
+ */
 function lock(world: World, key: string, index: number, seen: Seen): void {
   const [n, w] = settings[index % settings.length] as (typeof settings)[number]
   let holder = 0
@@ -94,7 +99,7 @@ function lock(world: World, key: string, index: number, seen: Seen): void {
   for (let racer = 1; racer <= racers; racer++) client(racer)
 }
 
-/** The next ring gives most partitions another owner. */
+/** Returns the owners for the next ring, in which most partitions move. */
 function shuffled(world: World, round: number): Uint16Array {
   const random = seededRandom(world.seed, 100_000 + round)
   const members: readonly NodeId[] = round % 2 === 0 ? [1, 2, 3, 4, 5] : [1, 3, 4, 5]
@@ -107,7 +112,7 @@ function shuffled(world: World, round: number): Uint16Array {
 
 function run(seed: number): Seen {
   const world = startWorld({ seed, nodes: 4, n: 3, partitions: 8 })
-  // Messages are late, but not so late that a put uses a fallback.
+  // Messages are delayed, but not so much that a put uses a fallback.
   setNetwork(world, { tail: 0.2, tailMsMax: 60 })
   const seen: Seen = { wrong: [], failed: {}, decided: 0, stopped: false }
   for (let index = 0; index < 10; index++) race(world, `k${index}`, index, seen)

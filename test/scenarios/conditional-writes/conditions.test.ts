@@ -1,6 +1,8 @@
-// Puts with a condition (NX, XX), touch, expiry and tombstones. A key's conditional puts go to one node, the
-// first of its list that is up, so while no node fails exactly one of two racing NX puts wins. Expiry and
-// deletion are part of the version: no crash and no repair brings back what has expired or was deleted.
+// Conditional puts (NX, XX), touch, expiry and tombstones.
+//
+// A key's conditional puts go to one node, the first in its preference list that is up. So while no node
+// fails, exactly one of two racing NX puts wins. Expiry and deletion are part of the version, so no crash or
+// repair brings back an expired or deleted value.
 
 import { describe, expect, it } from 'vitest'
 import type { Put } from '../../../src/core/protocol/write.js'
@@ -33,19 +35,19 @@ function liveTexts(world: World, key: string, r = 3): string[] {
 }
 
 describe('absent (NX) and present (XX)', () => {
-  it('a replica that suspects the two that have the key does not find it absent, though a fallback answers', () => {
+  it('NX fails at a replica that suspects the two that have the key, even though a fallback responds', () => {
     const world = startWorld({ seed: 1, nodes: 4 })
     const [first, second, third] = preference(world, 'k') as [number, number, number]
     separate(world, third, first)
     separate(world, third, second)
     const options: SimWrite = { condition: 'absent', w: 2, conflicts: 'last-write-wins', timeoutMs: 3_000 }
-    // Its requests find no answer, so it suspects them.
+    // This put gets no response from the other two replicas, so the third suspects them.
     put(world, keyLedBy(world, first, 'other'), 'v', { ...options, via: third })
     mustPut(world, 'k', 'first', { ...options, via: first })
     expect(put(world, 'k', 'second', { ...options, via: third }).type).toBe('put-failed')
   })
 
-  it('two replicas do not find a key absent that the third has, and a fallback as their hint', () => {
+  it('NX fails at two replicas that missed a write, which only the third replica and a hint hold', () => {
     const world = startWorld({ seed: 1, nodes: 4 })
     const [first, second, third, fallback] = preference(world, 'k') as [number, number, number, number]
     for (const one of [first, fallback]) for (const other of [second, third]) separate(world, one, other)
@@ -99,8 +101,8 @@ describe('absent (NX) and present (XX)', () => {
   })
 })
 
-describe('a decision by a replica that lags', () => {
-  // Node 1 decides for the key, and does not get the writes of the other replicas.
+describe('a decider that is behind', () => {
+  // Node 1 is the key's decider, and misses a write that the other replicas have.
   function worldWithALag(seed: number): { readonly world: World; readonly key: string } {
     const world = startLedWorld({ seed, nodes: 3 })
     const key = keyLedBy(world, 1)
@@ -131,7 +133,7 @@ describe('a decision by a replica that lags', () => {
     expect(values(world, key, { r: 3 })).toEqual(['w'])
   })
 
-  it('a node that cannot reach the others still does what it can do alone', () => {
+  it('NX with w = 1 still works while the other nodes are down', () => {
     const world = startWorld({ seed: 78, nodes: 3 })
     takeDown(world, [2, 3])
     mustPut(world, 'k', 'v', { condition: 'absent', w: 1 })
@@ -153,7 +155,7 @@ describe('touch', () => {
     expect(mustGet(world, 'k', { r: 3 }).object?.siblings[0]?.expires).toBe(0)
   })
 
-  it('of an absent key, and of siblings, is refused', () => {
+  it('is refused for an absent key, and for a key with siblings', () => {
     const world = startWorld({ seed: 72, nodes: 3 })
     expect(put(world, 'k', '', { change: 'touch', expires: 1 })).toMatchObject({ code: 'condition-failed' })
     expectNoTrace(world, 'k')
@@ -166,11 +168,11 @@ describe('touch', () => {
     expect(values(world, 'k', { r: 3 })).toEqual(['a', 'b'])
   })
 
-  it('a put that keeps the expiry takes that of the stored version', () => {
+  it('a put with keepExpiry inherits the expiry of the stored version', () => {
     const world = startWorld({ seed: 73, nodes: 3 })
     const expires = world.wall() + 10_000
     const { context } = mustPut(world, 'k', 'v', { w: 3, expires })
-    // Another world with the same seed makes the message, so that the hash of the key is right.
+    // Build the message in another world with the same seed, so that the key has the same hash.
     const twin = startWorld({ seed: 73, nodes: 3 })
     const message = twin.client.put('k', 'w', { w: 3, context }).message as Put
     answerOf(world, world.client.send({ ...message, keepExpiry: true }))
@@ -181,7 +183,7 @@ describe('touch', () => {
 })
 
 describe('expiry', () => {
-  it('is by the wall clock, also when that jumps, and an expired key is absent for a condition', () => {
+  it('follows the wall clock, even when it jumps, and an expired key counts as absent in a condition', () => {
     const world = startWorld({ seed: 74, nodes: 3 })
     const expires = world.wall() + 3_600_000
     mustPut(world, 'k', 'v', { w: 3, expires })
@@ -196,7 +198,7 @@ describe('expiry', () => {
   })
 
   it.each(['process', 'power'] as const)(
-    'what has expired stays expired after a %s crash and a repair',
+    'an expired value stays expired after a %s crash and a repair',
     (kind) => {
       const world = startWorld({ seed: 75, nodes: 3 })
       const expires = world.wall() + 50
@@ -218,7 +220,7 @@ describe('expiry', () => {
     },
   )
 
-  it('a clock that goes back does not make a later write older', () => {
+  it('a later write still wins after the clock has moved backwards', () => {
     const world = startWorld({ seed: 76, nodes: 3 })
     const lww: SimWrite = { conflicts: 'last-write-wins', w: 3 }
     for (let i = 0; i < 10; i++) {

@@ -1,5 +1,5 @@
-// Counters while nodes fail: what two nodes have added without hearing of each other adds up, an addition that was made twice counts
-// once, and a put that the deciding node has missed is not lost.
+// Counters while nodes fail. Increments by two separated nodes add up, a retried increment counts once, and a
+// put that the decider missed is not lost.
 
 import { describe, expect, it } from 'vitest'
 import { decodeResult, encodeOperation, operation } from '../../../src/core/crdt/operation.js'
@@ -39,11 +39,11 @@ function countAt(world: World, key: string): number {
 }
 
 describe('a counter', () => {
-  it('counts an addition once that a dying node and its successor have both made', () => {
+  it('counts an increment once, although a dying decider and its successor both applied it', () => {
     const world = startWorld({ seed: 1, nodes: 3 })
     const key = keyLedBy(world, 1)
     expect(numberOf(add(world, key, 10))).toBe(10)
-    // Node 1 adds, and no other node hears of it.
+    // Node 1 applies the increment, but cannot replicate it.
     for (const other of [2, 3]) separate(world, 1, other)
     expect(add(world, key, 5, 'once')).toMatchObject({ type: 'put-failed' })
     sendAway(world, [1])
@@ -57,7 +57,7 @@ describe('a counter', () => {
     expect(numberOf(add(world, key, 1))).toBe(17)
   })
 
-  it('gives way to a put through a gateway with an earlier clock, whose stamp is later all the same', () => {
+  it('is replaced by a later put, even through a gateway whose clock is behind the timestamp of the counter', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
     const { context } = add(world, 'k', 1) as PutAnswered
     const ahead = { clock: [], stamp: context.stamp + 2_048_000 }
@@ -70,7 +70,7 @@ describe('a counter', () => {
     expect(sibling?.stamp).toBeGreaterThan(added.context.stamp)
   })
 
-  it('adds up what a dying node and its successor have added', () => {
+  it('sums the increments of a dying decider and its successor', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     const key = keyLedBy(world, 1)
     for (const other of [2, 3]) separate(world, 1, other)
@@ -83,7 +83,7 @@ describe('a counter', () => {
     expect(countAt(world, key)).toBe(12)
   })
 
-  it('goes on from a put that the deciding node has not heard of', () => {
+  it('continues from a put that the decider missed', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
     const key = keyLedBy(world, 1)
     expect(numberOf(add(world, key, 1))).toBe(1)

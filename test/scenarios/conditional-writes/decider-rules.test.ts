@@ -1,5 +1,6 @@
-// Rules by which one node at a time decides about a partition. In each story the test is the gateway: it chooses which node takes the
-// partition's word, which replicas are read, and when the put arrives. Each story goes wrong when its rule is left out.
+// The rules that give a partition one decider at a time. In each scenario the test plays the gateway: it
+// chooses which node takes the partition's ownership word, which replicas are read, and when the put arrives.
+// Each scenario fails if its rule is removed.
 
 import { expect, it } from 'vitest'
 import { inLogOrder, nodeIn, stampIn } from '../../../src/actors/deciders.js'
@@ -64,7 +65,7 @@ class Story {
     }
   }
 
-  /** What a gateway reads from these replicas. */
+  /** Returns the result that a gateway would get by reading these replicas. */
   look(...nodes: readonly NodeId[]): PriorRead {
     const { world } = this
     const term = stampIn(world.deciders.read(this.partition))
@@ -86,13 +87,16 @@ class Story {
     return this.answerOf(this.send(node, value, priorRead))
   }
 
-  /** What the decider reads. */
+  /** Reads the key through the decider. */
   get(node: NodeId, priorRead: PriorRead): Message {
     const read = { change: 'operation', value: readOperation, condition: 'none' } as const
     return this.answerOf(this.ask(node, read, priorRead))
   }
 
-  /** The gateway reads the copy of one replica. It repairs another one later. */
+  /**
+   * Reads one replica, and returns a function that later sends that object to another replica as a read
+   * repair.
+   */
   repairFrom(node: NodeId): (other: NodeId) => void {
     const { world, partition } = this
     const { object } = fetchFrom(world, node, key) as Fetched
@@ -136,7 +140,7 @@ class Story {
     return asked
   }
 
-  /** Has the node take the word, while the last decider lives. */
+  /** Makes the node take the ownership word, even if the previous decider is still alive. */
   take(node: NodeId): void {
     const { world, partition } = this
     const term = stampIn(world.deciders.read(partition))
@@ -149,7 +153,7 @@ class Story {
     for (const other of this.world.nodes.keys()) if (other !== node) separate(this.world, node, other)
   }
 
-  /** The node loses its thread, its memory and its disk, and begins anew. */
+  /** Makes the node lose its thread, its memory and its disk, and waits for it to restart. */
   wipe(node: NodeId): void {
     const { world } = this
     const { generation } = nodeOf(world, node)
@@ -159,7 +163,7 @@ class Story {
   }
 }
 
-it('what a gateway has read before a term does not count in it', () => {
+it('a decider rejects a read that the gateway made before its term', () => {
   const story = new Story()
   const [one, two, three] = story.nodes
   story.take(one)
@@ -170,7 +174,7 @@ it('what a gateway has read before a term does not count in it', () => {
   expect(story.put(two, 'second', early)).toMatchObject({ code: 'decider-changed' })
 })
 
-it('a new life decides nothing before it has taken the word anew', () => {
+it('a restarted node decides nothing until it has taken the ownership word again', () => {
   const story = new Story()
   const [one, two, three] = story.nodes
   story.take(one)
@@ -185,7 +189,7 @@ it('a new life decides nothing before it has taken the word anew', () => {
     expect(story.put(one, value, early)).toMatchObject({ code: 'decider-changed' })
 })
 
-it('an unfinished version of an earlier decider loses, also when its clock was ahead', () => {
+it('an unfinished version of an earlier decider loses, even if its clock was ahead', () => {
   const story = new Story()
   const { world } = story
   const [one, two, three] = story.nodes
@@ -203,7 +207,7 @@ it('an unfinished version of an earlier decider loses, also when its clock was a
   expect(valuesAtEach(world, key)).toEqual([['first'], ['first'], ['first']])
 })
 
-it('a decider keeps the version for which it refuses a put', () => {
+it('a decider stores the version that made a condition fail', () => {
   const story = new Story()
   const { world } = story
   const [one, two, three] = story.nodes
@@ -234,7 +238,7 @@ it('a put counts only in the term in which it was decided', () => {
   expect(late.answer).toMatchObject({ code: 'coordinator-lost' })
 })
 
-it('a replica that has lost its store does not count before it has heard enough others', () => {
+it('a replica that lost its store does not count until it has caught up from enough peers', () => {
   const story = new Story()
   const { world } = story
   const [one, two, three] = story.nodes
@@ -251,7 +255,7 @@ it('a replica that has lost its store does not count before it has heard enough 
   expect(put(world, key, 'third', absent)).toMatchObject({ code: 'condition-failed' })
 })
 
-it('hints do not count', () => {
+it('hints do not count toward the quorum of an exact put', () => {
   const story = new Story(4)
   const { world } = story
   const [one, two, three] = story.nodes
@@ -265,7 +269,7 @@ it('hints do not count', () => {
   expect(answer).toMatchObject({ type: 'put-failed' })
 })
 
-it('what was absent after a put had ended does not appear later', () => {
+it('a timed-out put does not appear after a read has found the key absent', () => {
   const story = new Story()
   const { world } = story
   const [one, two, three] = story.nodes
@@ -283,7 +287,7 @@ it('what was absent after a put had ended does not appear later', () => {
   expect(valuesAtEach(world, key)).toEqual([[], [], []])
 })
 
-it('the same when the decider dies before its copies arrive, and returns', () => {
+it('a put whose decider died and restarted does not appear after a read has found the key absent', () => {
   const story = new Story()
   const { world } = story
   const [one, two, three] = story.nodes
@@ -299,7 +303,7 @@ it('the same when the decider dies before its copies arrive, and returns', () =>
   expect(story.get(two, story.look(one, three))).toMatchObject(foundNothing)
 })
 
-it('nor does a copy appear that was under way while no replica had the key', () => {
+it('a delayed read repair does not appear after a read has found the key absent on all replicas', () => {
   const story = new Story()
   const { world } = story
   const [one, two, three] = story.nodes
@@ -320,7 +324,7 @@ it('nor does a copy appear that was under way while no replica had the key', () 
   expect(story.get(two, story.look(two, three))).toMatchObject(foundNothing)
 })
 
-it('a read that finds nothing writes nothing, except while copies of an earlier decider may be under way', () => {
+it('a read of an absent key writes nothing, unless writes of an earlier decider may still be in flight', () => {
   const story = new Story()
   const { world } = story
   drainHints(world)

@@ -1,4 +1,5 @@
-// What an exact bucket has told holds, whichever node decides next: each scenario has one rule of conditional-puts.ts to keep.
+// A result that an exact bucket has reported stays true, whichever node decides next. Each scenario tests one
+// rule of conditional-puts.ts.
 
 import { expect, it } from 'vitest'
 import { inLogOrder } from '../../../src/actors/deciders.js'
@@ -28,7 +29,7 @@ function begin(seed: number): { readonly world: World; readonly nodes: readonly 
   return { world, nodes: inLogOrder(preference(world, 'k')) as [number, number, number] }
 }
 
-it.each(seeds(1, 10))('a version that one node alone has refuses no put (%i)', (seed) => {
+it.each(seeds(1, 10))('a version that only one node has does not make a condition fail (%i)', (seed) => {
   const { world, nodes } = begin(seed)
   const [decider, ...others] = nodes
   mustPut(world, 'k', 'first', exact)
@@ -76,7 +77,7 @@ it.each(seeds(31, 35))('siblings from before the bucket was exact become one val
   expect(values(world, 'k', read)).toEqual(['c'])
 })
 
-it.each(seeds(21, 30))('a later version that no client has heard of does not come back (%i)', (seed) => {
+it.each(seeds(21, 30))('a later version that no client has seen does not come back (%i)', (seed) => {
   const { world, nodes } = begin(seed)
   const [first, second] = nodes
   const cutOff = (node: number) => {
@@ -97,7 +98,7 @@ it.each(seeds(21, 30))('a later version that no client has heard of does not com
     world.pass(50)
     answer = put(world, 'k', 'late', absent)
   }
-  // The first node's version was told.
+  // The failed condition has revealed the first node's version to the client.
   expect(answer).toMatchObject({ code: 'condition-failed' })
   world.spawn(second)
   settle(world, 5_000)

@@ -1,4 +1,5 @@
-// One of several threads that write to the same exact buckets. Its order says which, and its answer has the outcomes.
+// One of several threads that write to the same exact buckets. A command selects the workload, and the
+// response holds the outcomes.
 
 import { parentPort, workerData } from 'node:worker_threads'
 
@@ -6,7 +7,7 @@ const { url, handle, name } = workerData
 const { Cluster } = await import(url)
 const cluster = await Cluster.attach(handle)
 
-/** Runs `one` for each number, so many at a time. */
+/** Calls `one` for each number below `count`, with `atOnce` calls in flight. */
 async function each(count, atOnce, one) {
   let next = 0
   const run = async () => {
@@ -16,7 +17,9 @@ async function each(count, atOnce, one) {
 }
 
 const orders = {
-  /** Tries to take each lock: '1' for won, '0' for lost, '?' for unknown, '-' for refused for another reason. */
+  /**
+   * Tries to take each lock: '1' for won, '0' for lost, '?' for unknown, '-' for refused for another reason.
+   */
   async locks({ races, atOnce }) {
     const locks = cluster.bucket('locks')
     const outcomes = new Array(races)
@@ -30,7 +33,7 @@ const orders = {
     })
     return outcomes.join('')
   },
-  /** Buys one piece after the other until none is left. */
+  /** Buys one item at a time until none is left. */
   async buy() {
     const stock = cluster.bucket('stock')
     const seen = { bought: 0, unknown: 0, refused: 0 }

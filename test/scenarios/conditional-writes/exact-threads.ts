@@ -1,4 +1,5 @@
-// Threads that race for locks and stock in exact buckets, while nodes are killed, blocked for longer than others wait, and cut off.
+// Threads that race for locks and stock in exact buckets, while nodes are killed, isolated, and stalled for
+// longer than their peers wait.
 
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,7 +12,7 @@ import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js
 
 const url = new URL('../../../dist/ringspun.js', import.meta.url).href
 
-/** Longer than a silent node keeps its decisions. */
+/** Long enough for an unresponsive node to lose its role as decider. */
 const stallMs = 450
 
 async function openThreads(cluster: LocalCluster, count: number): Promise<Worker[]> {
@@ -36,7 +37,10 @@ async function askAll<R>(threads: readonly Worker[], order: object): Promise<R[]
   )
 }
 
-/** Hurts one node after the other until `until` has ended, each when all are up. Answers how often. */
+/**
+ * Injects faults until the promise `until` settles, each one only when all nodes are up. Returns the number
+ * of faults.
+ */
 async function hurtNodes(cluster: LocalCluster, seed: number, until: Promise<unknown>): Promise<number> {
   const random = seededRandom(seed)
   let isOver = false
@@ -62,7 +66,7 @@ async function hurtNodes(cluster: LocalCluster, seed: number, until: Promise<unk
   return hurts
 }
 
-/** The value as soon as enough nodes are up again. */
+/** Reads the value, and retries until enough nodes are up again. */
 async function readAtLast<T>(bucket: Bucket<T>, key: string): Promise<GetResult<T>> {
   for (let tries = 1; ; tries++) {
     try {
@@ -76,7 +80,7 @@ async function readAtLast<T>(bucket: Bucket<T>, key: string): Promise<GetResult<
 
 const options = { nodes: 4, conflicts: 'last-write-wins' } as const
 
-/** Each lock has one winner at most, and its value names the winner. */
+/** Checks that each lock has at most one winner, and that its value names the winner. */
 export async function raceForLocks(seed: number, races: number, contenders: number) {
   const cluster = await openCluster({ ...options, dir: temporary() })
   const locks = cluster.bucket<string>('locks', { exact: true, durability: 'os' })
@@ -100,7 +104,9 @@ export async function raceForLocks(seed: number, races: number, contenders: numb
   return seen
 }
 
-/** Everything that was bought has left the stock, and nothing else but what has an unknown outcome. */
+/**
+ * Checks that the stock fell once for every acknowledged purchase, and otherwise only for indeterminate ones.
+ */
 export async function sellStock(seed: number, pieces: number, buyers: number) {
   const cluster = await openCluster({ ...options, dir: temporary() })
   const stock = cluster.bucket<number>('stock', { exact: true, durability: 'os' })

@@ -1,5 +1,5 @@
-// Locks and stock in exact buckets, on real threads under faults. `RINGSPUN_RUNS=100` races for 100,000 locks, and `RINGSPUN_RUNS=3` sells
-// 1,200 pieces.
+// Locks and stock in exact buckets, on real threads under faults. `RINGSPUN_RUNS=100` races for 100,000
+// locks, and `RINGSPUN_RUNS=3` sells 1,200 items.
 
 import { Redis } from 'ioredis'
 import { expect, it, onTestFinished } from 'vitest'
@@ -14,7 +14,7 @@ it('each lock has one winner, while nodes die, stall and are cut off', { timeout
   expect(seen.won).toBeGreaterThan(0)
 })
 
-it('eight threads sell each piece of a stock once', { timeout: 600_000 }, async () => {
+it('eight threads sell each item of a stock once', { timeout: 600_000 }, async () => {
   const seen = await sellStock(2, runs(400), 8)
   process.stdout.write(`stock: ${JSON.stringify(seen)}\n`)
 })

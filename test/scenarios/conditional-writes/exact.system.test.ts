@@ -1,11 +1,11 @@
-// Exact buckets as an application uses them: compare and set, updates from several threads, and the options that do not fit.
+// Exact buckets as an application uses them: compare-and-set, concurrent updates, and incompatible options.
 
 import { expect, it } from 'vitest'
 import { expectRefused, openSmall } from '../../client/helpers.js'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 import { raceForLocks } from './exact-threads.js'
 
-it('a put or delete on condition that nothing was written since is refused after a change', async () => {
+it('a put or delete with the condition "unchanged" is refused after another write', async () => {
   const cluster = await openCluster({ dir: temporary() })
   for (const options of [
     { exact: true },
@@ -36,7 +36,7 @@ it('a put or delete on condition that nothing was written since is refused after
   }
 })
 
-it('update changes a value in place, however many do at once', async () => {
+it('concurrent updates of one key all take effect', async () => {
   const cluster = await openCluster({ dir: temporary() })
   for (const kind of [{ exact: true }, { conflicts: 'siblings' }] as const) {
     const options = { ...kind, durability: 'os' } as const
@@ -46,7 +46,7 @@ it('update changes a value in place, however many do at once', async () => {
     expect(results.map(({ value }) => value).sort((a = 0, b = 0) => a - b)).toEqual(
       Array.from({ length: 50 }, (_, at) => at + 1),
     )
-    // Those that have met go on one after the other. Without turns the last one needs dozens of tries.
+    // Updates that have conflicted take turns. Otherwise the last one would need dozens of tries.
     expect(Math.max(...results.map(({ tries }) => tries))).toBeLessThanOrEqual(5)
     expect(await bucket.update('sum', () => undefined)).toMatchObject({ written: false, value: 50, tries: 1 })
     const wrong = new Error('no')
@@ -87,12 +87,12 @@ it('a bucket is exact from its first use on, and keeps its quorums', async () =>
   expect((await known.get('k')).value).toBe(1)
 })
 
-it('a lock has one winner while a node dies and another stands still', { timeout: 120_000 }, async () => {
+it('a lock has one winner while nodes die and stall', { timeout: 120_000 }, async () => {
   const seen = await raceForLocks(3, 150, 3)
   expect(seen.won).toBeGreaterThan(0)
 })
 
-it('a directory that once kept the last write by default takes exact buckets', async () => {
+it('a directory that was once opened with last-write-wins as the default accepts exact buckets', async () => {
   const dir = temporary()
   const before = await openCluster({ dir, conflicts: 'last-write-wins' })
   await before.bucket('any').put('k', 1)

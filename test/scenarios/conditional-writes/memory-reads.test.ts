@@ -1,5 +1,6 @@
-// The gateway reads the replicas of an exact bucket from shared memory: before a decision, and to answer a get
-// while the decider's term is settled. Each scenario fails if one of the rules in memory-read.ts is left out.
+// The gateway reads the replicas of an exact bucket from shared memory: before a decision, and to answer a
+// get while the decider's term is settled. Each scenario fails if one of the rules in memory-read.ts is left
+// out.
 
 import { describe, expect, it } from 'vitest'
 import { deciderWord, nodeIn, stampIn } from '../../../src/actors/deciders.js'
@@ -126,7 +127,7 @@ describe('an exact get', () => {
     expect(requestsDuring(world, () => values(world, other, read))).toEqual([])
   })
 
-  it('has a version of an earlier term written again first, so that an unfinished later one loses', () => {
+  it('first rewrites a version of an earlier term, so that an unfinished later version loses', () => {
     const world = start()
     mustPut(world, 'k', 'first', exact)
     appoint(world, 2)

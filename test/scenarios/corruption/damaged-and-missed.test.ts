@@ -1,6 +1,6 @@
-// Two of three replicas have lost an acknowledged write: the copy of one is unreadable, that of the other is missing. A
-// new write over the unreadable copy does not make that replica count for the lost one, until it has fetched that from
-// the third.
+// Two of three replicas have lost an acknowledged write: it is corrupt on one and missing on the other.
+// Overwriting the corrupt object must not make that replica count toward a read quorum until it has fetched
+// the lost write from the third.
 
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -18,33 +18,36 @@ import {
   values,
 } from '../../lab/sim/helpers.js'
 
-test.each([1, 2, 3, 4, 5, 6])('a read of these two replicas does not miss the write (seed %i)', (seed) => {
-  const world = startWorld({ seed, nodes: 3, warms: false, antiEntropyEveryMs: 0 })
-  const key = 'k'
-  mustPut(world, key, 'old', { w: 3, dw: 3 })
-  world.pass(3_000)
-  const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
-  const row = objectRow(partitionOfKey(world, key), internalKey(key))
-  nodeOf(world, first).disk.commit([{ row, value: Buffer.alloc(20, 1) }], 'disk', () => {})
-  nodeOf(world, second).disk.commit([{ row, value: undefined }], 'disk', () => {})
-  world.pass(10)
-  world.crash('process')
-  world.start()
-  expect(world.runUntil(() => world.whole)).toBe(true)
-  mustPut(world, key, 'new', { coordinator: second, w: 3 })
-  // The third node reaches the other nodes, but not the client.
-  separate(world, 0, third)
-  const seen: string[][] = []
-  for (let tries = 0; tries < 40; tries++) {
-    const answer = get(world, key, { r: 2, timeoutMs: 200 })
-    if (answer.type === 'get-answered') seen.push(textsOf(answer.object).sort())
-    world.pass(50)
-  }
-  expect(seen.at(-1)).toEqual(['new', 'old'])
-  for (const each of seen) expect(each).toContain('old')
-})
+test.each([1, 2, 3, 4, 5, 6])(
+  'a read of a corrupt and a stale replica does not miss an acknowledged write (seed %i)',
+  (seed) => {
+    const world = startWorld({ seed, nodes: 3, warms: false, antiEntropyEveryMs: 0 })
+    const key = 'k'
+    mustPut(world, key, 'old', { w: 3, dw: 3 })
+    world.pass(3_000)
+    const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
+    const row = objectRow(partitionOfKey(world, key), internalKey(key))
+    nodeOf(world, first).disk.commit([{ row, value: Buffer.alloc(20, 1) }], 'disk', () => {})
+    nodeOf(world, second).disk.commit([{ row, value: undefined }], 'disk', () => {})
+    world.pass(10)
+    world.crash('process')
+    world.start()
+    expect(world.runUntil(() => world.whole)).toBe(true)
+    mustPut(world, key, 'new', { coordinator: second, w: 3 })
+    // The third node reaches the other nodes, but not the client.
+    separate(world, 0, third)
+    const seen: string[][] = []
+    for (let tries = 0; tries < 40; tries++) {
+      const answer = get(world, key, { r: 2, timeoutMs: 200 })
+      if (answer.type === 'get-answered') seen.push(textsOf(answer.object).sort())
+      world.pass(50)
+    }
+    expect(seen.at(-1)).toEqual(['new', 'old'])
+    for (const each of seen) expect(each).toContain('old')
+  },
+)
 
-test('a node that is down does not make the partition unreadable for long', () => {
+test('a partition with a corrupt object becomes readable again although one node is down', () => {
   const world = startWorld({ seed: 7, nodes: 3, partitions: 1, warms: false, antiEntropyEveryMs: 0 })
   for (const key of ['k', 'other']) mustPut(world, key, 'old', { w: 3, dw: 3 })
   world.pass(3_000)

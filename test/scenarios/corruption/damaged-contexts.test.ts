@@ -1,5 +1,5 @@
-// An application holds contexts as strings. The cluster refuses a context that it did not issue for this key, with the
-// reason, also when the signature is right (made by another version, or by a bug).
+// An application holds contexts as strings. The cluster refuses a context that it did not issue for this key,
+// even if the signature is valid (because another version or a bug created it).
 
 import { createHmac } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
@@ -20,7 +20,7 @@ const entry =
     writer.u32(7)
   }
 
-/** Signed as the cluster signs. */
+/** Encodes a context and signs it as the cluster would. */
 function signed(write: Write, [a, b]: readonly [number, number]): string {
   const writer = new Writer(64)
   write(writer)
@@ -54,7 +54,7 @@ function head(stamp: number, count: number, ...entries: readonly Write[]) {
   }
 }
 
-describe('a context of an application', () => {
+describe('a context from the application', () => {
   it.each(senseless)('with %s is refused, and writes nothing', (_what, make) => {
     const world = startWorld({ seed: 1, nodes: 3 })
     const { ring } = world
@@ -67,7 +67,7 @@ describe('a context of an application', () => {
     expect(values(world, 'k', { r: 3 })).toEqual(['one'])
   })
 
-  it('replaces the versions that were read, also siblings that the application merged', () => {
+  it('replaces the versions that were read, including siblings that the application merged', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     const { ring } = world
     const hash = hashOf(ring, internalKey('cart'))

@@ -1,13 +1,14 @@
-// Envelopes that are damaged on their way. The receiver drops a frame with a wrong checksum, and the decoder reports
-// any damage as malformed. An object in an answer has a checksum of its own, which the reader checks.
+// Envelopes that are corrupted in transit. The receiver drops a frame with a wrong checksum, and the decoder
+// reports any corruption as malformed input. An object in a response has its own checksum, which the reader
+// verifies.
 
 import { describe, expect, it } from 'vitest'
 import { setNetwork, settle, startWorld } from '../../lab/sim/helpers.js'
 import { Workload } from '../../lab/sim/workload.js'
 
-describe('a network that damages messages', () => {
+describe('a network that corrupts messages', () => {
   it.each([1, 2, 3, 4])(
-    'loses no acknowledged write, and no read returns a damaged value (seed %i)',
+    'loses no acknowledged write, and no read returns a corrupt value (seed %i)',
     (seed) => {
       const world = startWorld({
         seed,

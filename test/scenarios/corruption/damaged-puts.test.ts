@@ -1,5 +1,5 @@
-// The client adds a checksum to each value (crc32, seeded with the hash of the key). The coordinator refuses a value
-// that was changed on its way, before it stores anything: no replica has a trace of it.
+// The client adds a checksum to each value (CRC-32, seeded with the hash of the key). The coordinator refuses
+// a value that changed in transit before it stores anything, so no replica has a trace of it.
 
 import { describe, expect, it } from 'vitest'
 import type { Put } from '../../../src/core/protocol/write.js'
@@ -13,7 +13,7 @@ import {
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
 
-describe('a put that is damaged on its way', () => {
+describe('a put that is corrupted in transit', () => {
   const damages: readonly (readonly [string, (put: Put) => Put])[] = [
     ['in one bit of its value', (put) => ({ ...put, value: flipped(put.value) })],
     ['by losing its last byte', (put) => ({ ...put, value: put.value.subarray(1) })],
@@ -22,7 +22,7 @@ describe('a put that is damaged on its way', () => {
   ]
 
   it.each(damages)('%s is refused, and no replica stores any of it', (_how, damage) => {
-    // A client in another world makes the request, so that this world does not know it.
+    // Build the request in another world, so that this world never receives the original.
     const elsewhere = startWorld({ seed: 16, nodes: 3 })
     const key = keyLedBy(elsewhere, 1)
     const whole = elsewhere.client.put(key, 'a value', { w: 2, dw: 1 }).message as Put
@@ -35,7 +35,7 @@ describe('a put that is damaged on its way', () => {
     expect(valuesAtEach(world, key, 1)).toEqual([['a value']])
   })
 
-  it('is refused too when the caller changes the value before it is sent, with or without a coordinator', () => {
+  it('is also refused if the caller changes the value before it is sent, with or without a coordinator', () => {
     for (const start of [startWorld, startLedWorld]) {
       const world = start({ seed: 17, nodes: 3 })
       const options = { w: 2, dw: 1, conflicts: 'last-write-wins' } as const

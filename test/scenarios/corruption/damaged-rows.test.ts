@@ -1,6 +1,6 @@
-// Rows that do not decode to an object although their checksum is right (written by another version of the software, or
-// by a bug), and truncated rows. Each counts as an unreadable copy: it is never returned and never taken for an absent
-// key, and the other replicas mend it.
+// Truncated rows, and rows that have a valid checksum but do not decode to an object (because another version
+// or a bug wrote them). Each counts as a corrupt replica: it is never returned, it is never mistaken for an
+// absent key, and the other replicas repair it.
 
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
@@ -92,7 +92,7 @@ const senseless: readonly (readonly [string, Write])[] = [
   ['a value that ends too early', header(1, 1, (writer) => writer.raw(Buffer.from([0, 0, 1])))],
 ]
 
-/** Adds the right checksum. */
+/** Appends a valid checksum. */
 function sealed(write: Write, hash: number): Uint8Array {
   const writer = new Writer(64)
   write(writer)
@@ -100,7 +100,10 @@ function sealed(write: Write, hash: number): Uint8Array {
   return writer.copy()
 }
 
-/** Replaces the row of each key at one replica (the first, or as `places` says), and empties its memory. */
+/**
+ * Replaces each key's row at one replica (the first, unless `places` names another), and restarts the cluster
+ * to empty its memory.
+ */
 function replaced(world: World, rows: ReadonlyMap<string, Uint8Array>, places: readonly number[] = []): void {
   untilFlushed(world)
   for (const [at, [key, value]] of [...rows].entries()) {
@@ -114,8 +117,8 @@ function replaced(world: World, rows: ReadonlyMap<string, Uint8Array>, places: r
   expect(world.runUntil(() => world.whole)).toBe(true)
 }
 
-describe('rows that are no objects', () => {
-  it.each([1, 2])('are copies that cannot be read, and are mended by reads (seed %i)', (seed) => {
+describe('rows that do not decode', () => {
+  it.each([1, 2])('count as corrupt, and are repaired by reads (seed %i)', (seed) => {
     const world = startWorld({ seed, nodes: 3, warms: false })
     const hash = (key: string) => hashOf(world.ring, internalKey(key))
     const rows = new Map(senseless.map(([what, write]) => [what, sealed(write, hash(what))]))
@@ -124,7 +127,7 @@ describe('rows that are no objects', () => {
     replaced(world, rows)
     for (const key of rows.keys()) {
       expect(values(world, key, { r: 2 }), key).toEqual([`of ${key}`])
-      // The gateway waits a little longer for the remaining answers, and repairs the replicas that lack a version.
+      // The gateway waits a little longer for the remaining responses, and then repairs the stale replicas.
       world.pass(1_500)
       expect(values(world, key, { r: 3 }), key).toEqual([`of ${key}`])
     }
@@ -132,7 +135,7 @@ describe('rows that are no objects', () => {
     for (const key of rows.keys()) expect(valuesAtEach(world, key), key).toEqual(Array(3).fill([`of ${key}`]))
   })
 
-  it('are mended by reads of all copies, which fail because one is unreadable (in both orders of the answers)', () => {
+  it('make a read with r = 3 fail, which still repairs them, in any order of responses', () => {
     for (let seed = 5; seed <= 12; seed++) {
       const world = startWorld({ seed, nodes: 3, warms: false })
       const key = 'key'
@@ -144,7 +147,7 @@ describe('rows that are no objects', () => {
         type: 'get-failed',
         code: 'unavailable',
       })
-      // The read does not wait for its answer, but for the other replicas.
+      // The read fails early, but the gateway still waits for the other replicas in order to repair.
       world.pass(500)
       expect(values(world, key, { r: 3 }), `seed ${seed}`).toEqual(['whole'])
     }
@@ -169,8 +172,8 @@ describe('rows that are no objects', () => {
   })
 })
 
-describe('rows that were cut off', () => {
-  it('at any length are found by a sync that reads the rows, and mended', () => {
+describe('truncated rows', () => {
+  it('of any length are found and repaired by a deep audit', () => {
     const world = startWorld({ seed: 4, nodes: 3, warms: false })
     const rows = new Map<string, Uint8Array>()
     for (let length = 0; length <= 20; length++) rows.set(`k${length}`, Buffer.alloc(length, 1))
@@ -185,10 +188,10 @@ describe('rows that were cut off', () => {
   })
 })
 
-describe('a listing of rows that are no objects', () => {
+describe('a listing over corrupt rows', () => {
   const keys = Array.from({ length: 10 }, (_, index) => `k${index}`)
 
-  /** All pages of the one partition, or the error code of the first page that fails. */
+  /** Returns the keys of all pages of the only partition, or the error code of the first page that fails. */
   function listed(world: World, r: number): readonly string[] | string {
     const found: string[] = []
     const about = { partition: 0, prefix: internalKey(''), limit: 4, begunAt: world.now() }
@@ -201,7 +204,7 @@ describe('a listing of rows that are no objects', () => {
     return found.sort()
   }
 
-  /** Damages the row of each of these keys at one replica, given by its place in the preference list. */
+  /** Corrupts each key's row at one replica, given by its position in the preference list. */
   function damagedAt(seed: number, damaged: readonly string[], places: readonly number[]): World {
     const world = startWorld({ seed, nodes: 3, partitions: 1, warms: false })
     for (const key of keys) mustPut(world, key, 'v', { w: 3, dw: 3 })
@@ -210,11 +213,14 @@ describe('a listing of rows that are no objects', () => {
     return world
   }
 
-  it.each([1, 2, 3])('has the keys intact elsewhere, whichever replica answers first (seed %i)', (seed) => {
-    const world = damagedAt(seed, ['k0', 'k2', 'k3', 'k5', 'k9'], [0, 1, 2, 0, 1])
-    expect(listed(world, 1)).toEqual(keys)
-    expect(listed(world, 2)).toEqual(keys)
-    // Like a read of such a key with r = 3, since one replica cannot answer.
-    expect(listed(world, 3)).toBe('unavailable')
-  })
+  it.each([1, 2, 3])(
+    'returns the keys that are intact elsewhere, whichever replica responds first (seed %i)',
+    (seed) => {
+      const world = damagedAt(seed, ['k0', 'k2', 'k3', 'k5', 'k9'], [0, 1, 2, 0, 1])
+      expect(listed(world, 1)).toEqual(keys)
+      expect(listed(world, 2)).toEqual(keys)
+      // This fails like a get of such a key with r = 3, because one replica cannot read it.
+      expect(listed(world, 3)).toBe('unavailable')
+    },
+  )
 })

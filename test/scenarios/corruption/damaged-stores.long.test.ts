@@ -1,5 +1,5 @@
-// Damaged stores: when no data can be lost, the node starts with a new store, which the other replicas fill without an
-// operator.
+// Corrupt stores. If no data can be lost by it, the node restarts with a new store, which the other replicas
+// refill without an operator.
 
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,10 @@ const keys = Array.from({ length: 300 }, (_, i) => `k${i}`)
 const lastWins = { conflicts: 'last-write-wins' } as const
 const log = () => {}
 
-/** A closed cluster with tables on disk; answers its directory and the folder of node 1's store. */
+/**
+ * Creates and closes a cluster with SST files on disk. Returns its directory and the folder of node 1's
+ * store.
+ */
 async function stored(
   also: Partial<BucketProperties> = {},
 ): Promise<{ readonly dir: string; readonly store: string }> {
@@ -21,14 +24,14 @@ async function stored(
   await cluster.bucket('kept', lastWins).putMany(keys.map((key) => [key, value]))
   await cluster.bucket<number>('alone', { ...lastWins, ...also }).putMany(keys.map((key, i) => [key, i]))
   await cluster.close()
-  // On opening, RocksDB turns the contents of its log into a table.
+  // On opening, RocksDB turns the contents of its write-ahead log into an SST file.
   await (await openCluster({ dir })).close()
   return { dir, store: join(dir, 'node-1', 'objects') }
 }
 
 const tablesIn = (folder: string) => readdirSync(folder).filter((name) => name.endsWith('.sst'))
 
-/** Flips bits throughout a table, and answers its name. */
+/** Flips bits throughout an SST file, and returns the file's name. */
 function rot(store: string): string {
   const [table] = tablesIn(store) as [string]
   const path = join(store, table)
@@ -38,7 +41,7 @@ function rot(store: string): string {
   return table
 }
 
-test('a table is damaged while the cluster runs: the node gets a new store, and the others fill it', async () => {
+test('a node that finds a corrupt SST file while running gets a new store, which its peers refill', async () => {
   const { dir, store } = await stored()
   const table = rot(store)
   const said: string[] = []
@@ -55,7 +58,7 @@ test('a table is damaged while the cluster runs: the node gets a new store, and 
   expect(found.filter(({ values }) => values.length === 1)).toHaveLength(keys.length)
 })
 
-test('a damaged store stays where it is when it has objects that are on no other node', async () => {
+test('a corrupt store is kept if it has objects that are on no other node', async () => {
   const { dir, store } = await stored({ n: 1, r: 1, w: 1 })
   rot(store)
   const said: string[] = []
@@ -64,7 +67,7 @@ test('a damaged store stays where it is when it has objects that are on no other
   const kept =
     'error: the store of node 1 is corrupt and was left as it is: the node has objects that are on no other node'
   await until('the log says so', () => said.includes(kept))
-  // The damage is found again and again, and logged once.
+  // The corruption is found repeatedly, but logged only once.
   await cluster.verify()
   await new Promise((resolve) => setTimeout(resolve, 200))
   expect(said.filter((line) => line === kept)).toHaveLength(1)
@@ -72,7 +75,7 @@ test('a damaged store stays where it is when it has objects that are on no other
   expect(existsSync(join(dir, 'node-1', 'objects.damaged-1'))).toBe(false)
 })
 
-test('such a store stays when its node begins again, too: what was readable is readable', async () => {
+test('a corrupt store with unreplicated objects is also kept across a restart, and its intact keys stay readable', async () => {
   const { dir, store } = await stored({ n: 1, r: 1, w: 1 })
   rot(store)
   const cluster = await openCluster({ dir })
@@ -81,7 +84,7 @@ test('such a store stays when its node begins again, too: what was readable is r
     const gets = await Promise.allSettled(keys.map((key) => bucket.get(key, { timeout: 2_000 })))
     return keys.filter((_, at) => gets[at]?.status === 'fulfilled')
   }
-  // Writes over damaged objects have the next life read whole partitions again, to restore the hash trees.
+  // Overwriting corrupt objects makes the next incarnation reread whole partitions to rebuild the hash trees.
   await cluster.bucket('kept').putMany(keys.map((key) => [key, 'new']))
   const before = await readable()
   cluster.machine.kill(1)
@@ -89,13 +92,13 @@ test('such a store stays when its node begins again, too: what was readable is r
     const node = cluster.status().nodes[0]
     return node?.state === 'up' && node.generation > 1
   })
-  // Partitions answer one after the other, as they catch up.
+  // The partitions become readable one by one, as they catch up.
   while ((await readable()).length < before.length);
   expect(await readable()).toEqual(before)
   expect(existsSync(join(dir, 'node-1', 'objects.damaged-1'))).toBe(false)
 })
 
-test('a store without its CURRENT is set aside as it is, not written over', async () => {
+test('a store without its CURRENT file is moved aside intact, not overwritten', async () => {
   const { dir, store } = await stored()
   const tables = tablesIn(store)
   rmSync(join(store, 'CURRENT'))
@@ -105,7 +108,7 @@ test('a store without its CURRENT is set aside as it is, not written over', asyn
   expect(await cluster.bucket('kept').count()).toBe(keys.length)
 })
 
-test('a store is lost and the memory of its node is not: the new store gets a row for every object', async () => {
+test('a node that loses its store but keeps its memory writes every object to the new store', async () => {
   const { dir, store } = await stored()
   const cluster = await openCluster({ dir })
   // Brings the objects into memory, where they count as flushed.
