@@ -1,11 +1,12 @@
 // The rows of a node's sorted lists (runtime/lists). Each list has a number, and all of its rows form one
 // range, so a single range deletion removes the list together with its header.
 //
-//     'x' 0 (4 bytes) NUL                  owner: format, two incarnations that maintain the lists, crc32
-//     'x' number (4 bytes) NUL             header: bucket prefix, fields, partitions built so far, crc32
-//     'x' number (4 bytes) entry NUL       an entry (core/indexing/terms.ts): empty, or the f64 time of its expiry
+//     'x' 0 (4 bytes) NUL              owner: format, two incarnations that maintain the lists, crc32
+//     'x' number (4 bytes) NUL         header: bucket prefix, fields, partitions built so far, crc32
+//     'x' number (4 bytes) entry NUL   an entry (core/indexing/terms.ts): empty, or its expiry as an f64
 //
-// The final NUL does not change the order of entries. It lets a walk, which excludes its bounds, start at one.
+// The final NUL does not change the order of entries. It lets a walk, which excludes its bounds, start at an
+// entry.
 
 import { crc32 } from 'node:zlib'
 import { float64At, Malformed, Reader, Writer } from '../base/bytes.js'
@@ -15,7 +16,7 @@ import type { Entry } from '../core/indexing/sorted-list.js'
 import type { Bounds } from './row-keys.js'
 import type { Row, RowKey, Write } from './store.js'
 
-/** Must change whenever an object would get another entry. Lists of another format are rebuilt. */
+/** Must change whenever an object would get a different entry. Lists in a different format are rebuilt. */
 const format = 1
 const writer = new Writer(256)
 const neverExpires = new Uint8Array(0)

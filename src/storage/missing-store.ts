@@ -2,7 +2,8 @@
 // inspection. There are two callers:
 //
 // - If a store opens but has corrupt rows, its node reports that and keeps running
-//   (runtime/threads/full-disk.ts). The machine replaces the store at a restart, once the peers can refill it.
+//   (runtime/threads/full-disk.ts). The machine replaces the store at a restart, once the peers can refill
+//   it.
 // - If a store does not open, or its log or hash trees cannot be restored, the starting node replaces it
 //   (runtime/threads/node-data.ts). It does so even if it had the only copy of some objects, because it could
 //   never start with that store.

@@ -5,8 +5,8 @@
 // on both sides are therefore verified before a key or a range is reported as empty.
 //
 // Invariant: a read returns only bytes that were written under that key, or throws an error for which
-// `isCorruption` is true. Rows can still disappear unnoticed if the structure of a page is corrupt, such as its
-// count of cells.
+// `isCorruption` is true. Rows can still disappear unnoticed if the structure of a page is corrupt, such as
+// its count of cells.
 
 import { freshBytes, latin1Slice, latin1Write } from '../../base/bytes.js'
 import { crc32 } from '../../base/crc.js'

@@ -1,7 +1,7 @@
-// Opens SQLite as the store of a node, behind the same redo log as RocksDB (redo-log/logged-store.ts). A batch
-// is one transaction in SQLite's write-ahead log (WAL). `node:sqlite` is synchronous, so a transaction yields
-// to the event loop between slices, and the WAL is fsynced in the thread pool. Only a checkpoint, which copies
-// the WAL into the database file, makes the node's thread wait for an fsync.
+// Opens SQLite as the store of a node, behind the same redo log as RocksDB (redo-log/logged-store.ts). A
+// batch is one transaction in SQLite's write-ahead log (WAL). `node:sqlite` is synchronous, so a transaction
+// yields to the event loop between slices, and the WAL is fsynced in the thread pool. Only a checkpoint,
+// which copies the WAL into the database file, makes the node's thread wait for an fsync.
 //
 // Invariants: no read sees an open transaction. This process opens the database file only through SQLite,
 // because closing any other descriptor of that file would release SQLite's POSIX lock.
@@ -26,16 +26,20 @@ import { type Connection, sqlite } from './binding.js'
 import { corruption, createSchema, hasSchema, RowTable } from './row-table.js'
 
 export interface SqliteOptions {
-  /** The size of the WAL that starts a checkpoint. */
+  /** The WAL size that triggers a checkpoint. */
   readonly checkpointBytes?: number
-  /** The size of a file of the redo log. */
+  /** The size of a redo log file. */
   readonly logFileBytes?: number
 }
 
 const databaseFile = 'rows.sqlite'
-/** A larger WAL writes frequently changed pages to the database less often, but its checkpoint takes longer. */
+/**
+ * A larger WAL writes frequently changed pages to the database less often, but its checkpoint takes longer.
+ */
 const checkpointBytesDefault = 16 * 1024 * 1024
-/** The number of rows that a transaction writes or deletes before it yields, which takes some milliseconds. */
+/**
+ * The number of rows that a transaction writes or deletes before it yields, which takes some milliseconds.
+ */
 const sliceRows = 512
 /** The number of free pages that each transaction returns to the file system, at most. */
 const vacuumPages = 256
@@ -284,7 +288,7 @@ function isLocked(error: Error): boolean {
   return error.message === 'database is locked'
 }
 
-/** Words an error of SQLite so that `isCorruption` and `isDiskFull` recognize it. */
+/** Rewords an SQLite error so that `isCorruption` and `isDiskFull` recognize it. */
 function classify(error: Error): Error {
   // The message of a failed system call contains a path, which may contain any word.
   if ('syscall' in error) return error
