@@ -44,7 +44,7 @@ if (writes) {
   lost.push(...later.lost.filter((each) => !lost.includes(each)))
   strange.push(...later.strange)
 }
-const wasClosed = lines.some((line) => line.includes(': closed in order'))
+const wasClosed = lines.some((line) => line.includes(': was shut down gracefully'))
 say(JSON.stringify({ lost, strange, wasClosed }))
 
 if (writes) {

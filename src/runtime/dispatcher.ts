@@ -196,7 +196,7 @@ export class Dispatcher {
 
   private noteResponse(node: NodeId): void {
     this.hasNewSuspicions = true
-    this.turn.note(`node ${node} answers again`)
+    this.turn.note(`node ${node} is responding again`)
   }
 
   /**
@@ -371,7 +371,7 @@ export class Dispatcher {
       this.release({ ...plain, to: singleAddress('host', node), message: { type: 'probe' } }),
     )
     if (!changed && !this.hasNewSuspicions) return
-    if (changed) this.turn.note(`suspects ${this.suspicion.names}: no answer to a probe`)
+    if (changed) this.turn.note(`suspects ${this.suspicion.names}: no response to a probe`)
     this.hasNewSuspicions = false
     if (this.nodes !== undefined) this.broadcast({ ...plain, to: self, message: this.nodes })
   }

@@ -285,7 +285,8 @@ export class DispatcherTurn implements Turn {
     volatile: boolean,
   ): void {
     const { storage } = this.ports
-    if (storage === undefined) throw new Error('invariant broken: a host without storage was asked to store')
+    if (storage === undefined)
+      throw new Error('invariant broken: a dispatcher without storage was asked to store')
     // This write was issued before the clear. It counts as stored, and no request will read it.
     if (this.isCleared(key)) return
     const { memory, trees } = storage
@@ -418,7 +419,7 @@ export class DispatcherTurn implements Turn {
   tree(partition: Partition, copiesMin: number): VersionTree {
     const { storage } = this.ports
     if (storage === undefined)
-      throw new Error('invariant broken: a host without storage was asked to compare')
+      throw new Error('invariant broken: a dispatcher without storage was asked to compare')
     return storage.trees.tree(partition, copiesMin)
   }
 

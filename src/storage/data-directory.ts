@@ -256,7 +256,7 @@ function opened(
 function repairAll(dir: string, { nodes }: ClusterIdentity): string[] {
   const owners = Array.from({ length: nodes }, (_, index) => join(`node-${index + 1}`, ownerFile))
   const damaged = [...copied, ...owners].filter((file) => repairJson(join(dir, file)))
-  return damaged.map((file) => `${join(dir, file)} was damaged, and is restored from its second copy`)
+  return damaged.map((file) => `${join(dir, file)} was corrupt, and has been restored from its second copy`)
 }
 
 /**
@@ -294,7 +294,7 @@ function nodePath(dir: string, node: NodeId): string {
 
 /** `how` describes the problem, and starts with a colon. */
 export function corruptFile(dir: string, file: string, how = '', cause?: unknown): RingspunError {
-  return invalid(dir, `has a damaged ${file}${how}. ${restoring}`, cause)
+  return invalid(dir, `has a corrupt ${file}${how}. ${restoring}`, cause)
 }
 
 const restoring = 'Restore this file from a backup, and keep all others: the nodes still have their data'
@@ -330,7 +330,7 @@ function checkOwner(dir: string, { id }: ClusterIdentity, node: NodeId): void {
     throw corruptFile(dir, `node-${node}/${ownerFile}`)
   }
   const whose = cluster === id ? 'this cluster' : `the cluster ${cluster.slice(0, 40)}`
-  throw invalid(dir, `has in node-${node} what belongs to node ${number} of ${whose}`)
+  throw invalid(dir, `has a folder node-${node} that belongs to node ${number} of ${whose}`)
 }
 
 /**
@@ -423,7 +423,7 @@ function readIdentity(dir: string, { version, features }: Reader): ClusterIdenti
   if (typeof identity.format !== 'number') throw corruptFile(dir, identityFile)
   if (!isCount(identity.format, format)) {
     const writer = identity.neededBy ?? identity.createdBy
-    const reason = `${dir} has format ${identity.format}, made by ringspun ${writer}; ringspun ${version} knows formats 1 to ${format}`
+    const reason = `${dir} has format ${identity.format}, written by ringspun ${writer}; ringspun ${version} knows formats 1 to ${format}`
     throw new RingspunError('data-dir-format', reason, { format: identity.format, known: format })
   }
   const { needs = [], neededBy, id, partitions, nodes, hash, seed } = identity
@@ -461,7 +461,7 @@ function storeOf({ needs }: ClusterIdentity, hasAnyStore: boolean): StoreKind | 
 
 function checkLayout(dir: string, identity: ClusterIdentity & WantedLayout, wanted: WantedLayout): void {
   const differs = (name: 'partitions' | 'nodes' | 'hash' | 'store', made: string, asked: string) => {
-    const reason = `${dir} was made with ${made}; it cannot be opened with ${asked}`
+    const reason = `${dir} was created with ${made}; it cannot be opened with ${asked}`
     const value = wanted[name]
     if (value !== undefined && value !== identity[name]) {
       throw new RingspunError('data-dir-layout', reason, { [name]: identity[name], wanted: value })

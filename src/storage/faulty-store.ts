@@ -238,13 +238,13 @@ function faultText(fault: Fault): string {
     case 'full':
       return `the disk is full after ${fault.bytes} bytes`
     case 'lose':
-      return `commit ${timeText(fault.when)} is lost in silence`
+      return `commit ${timeText(fault.when)} is silently lost`
     case 'rot':
       return `a bit rots in rows that begin with ${JSON.stringify(fault.rows)}, chance ${fault.chance}`
     case 'unreadable':
       return `rows that begin with ${JSON.stringify(fault.rows)} are unreadable, chance ${fault.chance}`
     case 'delay':
-      return `${fault.call} ${timeText(fault.when)} is answered ${fault.delay} ms late`
+      return `${fault.call} ${timeText(fault.when)} returns ${fault.delay} ms late`
   }
 }
 

@@ -38,7 +38,7 @@ function find(path: string): Found | undefined {
   if (bytes !== undefined && (isSame || sumOf(bytes) === sum))
     return { bytes, isCorrupt: false, isCopied: isSame && isWhole }
   if (isWhole) return { bytes: copied, isCorrupt: true, isCopied: false }
-  throw new Error('its checksum and its second copy do not fit')
+  throw new Error('neither the file nor its second copy matches the checksum')
 }
 
 const copyOf = (path: string) => `${path}.new`

@@ -84,11 +84,11 @@ export function stampFloorOf(
 export function assess(findings: Findings): Verdict {
   const { newborn, meta, highWater, peersSaw, adopted, damage } = findings
   if (damage !== undefined)
-    return { lacksSince: 0, amnesia: true, reason: `the log of the store is damaged: ${damage}` }
+    return { lacksSince: 0, amnesia: true, reason: `the store's log is corrupt: ${damage}` }
   if (newborn) return { lacksSince: undefined, amnesia: false, reason: 'new cluster' }
   const known = Math.max(highWater ?? 0, peersSaw)
   if (meta === undefined) {
-    const held = known === 0 ? 'and nothing says what it held' : `batch ${known} was acknowledged`
+    const held = known === 0 ? 'and there is no record of what it held' : `batch ${known} was acknowledged`
     return { lacksSince: 0, amnesia: true, reason: `the store is empty, ${held}` }
   }
   if (meta.sequence < known) {
@@ -104,16 +104,16 @@ export function assess(findings: Findings): Verdict {
       return { lacksSince: undefined, amnesia: false, reason: 'took over the memory of its predecessor' }
     }
     const reason = adopted.wasComplete
-      ? `${adopted.dropped} damaged objects in memory`
+      ? `${adopted.dropped} corrupt objects in memory`
       : 'its predecessor was still catching up'
     return { lacksSince: adopted.wasComplete ? unlogged : (meta.lacksSince ?? 0), amnesia: false, reason }
   }
   if (meta.lacksSince !== undefined)
     return { lacksSince: unlogged, amnesia: false, reason: 'had not finished catching up' }
-  if (meta.clean) return { lacksSince: undefined, amnesia: false, reason: 'closed in order' }
+  if (meta.clean) return { lacksSince: undefined, amnesia: false, reason: 'was shut down gracefully' }
   return {
     lacksSince: unlogged,
     amnesia: false,
-    reason: 'not closed in order: what was not logged may be missing',
+    reason: 'was not shut down gracefully: unlogged writes may be missing',
   }
 }

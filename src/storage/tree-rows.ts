@@ -70,7 +70,7 @@ export function encodeLeaves(words: Uint32Array): Uint8Array {
 
 export function decodeLeaves(bytes: Uint8Array, leaves: number): Uint32Array {
   const reader = opened(bytes)
-  if (reader.rest !== 8 * leaves) throw new Malformed('a tree of another size')
+  if (reader.rest !== 8 * leaves) throw new Malformed('a hash tree has the wrong size')
   const words = new Uint32Array(2 * leaves)
   for (let i = 0; i < words.length; i++) words[i] = reader.u32()
   return words
@@ -133,7 +133,7 @@ function sealed(): Uint8Array {
 function opened(bytes: Uint8Array): Reader {
   const end = bytes.length - 4
   if (end < 0 || new Reader(bytes, end).u32() !== crc32(bytes.subarray(0, end))) {
-    throw new Malformed('a damaged row of a tree')
+    throw new Malformed('corrupt hash tree row')
   }
   return new Reader(bytes, 0, end)
 }

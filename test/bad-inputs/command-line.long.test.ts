@@ -69,7 +69,7 @@ describe('#56 the directory', () => {
     const file = join(dir, 'ringspun.json')
     const whole = readFileSync(file, 'utf8')
     replaceFile(file, whole.replace('"format": 4', '"format": 5'))
-    expectRefused(ringspun('serve', '--dir', dir, '--port', '0'), 78, 'has format 5, made by ringspun')
+    expectRefused(ringspun('serve', '--dir', dir, '--port', '0'), 78, 'has format 5, written by ringspun')
     replaceFile(file, whole)
     const second = await serve('--dir', dir)
     expect(await (await Connection.open(second.port)).say('GET', 'kept')).toBe('before')

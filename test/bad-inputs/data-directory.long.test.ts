@@ -94,7 +94,7 @@ describe('#56 refused, and left as it was', () => {
     [
       '#56 the node of another cluster',
       'data-dir-invalid',
-      /has in node-2 what belongs to node 2 of the cluster [0-9a-f]{32}/,
+      /has a folder node-2 that belongs to node 2 of the cluster [0-9a-f]{32}/,
       (dir) => {
         rmSync(join(dir, 'node-2'), { recursive: true })
         cpSync(join(stranger, 'node-2'), join(dir, 'node-2'), { recursive: true })
@@ -103,7 +103,7 @@ describe('#56 refused, and left as it was', () => {
     [
       '#56 two nodes, the one in place of the other',
       'data-dir-invalid',
-      /has in node-1 what belongs to node 2 of this cluster/,
+      /has a folder node-1 that belongs to node 2 of this cluster/,
       (dir) => {
         renameSync(join(dir, 'node-1'), join(dir, 'aside'))
         renameSync(join(dir, 'node-2'), join(dir, 'node-1'))
@@ -113,7 +113,7 @@ describe('#56 refused, and left as it was', () => {
     [
       '#56 an owner that is damaged',
       'data-dir-invalid',
-      /damaged node-3\/owner\.json/,
+      /corrupt node-3\/owner\.json/,
       (dir) => replaceFile(join(dir, 'node-3', 'owner.json'), '[]'),
     ],
     [
@@ -127,25 +127,25 @@ describe('#56 refused, and left as it was', () => {
     [
       '#39 an identity of 10^6 brackets',
       'data-dir-invalid',
-      /damaged ringspun\.json/,
+      /corrupt ringspun\.json/,
       (dir) => replaceFile(join(dir, 'ringspun.json'), '['.repeat(1e6)),
     ],
     [
       '#39 1e400 nodes',
       'data-dir-invalid',
-      /damaged ringspun\.json/,
+      /corrupt ringspun\.json/,
       (dir) => rewrite(dir, 'ringspun.json', (json) => json.replace('"nodes": 3', '"nodes": 1e400')),
     ],
     [
       '#54 a bucket with an option that is not there',
       'data-dir-invalid',
-      /damaged buckets\.json/,
+      /corrupt buckets\.json/,
       (dir) => replaceFile(join(dir, 'buckets.json'), '{"inputs": {"copies": 3}}'),
     ],
     [
       '#37 a bucket called __proto__ with a prototype',
       'data-dir-invalid',
-      /damaged buckets\.json/,
+      /corrupt buckets\.json/,
       (dir) => replaceFile(join(dir, 'buckets.json'), '{"__proto__": {"polluted": 1}}'),
     ],
   ]
@@ -167,7 +167,7 @@ describe('#56 refused, and left as it was', () => {
     const before = contents(dir)
     const error = await refusalOf({ dir, nodes: 4 })
     expect(error).toMatchObject({ code: 'data-dir-layout', outcome: 'refused' })
-    expect(error.message).toBe(`${dir} was made with 3 nodes; it cannot be opened with 4`)
+    expect(error.message).toBe(`${dir} was created with 3 nodes; it cannot be opened with 4`)
     expect(contents(dir)).toEqual(before)
   })
 

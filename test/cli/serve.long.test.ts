@@ -42,7 +42,7 @@ describe('serving', () => {
     expectRefused(
       ringspun('serve', '--dir', dir, '--nodes', '5', '--port', '0'),
       78,
-      `${dir} was made with 3 nodes; it cannot be opened with 5`,
+      `${dir} was created with 3 nodes; it cannot be opened with 5`,
     )
   })
 
@@ -93,7 +93,7 @@ describe('serving', () => {
 
       const second = await serve('--dir', dir)
       expect(second.nodes).toBe(3)
-      expect(second.stderr().match(/: closed in order/g)).toHaveLength(3)
+      expect(second.stderr().match(/: was shut down gracefully/g)).toHaveLength(3)
       expect(await missing(acknowledged, second.port)).toEqual([])
       expect((await second.end(signal)).status).toBe(0)
     },

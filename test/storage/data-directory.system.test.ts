@@ -114,7 +114,7 @@ describe('a directory that is there', () => {
     first.close()
     expect(make().identity.nodes).toBe(6)
     expect(make({ ...five, nodes: 6 }).identity.nodes).toBe(6)
-    expect(() => make({ ...five, nodes: 7 })).toThrow(/made with 6 nodes/)
+    expect(() => make({ ...five, nodes: 7 })).toThrow(/created with 6 nodes/)
   })
 
   it('refuses writes after it was closed', () => {
@@ -169,7 +169,7 @@ describe('is refused, and nothing is written:', () => {
     [
       'other nodes',
       'data-dir-layout',
-      /was made with 5 nodes; it cannot be opened with 3/,
+      /was created with 5 nodes; it cannot be opened with 3/,
       make,
       { ...five, nodes: 3 },
     ],
@@ -178,7 +178,7 @@ describe('is refused, and nothing is written:', () => {
     [
       'a newer format',
       'data-dir-format',
-      /format 5, made by ringspun 8\.0\.0; ringspun 7\.8\.9 knows formats 1 to 4/,
+      /format 5, written by ringspun 8\.0\.0; ringspun 7\.8\.9 knows formats 1 to 4/,
       () => {
         make()
         rewrite((identity) => Object.assign(identity, { format: 5, createdBy: '8.0.0' }))
@@ -206,7 +206,7 @@ describe('is refused, and nothing is written:', () => {
     [
       'an identity that is not JSON',
       'data-dir-invalid',
-      /damaged ringspun\.json/,
+      /corrupt ringspun\.json/,
       () => {
         make()
         replaceFile(join(dir, 'ringspun.json'), '{"format": 1, "id"')
@@ -358,7 +358,7 @@ describe('a JSON file of the directory', () => {
   it('that is damaged is refused with its name', () => {
     const directory = openDataDirectory(dir, five, version)
     replaceFile(join(dir, 'buckets.json'), '{')
-    expect(() => directory.readJson('buckets.json')).toThrow(/damaged buckets\.json/)
+    expect(() => directory.readJson('buckets.json')).toThrow(/corrupt buckets\.json/)
     directory.close()
   })
 

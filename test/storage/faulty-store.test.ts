@@ -165,10 +165,10 @@ describe('a plan', () => {
       'commit 9 fails with ENOSPC, but lands: 0 so far',
       'read with chance 0.5 fails with EIO: 0 so far',
       'the disk is full after 4096 bytes: 0 so far',
-      'commit from 2 is lost in silence: 2 so far',
+      'commit from 2 is silently lost: 2 so far',
       'a bit rots in rows that begin with "o\\u0000", chance 0.01: 0 so far',
       'rows that begin with "m" are unreadable, chance 1: 0 so far',
-      'walk 1 to 4 is answered 200 ms late: 0 so far',
+      'walk 1 to 4 returns 200 ms late: 0 so far',
     ])
     expect(open().store.describe()).toBe('no faults')
   })

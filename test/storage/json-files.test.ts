@@ -46,7 +46,7 @@ describe('a damaged byte', () => {
   it('in both is refused', () => {
     writeFileSync(path, '{"carts": {"n": 2, "generation": 3}}')
     writeFileSync(copy(), (bytesOf(copy()) as string).replace('"generation": 2', '"generation": 4'))
-    expect(() => readJson(path)).toThrow('its checksum and its second copy do not fit')
+    expect(() => readJson(path)).toThrow('neither the file nor its second copy matches the checksum')
   })
 })
 

@@ -119,7 +119,8 @@ export class ListMaker implements JournalFollower {
   /** A node with a full disk still serves ranges. */
   private buildInMemory(): void {
     const { lists } = this.parts
-    for (const list of [...lists.building]) if (list.isStored) lists.rebuild(list, 'the disk takes no writes')
+    for (const list of [...lists.building])
+      if (list.isStored) lists.rebuild(list, 'the disk accepts no writes')
     if (this.pass?.isStored) this.pass = undefined
   }
 

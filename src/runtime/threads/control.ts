@@ -118,7 +118,9 @@ export function wrapControl(port: MessagePort): RemoteControl {
       return new Promise((resolve, reject) => {
         const timer = setTimeout(() => {
           settle()
-          reject(new RingspunError('deadline', `a node did not answer its control within ${deadlineMs} ms`))
+          reject(
+            new RingspunError('deadline', `a node did not respond to a control call within ${deadlineMs} ms`),
+          )
         }, deadlineMs)
         const settle = () => {
           clearTimeout(timer)

@@ -244,7 +244,7 @@ export class Machine {
     const reason = incarnation.killed?.reason ?? error
     const why = reason === undefined ? '' : `: ${reason.message}`
     incarnation.control.end(
-      new RingspunError('node-failed', `node ${node} has ended${why}`, { node }, reason),
+      new RingspunError('node-failed', `node ${node} has exited${why}`, { node }, reason),
     )
     await endThread(incarnation)
     await incarnation.exited

@@ -333,7 +333,7 @@ function refuseHintsForHosts(store: Store, dir: string): Promise<void> {
     // Ignore corruption here. It surfaces when the rows themselves are needed.
     store.walk(after, before, 1, (_error, rows) => {
       if (rows.length === 0) return resolve()
-      const reason = `${dir} keeps writes for other hosts, which this version of ringspun does not know`
+      const reason = `${dir} contains hints for other hosts, which this version of ringspun does not support`
       reject(new RingspunError('data-dir-format', reason, { dir }))
     })
   })

@@ -93,7 +93,7 @@ export async function call(thread: number, name: string, greeting: unknown): Pro
     await workers.postMessageToThread(thread, message, [port2], callMsMax)
   } catch (error) {
     port1.close()
-    throw new RingspunError('closed', 'the thread that had the cluster open does not answer', {}, error)
+    throw new RingspunError('closed', 'the thread that opened the cluster is not responding', {}, error)
   } finally {
     clearInterval(alive)
   }

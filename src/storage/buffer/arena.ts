@@ -394,7 +394,7 @@ export class Arena {
     for (let segment = first; segment < first + count; segment++) this.leaveQueue(segment)
     this.startSegment(first, queue, count)
     for (let segment = first; segment < first + count; segment++) {
-      assert(this.state[segment] === reserved, 'a run is made of segments that were set aside')
+      assert(this.state[segment] === reserved, 'a run consists of reserved segments')
       this.newGeneration(segment)
       this.state[segment] = segment === first ? runStart : runRest
     }

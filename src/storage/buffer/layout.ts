@@ -8,7 +8,7 @@
 //     entry:                       7-word header, key, value; padded to 8 bytes
 //
 // A `unit` is an offset from the start of the memory, in multiples of 8 bytes. No entry has unit 0, so 0
-// marks an empty slot. A segment's generation counts how many times it has been reused.
+// marks an empty slot. A segment's generation changes whenever the segment is reused.
 //
 // Invariant: an entry's key and value never change while its segment keeps its generation. Everything else
 // that a node knows about its buffer is recomputed when its next incarnation adopts the memory (adopt.ts).
@@ -169,7 +169,7 @@ function geometry(budgetBytes: number): Geometry {
 /** Returns the size of the buffer for this budget. It exceeds the budget only if that is below 64 KiB. */
 export function objectBufferBytes(budgetBytes: number): number {
   if (!(budgetBytes <= budgetBytesMax)) {
-    throw new RingspunError('option-invalid', `a node's memory ends at ${budgetBytesMax} bytes`, {
+    throw new RingspunError('option-invalid', `a node's memory is limited to ${budgetBytesMax} bytes`, {
       limit: budgetBytesMax,
       value: budgetBytes,
     })

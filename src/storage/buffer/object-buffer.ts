@@ -195,7 +195,7 @@ export class ObjectBuffer extends UnflushedEntries {
   }
 
   private markWritten(): void {
-    assert(this.canWrite, 'memory with a past is adopted before it is written')
+    assert(this.canWrite, 'previously used memory is adopted before it is written')
     Atomics.store(this.words, headerWord.wasWritten, 1)
   }
 
@@ -292,7 +292,7 @@ export class ObjectBuffer extends UnflushedEntries {
   }
 
   remove(key: Key, hash: number): void {
-    assert(this.canWrite, 'memory with a past is adopted before it is written')
+    assert(this.canWrite, 'previously used memory is adopted before it is written')
     const slot = this.index.find(key, hash)
     if (slot >= 0) this.removeSlot(slot, this.index.unit(slot))
   }

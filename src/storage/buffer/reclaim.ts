@@ -146,7 +146,7 @@ export function regainFreeSegment(entries: LiveEntries): void {
   const target = mostRoom(arena)
   const queue = arena.reopen(target)
   const victim = leastLive(arena, arena.segmentUnits)
-  assert(victim >= 0 && arena.hasRoom(arena.liveIn(victim), queue), 'a death leaves room for what it moved')
+  assert(victim >= 0 && arena.hasRoom(arena.liveIn(victim), queue), 'a crashed move leaves enough room')
   emptySegment(entries, victim, 'all', queue)
 }
 

@@ -153,7 +153,7 @@ const remedies: readonly (readonly [pattern: RegExp, remedy: (name: string) => s
   ],
   [
     /Cannot find (?:module|package) '(rocksdb|require-addon)'/,
-    (name) => `the package ${name} is missing beside ringspun. Install ringspun with npm`,
+    (name) => `the package ${name} is not installed next to ringspun. Install ringspun with npm`,
   ],
   [
     /Cannot find addon/,

@@ -90,7 +90,7 @@ describe('opened again', () => {
 
     const log = (_level: string, text: string) => lines.push(text)
     const second = await openCluster({ dir, log })
-    expect(lines.filter((line) => line.includes(': closed in order'))).toHaveLength(3)
+    expect(lines.filter((line) => line.includes(': was shut down gracefully'))).toHaveLength(3)
     expect(second.status()).toMatchObject({ id, partitions: 16 })
     expect(second.status().nodes.map(({ complete, generation }) => [complete, generation])).toEqual([
       [true, 1],
@@ -185,10 +185,10 @@ describe('refused', () => {
   })
 
   const layouts = [
-    [{ nodes: 4 }, 'was made with 3 nodes; it cannot be opened with 4'],
-    [{ nodes: 2, n: 2 }, 'was made with 3 nodes; it cannot be opened with 2'],
-    [{ partitions: 32 }, 'was made with 16 partitions; it cannot be opened with 32'],
-    [{ hash: 'md5' }, 'was made with the hash halfsip; it cannot be opened with md5'],
+    [{ nodes: 4 }, 'was created with 3 nodes; it cannot be opened with 4'],
+    [{ nodes: 2, n: 2 }, 'was created with 3 nodes; it cannot be opened with 2'],
+    [{ partitions: 32 }, 'was created with 16 partitions; it cannot be opened with 32'],
+    [{ hash: 'md5' }, 'was created with the hash halfsip; it cannot be opened with md5'],
   ] as const
 
   test.each(some(layouts, 2))('with %j, which it was not made with', async (options, sentence) => {
@@ -208,7 +208,7 @@ describe('refused', () => {
     const before = pictureOf(dir)
     const error = await refusalOf({ dir })
     expect(error.code).toBe('data-dir-format')
-    expect(error.message).toMatch(/^\S+ has format 5, made by ringspun 9\.9\.9; .* knows formats 1 to 4$/)
+    expect(error.message).toMatch(/^\S+ has format 5, written by ringspun 9\.9\.9; .* knows formats 1 to 4$/)
     expect(pictureOf(dir)).toEqual(before)
   })
 
@@ -228,7 +228,7 @@ describe('refused', () => {
     const error = await refusalOf({ dir })
     expect(error.code).toBe('data-dir-format')
     expect(error.message).toBe(
-      `${join(dir, 'node-2')} keeps writes for other hosts, which this version of ringspun does not know`,
+      `${join(dir, 'node-2')} contains hints for other hosts, which this version of ringspun does not support`,
     )
     const read = await openRows()
     const found = new Promise((resolve) => read.read([row.row], (_error, values) => resolve(values)))
@@ -254,7 +254,7 @@ describe('refused', () => {
     const before = pictureOf(dir)
     const error = await refusalOf({ dir })
     expect(error.code).toBe('data-dir-invalid')
-    expect(error.message).toContain('has a damaged ringspun.json')
+    expect(error.message).toContain('has a corrupt ringspun.json')
     expect(pictureOf(dir)).toEqual(before)
   })
 
@@ -266,7 +266,7 @@ describe('refused', () => {
       const error = await refusalOf({ dir })
       expect(error.outcome).toBe('refused')
       expect(error.code).toBe('data-dir-invalid')
-      expect(error.message).toContain('damaged buckets.json')
+      expect(error.message).toContain('corrupt buckets.json')
     },
   )
 
