@@ -38,20 +38,20 @@ export function isReadable({ nodes }: KnownNodes, node: NodeId): boolean {
 }
 
 /** Whether the node is alive and has free disk space. */
-export function takesWrites({ nodes }: KnownNodes, node: NodeId): boolean {
+export function acceptsWrites({ nodes }: KnownNodes, node: NodeId): boolean {
   const state = nodes[node]?.state
   return state === 'up' || state === 'slow' || state === 'suspected'
 }
 
 export function isAlive(known: KnownNodes, node: NodeId): boolean {
-  return takesWrites(known, node) || known.nodes[node]?.state === 'full'
+  return acceptsWrites(known, node) || known.nodes[node]?.state === 'full'
 }
 
 /**
  * Whether the node has died or restarted since it had this start count, and so has lost the requests sent to
  * it.
  */
-export function hasLost(known: KnownNodes, node: NodeId, generation: number): boolean {
+export function hasDiedOrRestarted(known: KnownNodes, node: NodeId, generation: number): boolean {
   return !isAlive(known, node) || generationOf(known, node) !== generation
 }
 
@@ -82,7 +82,7 @@ export function primariesReached(known: KnownNodes, list: readonly NodeId[], n: 
   let reached = 0
   for (let index = 0; index < n && index < list.length; index++) {
     const node = list[index] as NodeId
-    if (node === known.self.node || takesWrites(known, node)) reached++
+    if (node === known.self.node || acceptsWrites(known, node)) reached++
   }
   return reached
 }
@@ -117,7 +117,7 @@ export function coordinatorOf(
     if (tried.length > 0 && tried.includes(node)) continue
     const healthy = isHealthy(known, node)
     if (node === preferred && index < n && healthy) return node
-    if (firstLive === undefined && index < n && takesWrites(known, node)) firstLive = node
+    if (firstLive === undefined && index < n && acceptsWrites(known, node)) firstLive = node
     if (firstHealthy === undefined && healthy) firstHealthy = node
   }
   return firstHealthy ?? firstLive

@@ -78,7 +78,7 @@ export type RareBranch =
   | 'read-by-messages'
 
 /** The operator-visible counters that actors increment. */
-export type Counted = 'readRepairs' | 'hintsKept' | 'hintsDelivered' | 'transfers' | 'transferBytes'
+export type CounterName = 'readRepairs' | 'hintsKept' | 'hintsDelivered' | 'transfers' | 'transferBytes'
 
 export interface Turn {
   /** Monotonic time, constant during the turn. Use it for deadlines and timers. */
@@ -93,7 +93,7 @@ export interface Turn {
    */
   readClock(): Millis
   /** Increments an operator-visible counter. Actors never read these counters. */
-  count(what: Counted, by?: number): void
+  count(what: CounterName, by?: number): void
   /**
    * Logs a rare decision and its reason for the operator (runtime/shared/decisions.ts). If the same text
    * repeats within a second, the repetition is only counted and its `detail` is dropped.
@@ -194,9 +194,9 @@ export interface Turn {
    * Reads a page of a partition or of hints. The dispatcher responds with `rows-read`, under the ID
    * `wanted.request`.
    */
-  walk(wanted: RowsWanted): void
+  walk(wanted: RowsRequest): void
   /** Lists the keys and signatures of a partition. The dispatcher responds with `listing-read`. */
-  list(wanted: ListWanted): void
+  list(wanted: ListingRequest): void
   /** The keys in these leaves of the partition's hash tree that this node has written or deleted recently. */
   recentKeys(partition: Partition, leaves: ReadonlySet<number>): readonly Key[]
   /** Returns a wall clock time before which no durable object of the partition was deleted or expires. */
@@ -204,7 +204,7 @@ export interface Turn {
   /**
    * Reads a page of dead objects. The dispatcher responds with `rows-read`, under the ID `wanted.request`.
    */
-  walkDead(wanted: DeadWanted): void
+  walkDead(wanted: DeadRowsRequest): void
   /**
    * Returns the hash tree over this node's objects in the partition whose n is at least `copiesMin`. Do not
    * modify it.
@@ -278,7 +278,7 @@ export interface LeafSums {
   readonly since: Millis
 }
 
-export interface ListWanted {
+export interface ListingRequest {
   readonly asker: Address<'vnode'>
   readonly request: RequestId
   /** List only objects whose n is at least this value. */
@@ -300,7 +300,7 @@ export interface ListWanted {
   readonly deadline: Millis
 }
 
-export interface DeadWanted {
+export interface DeadRowsRequest {
   readonly asker: Address<'reaper'>
   readonly request: RequestId
   readonly partition: Partition
@@ -314,7 +314,7 @@ export interface DeadWanted {
   readonly begunAt: Millis
 }
 
-export interface RowsWanted {
+export interface RowsRequest {
   readonly asker: Address<'vnode'> | Address<'hinted-handoff'> | Address<'anti-entropy'>
   readonly partition: Partition
   /**

@@ -8,7 +8,7 @@
 
 import type { Millis, RequestId } from '../base/units.js'
 import type { RowsRead } from '../core/protocol/pages.js'
-import type { RowsWanted, Turn } from './actor.js'
+import type { RowsRequest, Turn } from './actor.js'
 
 export interface PageWalk {
   readonly of: 'objects' | 'hints'
@@ -31,13 +31,13 @@ export function newWalk(of: PageWalk['of'], parts: number[] = [], begunAt?: Mill
 }
 
 /** Requests the next page. The dispatcher responds to `asker` with `rows-read`, under this request ID. */
-export function askPage(
+export function requestPage(
   walk: PageWalk,
-  asker: RowsWanted['asker'],
+  asker: RowsRequest['asker'],
   request: RequestId,
   turn: Turn,
   limit: number,
-  priority: RowsWanted['priority'] = 'background',
+  priority: RowsRequest['priority'] = 'background',
 ): void {
   walk.request = request
   walk.askedAt = turn.now
@@ -64,6 +64,6 @@ export function takePage(walk: PageWalk, page: RowsRead): number {
   return part
 }
 
-export function hasEnded({ parts }: PageWalk): boolean {
+export function isWalkDone({ parts }: PageWalk): boolean {
   return parts.length === 0
 }

@@ -1,7 +1,7 @@
 // The dependencies that a dispatcher gets from its environment, which is either a worker thread or the
 // simulator: time, randomness, other threads, memory and the store.
 
-import type { CatchUp, Counted, RareBranch, Turn } from '../actors/actor.js'
+import type { CatchUp, CounterName, RareBranch, Turn } from '../actors/actor.js'
 import type { Deciders } from '../actors/deciders.js'
 import type { GossipOptions } from '../actors/gossip/gossip.js'
 import type { Random } from '../base/random.js'
@@ -93,7 +93,7 @@ export interface DispatcherPorts {
    */
   readonly heard: (version: number) => void
   /** Adds to one of this thread's counters. Omitted where there is no operator. */
-  readonly count?: (what: Counted, by: number) => void
+  readonly count?: (what: CounterName, by: number) => void
   /** Records the messages for one key. Omitted where no client can request that. */
   readonly record?: (wanted: Explain) => readonly Step[]
   /** Logs a decision for the operator. Omitted where there is no operator. */

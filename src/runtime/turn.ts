@@ -5,12 +5,12 @@
 // the batch that makes them durable (commit/journal.ts).
 
 import {
-  type Counted,
-  type DeadWanted,
+  type CounterName,
+  type DeadRowsRequest,
   type LeafSums,
-  type ListWanted,
+  type ListingRequest,
   type RareBranch,
-  type RowsWanted,
+  type RowsRequest,
   type Turn,
   unreadable,
 } from '../actors/actor.js'
@@ -173,7 +173,7 @@ export class DispatcherTurn implements Turn {
     return this.ports.rarely?.(branch) ?? false
   }
 
-  count(what: Counted, by = 1): void {
+  count(what: CounterName, by = 1): void {
     this.ports.count?.(what, by)
   }
 
@@ -394,11 +394,11 @@ export class DispatcherTurn implements Turn {
     this.journal?.persist(level)
   }
 
-  walk(wanted: RowsWanted): void {
+  walk(wanted: RowsRequest): void {
     this.walks?.sendPage(wanted)
   }
 
-  list(wanted: ListWanted): void {
+  list(wanted: ListingRequest): void {
     this.listings?.sendListing(wanted)
   }
 
@@ -412,7 +412,7 @@ export class DispatcherTurn implements Turn {
     return storage.derived.expiries.earliest(partition)
   }
 
-  walkDead(wanted: DeadWanted): void {
+  walkDead(wanted: DeadRowsRequest): void {
     this.deadObjects?.sendPage(wanted)
   }
 

@@ -2,6 +2,7 @@
 
 import { describe, expect, it, test } from 'vitest'
 import {
+  acceptsWrites,
   coordinatorOf,
   isAlive,
   isHealthy,
@@ -11,7 +12,6 @@ import {
   primariesReached,
   readableFallbacks,
   replicasReached,
-  takesWrites,
 } from '../../src/actors/active-preference.js'
 import { singleAddress } from '../../src/core/protocol/address.js'
 import type { NodeState } from '../../src/core/protocol/nodes.js'
@@ -41,7 +41,7 @@ test.each([
   expect({
     healthy: isHealthy(nodes, 1),
     readable: isReadable(nodes, 1),
-    writes: takesWrites(nodes, 1),
+    writes: acceptsWrites(nodes, 1),
     alive: isAlive(nodes, 1),
   }).toEqual(expected)
   expect(isHealthy(nodes, 9), 'one with an unknown state').toBe(false)

@@ -2,7 +2,7 @@
 // hints that are stored while others are dropped.
 
 import { describe, expect, it } from 'vitest'
-import type { RowsWanted, Turn } from '../../src/actors/actor.js'
+import type { RowsRequest, Turn } from '../../src/actors/actor.js'
 import { hintedHandoffActor } from '../../src/actors/hinted-handoff/hinted-handoff.js'
 import type { Key, NodeId } from '../../src/base/units.js'
 import { type Address, singleAddress, vnodeAddress } from '../../src/core/protocol/address.js'
@@ -38,7 +38,7 @@ const encodedOf = (hash: number) =>
 function start() {
   const clock = { now: 1_000 }
   const hints = new Map<string, Uint8Array>()
-  const pages: RowsWanted[] = []
+  const pages: RowsRequest[] = []
   const sent: { readonly to: Address; readonly message: Message; readonly request: number }[] = []
   const turn = {
     get now() {
@@ -54,7 +54,7 @@ function start() {
     isCleared: () => false,
     count: () => {},
     note: () => {},
-    walk: (wanted: RowsWanted) => void pages.push(wanted),
+    walk: (wanted: RowsRequest) => void pages.push(wanted),
     getEncoded: (key: string) => hints.get(key),
     get: () => undefined,
     put: (_partition: number, key: string, hash: number) => void hints.set(key, encodedOf(hash)),
@@ -72,7 +72,7 @@ function start() {
       turn,
     )
   /** Answers the latest page that was asked for; `keys` of the hints that it shows. */
-  const answer = (page: RowsWanted, keys: readonly string[], next?: string, failed = false) => {
+  const answer = (page: RowsRequest, keys: readonly string[], next?: string, failed = false) => {
     const rows = keys.map((key) => ({ key: key as Key, object: hints.get(key) as Uint8Array }))
     receive({ type: 'rows-read', rows, next, failed }, page.request)
   }
@@ -116,7 +116,7 @@ it('a page that takes half a minute is delivered instead of being requested agai
   const hint = store(2, 'a')
   clock.now += 200
   receive({ type: 'hints-due' })
-  const page = pagesFor(2).at(-1) as RowsWanted
+  const page = pagesFor(2).at(-1) as RowsRequest
   for (let i = 0; i < 150; i++) {
     clock.now += 200
     receive({ type: 'hints-due' })
@@ -135,7 +135,7 @@ describe('a delivery round for an owner that has left the cluster', () => {
     }
     const rounds = (owner: NodeId) => pagesFor(owner).filter(({ priority }) => priority === 'shared-reads')
     expect({ left: rounds(left).length, member: rounds(2).length }).toEqual({ left: 1, member: 1 })
-    answer(rounds(left)[0] as RowsWanted, [])
+    answer(rounds(left)[0] as RowsRequest, [])
     expect(state.owners.has(left)).toBe(false)
   })
 })
@@ -145,14 +145,14 @@ describe('hints that an operator drops', () => {
     const { store, receive, pagesFor, answer, state, sent } = startEmpty()
     const hint = store(4, 'a')
     receive({ type: 'drop-hints', owner: 4 })
-    answer(pagesFor(4).at(-1) as RowsWanted, [], undefined, true)
+    answer(pagesFor(4).at(-1) as RowsRequest, [], undefined, true)
     expect(state.owners.get(4)?.count).toBe(1)
     receive({ type: 'check-hints' }, 7, singleAddress('reaper', 2))
     expect(sent.at(-1)?.message).toEqual({ type: 'hints-checked', noHints: false })
     // The operator drops them again when the disk has recovered.
     receive({ type: 'drop-hints', owner: 4 })
-    answer(pagesFor(4).at(-1) as RowsWanted, [hint])
-    answer(pagesFor(4).at(-1) as RowsWanted, [])
+    answer(pagesFor(4).at(-1) as RowsRequest, [hint])
+    answer(pagesFor(4).at(-1) as RowsRequest, [])
     expect(state.owners.has(4)).toBe(false)
   })
 
@@ -160,9 +160,9 @@ describe('hints that an operator drops', () => {
     const { store, receive, pagesFor, answer, state, hints } = startEmpty()
     const [m, n] = [store(4, 'm'), store(4, 'n')]
     receive({ type: 'drop-hints', owner: 4 })
-    answer(pagesFor(4).at(-1) as RowsWanted, [m], 'm')
+    answer(pagesFor(4).at(-1) as RowsRequest, [m], 'm')
     const late = store(4, 'a')
-    answer(pagesFor(4).at(-1) as RowsWanted, [n])
+    answer(pagesFor(4).at(-1) as RowsRequest, [n])
     expect([...hints.keys()]).toEqual([late])
     expect(state.owners.get(4)?.count).toBe(1)
   })
@@ -172,9 +172,9 @@ describe('hints that an operator drops', () => {
     const [a, b] = [store(4, 'a'), store(4, 'b')]
     receive({ type: 'drop-hints', owner: 4 })
     // The last page of the store shows only some of the hints in memory.
-    answer(pagesFor(4).at(-1) as RowsWanted, [a])
-    answer(pagesFor(4).at(-1) as RowsWanted, [b])
-    answer(pagesFor(4).at(-1) as RowsWanted, [])
+    answer(pagesFor(4).at(-1) as RowsRequest, [a])
+    answer(pagesFor(4).at(-1) as RowsRequest, [b])
+    answer(pagesFor(4).at(-1) as RowsRequest, [])
     expect(hints.size).toBe(0)
     expect(state.owners.has(4)).toBe(false)
   })

@@ -360,7 +360,7 @@ describe('one word finds sender, type and handler', () => {
       const files = filesOf([`src/actors/${actor}`], ['.ts']).map(sourceOf)
       const handlers = new Set(files.flatMap(declaredFunctions))
       // An answer may have an entry of its name in the record of each request that takes it.
-      const answers = files.find(({ path }) => path.endsWith('/answers.ts'))?.text ?? ''
+      const answers = files.find(({ path }) => path.endsWith('/responses.ts'))?.text ?? ''
       for (const name of names) {
         const type = messages.get(name)?.type ?? ''
         const wanted = camel(type)

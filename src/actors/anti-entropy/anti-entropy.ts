@@ -14,7 +14,7 @@ import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { addReports, emptyReport, type Synced, type WritesMissed } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
-import { copiesChanged, newRaising, raiseCopiesDue, restartRaising, rowsRead } from './raise-copies.js'
+import { copiesChanged, newRaiseScan, raiseCopiesDue, restartRaiseScan, rowsRead } from './raise-copies.js'
 import type { AntiEntropyState, Pair } from './state.js'
 
 /**
@@ -31,7 +31,7 @@ const equalPauseMsMax: Millis = 1_000
  * The pause while the cluster is idle and a whole round has found no difference. No write can have been
  * missed since that round.
  */
-const restingPauseMs: Millis = 20_000
+const idlePauseMs: Millis = 20_000
 /** The pause before an urgent sync while the node is overloaded, for example because its disk is full. */
 const overloadedPauseMs: Millis = 1_000
 
@@ -51,7 +51,7 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage> = {
       leftoversDue: 0,
       total: emptyReport,
       compared: 0,
-      raising: newRaising(),
+      raising: newRaiseScan(),
     }
   },
 
@@ -81,7 +81,7 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage> = {
 
 function writesMissed(state: AntiEntropyState, message: WritesMissed, turn: Turn): void {
   state.lacking.add(message.owner)
-  syncLacking(state, turn)
+  syncLaggingNodes(state, turn)
 }
 
 function nodesChanged(state: AntiEntropyState, message: NodesChanged, turn: Turn): void {
@@ -89,7 +89,7 @@ function nodesChanged(state: AntiEntropyState, message: NodesChanged, turn: Turn
   for (const view of message.nodes) nodes[view.node] = view
   state.nodes = nodes
   state.equalRounds = -1
-  syncLacking(state, turn)
+  syncLaggingNodes(state, turn)
 }
 
 function ringChanged(state: AntiEntropyState, message: RingChanged, turn: Turn): void {
@@ -98,18 +98,18 @@ function ringChanged(state: AntiEntropyState, message: RingChanged, turn: Turn):
   state.equalRounds = -1
   state.leftoversDue = turn.now + leftoversEveryMs
   // This node may have received objects that carry a smaller n.
-  restartRaising(state, turn)
+  restartRaiseScan(state, turn)
   arm(state, turn)
 }
 
 /** Sets the timer for the next sync, unless it is already set or a sync is in progress. */
 function arm(state: AntiEntropyState, turn: Turn): void {
-  const isIdle = turn.antiEntropyEveryMs === 0 && state.urgent.length === 0
-  if (state.isArmed || state.syncRequest !== 0 || isIdle) return
+  const isDisabled = turn.antiEntropyEveryMs === 0 && state.urgent.length === 0
+  if (state.isArmed || state.syncRequest !== 0 || isDisabled) return
   state.isArmed = true
   const equalPause = Math.min(turn.antiEntropyEveryMs * 4 ** Math.max(0, state.equalRounds), equalPauseMsMax)
-  const restingPause = turn.isResting && state.equalRounds > 0 ? restingPauseMs : 0
-  const mean = Math.max(turn.antiEntropyEveryMs, equalPause, restingPause)
+  const idlePause = turn.isResting && state.equalRounds > 0 ? idlePauseMs : 0
+  const mean = Math.max(turn.antiEntropyEveryMs, equalPause, idlePause)
   // Jitter keeps nodes that started together from running in lockstep.
   const urgentPause = turn.overloaded ? overloadedPauseMs : 0
   const pause = state.urgent.length > 0 ? urgentPause : mean * (0.5 + turn.random())
@@ -182,7 +182,7 @@ function returnLeftovers(state: AntiEntropyState, turn: Turn): void {
 /**
  * Schedules syncs with the nodes that have missed writes as soon as they are up, ahead of all other pairs.
  */
-function syncLacking(state: AntiEntropyState, turn: Turn): void {
+function syncLaggingNodes(state: AntiEntropyState, turn: Turn): void {
   for (const node of state.lacking) {
     if (state.nodes[node]?.state !== 'up') continue
     state.lacking.delete(node)

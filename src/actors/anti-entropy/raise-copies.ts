@@ -16,8 +16,8 @@ import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { nextRequest, type Turn } from '../actor.js'
-import { askPage, awaitsPage, hasEnded, newWalk, takePage } from '../page-walk.js'
-import type { AntiEntropyState, Raising } from './state.js'
+import { awaitsPage, isWalkDone, newWalk, requestPage, takePage } from '../page-walk.js'
+import type { AntiEntropyState, RaiseScan } from './state.js'
 
 /** The pause between pages, which leaves time for the writes that a page causes. */
 const pageEveryMs: Millis = 20
@@ -28,7 +28,7 @@ const roundEveryMs: Millis = 1_000
  */
 const oldPutMsMax: Millis = 10_000
 
-export function newRaising(): Raising {
+export function newRaiseScan(): RaiseScan {
   return {
     defaultN: undefined,
     nByBucket: new Map(),
@@ -51,19 +51,19 @@ export function copiesChanged(
   raising.repeatUntil = turn.now + oldPutMsMax
   raising.defaultN = defaultN
   raising.nByBucket = new Map(nByBucket)
-  restartRaising(state, turn)
+  restartRaiseScan(state, turn)
 }
 
 /** Restarts the scan at the first partition. */
-export function restartRaising(state: AntiEntropyState, turn: Turn): void {
+export function restartRaiseScan(state: AntiEntropyState, turn: Turn): void {
   const { raising } = state
   raising.walk = newWalk('objects')
   raising.roundDue = turn.now
-  armRaising(state, 0, turn)
+  armRaiseScan(state, 0, turn)
 }
 
 /** Sets the `raise-copies-due` timer, unless it is already set to fire earlier. */
-function armRaising({ raising, self }: AntiEntropyState, pause: Millis, turn: Turn): void {
+function armRaiseScan({ raising, self }: AntiEntropyState, pause: Millis, turn: Turn): void {
   const at = turn.now + pause
   if (raising.defaultN === undefined || (raising.timerAt ?? Number.POSITIVE_INFINITY) <= at) return
   raising.timerAt = at
@@ -81,23 +81,23 @@ export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
   if (raising.walk.request !== 0) return
   // `ring-changed` restarts the scan when the ring change is over.
   if (ring === undefined || ring.change !== undefined) return
-  if (turn.overloaded) return armRaising(state, roundEveryMs, turn)
-  if (hasEnded(raising.walk)) {
-    if (turn.now < roundDue) return armRaising(state, roundDue - turn.now, turn)
-    if (!beginRound(raising, ring, turn)) return endRound(state, turn)
+  if (turn.overloaded) return armRaiseScan(state, roundEveryMs, turn)
+  if (isWalkDone(raising.walk)) {
+    if (turn.now < roundDue) return armRaiseScan(state, roundDue - turn.now, turn)
+    if (!startRound(raising, ring, turn)) return endRound(state, turn)
   }
-  askPage(raising.walk, state.self, nextRequest(state), turn, limits.repairRowsMax)
+  requestPage(raising.walk, state.self, nextRequest(state), turn, limits.repairRowsMax)
 }
 
 /** Starts a round. Returns false if no partition can hold an object whose n is too small. */
-function beginRound(raising: Raising, ring: Ring, turn: Turn): boolean {
+function startRound(raising: RaiseScan, ring: Ring, turn: Turn): boolean {
   raising.hasFound = false
   let nMax = raising.defaultN ?? 1
   for (const n of raising.nByBucket.values()) nMax = Math.max(nMax, n)
   for (let partition = 0; partition < ring.partitions; partition++) {
     if (nMax > 1 && turn.holds(partition, 1, nMax - 1)) raising.walk.parts.push(partition)
   }
-  return !hasEnded(raising.walk)
+  return !isWalkDone(raising.walk)
 }
 
 function endRound(state: AntiEntropyState, turn: Turn): void {
@@ -105,7 +105,7 @@ function endRound(state: AntiEntropyState, turn: Turn): void {
   const mustRepeat = raising.roundDue < raising.repeatUntil
   if (!raising.hasFound && !mustRepeat) return
   raising.roundDue = raising.hasFound ? turn.now + roundEveryMs : Math.max(turn.now, raising.repeatUntil)
-  armRaising(state, raising.roundDue - turn.now, turn)
+  armRaiseScan(state, raising.roundDue - turn.now, turn)
 }
 
 export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: RowsRead, turn: Turn): void {
@@ -125,11 +125,11 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
   }
   // The replicas are about to differ, so reset the anti-entropy backoff.
   if (raising.hasFound) state.equalRounds = -1
-  if (hasEnded(raising.walk)) endRound(state, turn)
-  else armRaising(state, pageEveryMs, turn)
+  if (isWalkDone(raising.walk)) endRound(state, turn)
+  else armRaiseScan(state, pageEveryMs, turn)
 }
 
 /** Returns the n of the key's bucket. */
-function copiesOf({ defaultN = 1, nByBucket }: Raising, key: Key): number {
+function copiesOf({ defaultN = 1, nByBucket }: RaiseScan, key: Key): number {
   return key.startsWith(cacheBucketPrefix) ? 1 : (nByBucket.get(bucketOf(key)) ?? defaultN)
 }

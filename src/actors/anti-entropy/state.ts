@@ -39,11 +39,11 @@ export interface AntiEntropyState {
   total: SyncReport
   /** The number of finished syncs. */
   compared: number
-  readonly raising: Raising
+  readonly raising: RaiseScan
 }
 
 /** The state of the scan for objects whose n is smaller than their bucket's n (raise-copies.ts). */
-export interface Raising {
+export interface RaiseScan {
   /** The n of every bucket that is not in `nByBucket`. Undefined until the first `copies-changed` arrives. */
   defaultN: number | undefined
   nByBucket: ReadonlyMap<string, number>

@@ -147,7 +147,7 @@ function nodesChanged(state: ClaimantState, message: NodesChanged, turn: Turn): 
 
 function claimDue(state: ClaimantState, turn: Turn): void {
   state.isArmed = false
-  dropGiven(state, turn)
+  dropTransferred(state, turn)
   recheckTransfers(state, turn)
   startTransfers(state, turn)
   persistArrived(state, turn)
@@ -186,7 +186,7 @@ function ringPersisted(state: ClaimantState, epoch: number, turn: Turn): void {
   // Nodes that have left the ring may still have objects to return.
   const known = state.nodes.flatMap((view) => (view as NodeView).node)
   for (const node of new Set([...before.nodes, ...ring.nodes, ...known])) {
-    if (canHear(state, node)) turn.send(singleAddress('host', node), { type: 'ring-changed', ring })
+    if (mayReceive(state, node)) turn.send(singleAddress('host', node), { type: 'ring-changed', ring })
   }
   if (ring.change === undefined) endChange(state, before.change?.copies ?? ring.copies, turn)
   else resumeChange(state, turn)
@@ -196,7 +196,7 @@ function ringPersisted(state: ClaimantState, epoch: number, turn: Turn): void {
  * Whether the node may receive messages. This includes a suspected node, because the ring is not resent when
  * it responds again.
  */
-function canHear(state: ClaimantState, node: NodeId): boolean {
+function mayReceive(state: ClaimantState, node: NodeId): boolean {
   return isAlive(state, node) || state.nodes[node]?.state === 'starting'
 }
 
@@ -254,16 +254,16 @@ function endChange(state: ClaimantState, copies: number, turn: Turn): void {
 /** The maximum number of concurrent transfers that involve one node. */
 const transfersPerNodeMax = 2
 /** A transfer that makes no progress for this long is restarted. */
-const silentMsMax: Millis = 30_000
+const stalledMsMax: Millis = 30_000
 
 /** Requeues transfers that have stalled or whose nodes have restarted. */
 function recheckTransfers(state: ClaimantState, turn: Turn): void {
   for (const each of state.transfers.values()) {
     if (each.stage === 'done') recheckDone(state, each)
     if (each.stage !== 'running') continue
-    const isSilent = turn.now > each.progressAt + silentMsMax
-    const isNewLife = state.nodes[each.transfer.receiver]?.generation !== each.receiverGeneration
-    if (isSilent || isNewLife) each.stage = 'waiting'
+    const isStalled = turn.now > each.progressAt + stalledMsMax
+    const hasRestarted = state.nodes[each.transfer.receiver]?.generation !== each.receiverGeneration
+    if (isStalled || hasRestarted) each.stage = 'waiting'
   }
 }
 
@@ -276,9 +276,9 @@ function recheckDone(state: ClaimantState, each: TransferState): void {
   const { giver, receiver, partition } = each.transfer
   const ring = state.persisting ?? state.ring
   if (ring?.change === undefined || ring.change.moved[partition] === 1) return
-  const isSameLife = (node: NodeId, generation: number) => state.nodes[node]?.generation === generation
-  const isGiverSame = isLost(state, giver) || isSameLife(giver, each.giverGeneration)
-  if (isGiverSame && isSameLife(receiver, each.receiverGeneration)) return
+  const isSameIncarnation = (node: NodeId, generation: number) => state.nodes[node]?.generation === generation
+  const isGiverSame = isLost(state, giver) || isSameIncarnation(giver, each.giverGeneration)
+  if (isGiverSame && isSameIncarnation(receiver, each.receiverGeneration)) return
   each.stage = 'waiting'
   state.arrived = state.arrived.filter((arrived) => arrived !== partition)
 }
@@ -382,7 +382,7 @@ function transferProgress(state: ClaimantState, message: TransferProgress, turn:
  * Tells sources to delete the partitions that they transferred, once no node treats them as replicas any
  * longer.
  */
-function dropGiven(state: ClaimantState, turn: Turn): void {
+function dropTransferred(state: ClaimantState, turn: Turn): void {
   const due = state.drops.filter((drop) => drop.due <= turn.now)
   if (due.length === 0) return
   state.drops = state.drops.filter((drop) => drop.due > turn.now)

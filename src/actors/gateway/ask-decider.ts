@@ -15,8 +15,8 @@ import {
 import { countBits } from '../../core/quorum/tally.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
-import { open } from './open-requests.js'
-import type { Choice, GatewayState, PendingDecision, PendingRead } from './state.js'
+import { addPending } from './pending-requests.js'
+import type { DeciderChoice, GatewayState, PendingDecision, PendingRead } from './state.js'
 
 /** Continues a request once the replicas have responded. `object` is the encoded result of the read. */
 export function askDecider(
@@ -27,10 +27,10 @@ export function askDecider(
 ): void {
   const { envelope, choice, travelEnd } = pending
   const { w = 0 } = envelope.message
-  const isAgreed = object === undefined ? isNowhere(pending) : copiesIn(pending, object) >= w
+  const isAgreed = object === undefined ? isAbsentEverywhere(pending) : copiesIn(pending, object) >= w
   // A read never starts without a ring.
   const ring = state.ring as Ring
-  ask(state, ring, envelope, choice as Choice, { object, travelEnd, isAgreed }, turn)
+  sendToDecider(state, ring, envelope, choice as DeciderChoice, { object, travelEnd, isAgreed }, turn)
 }
 
 /** Counts the primaries that returned exactly this object. */
@@ -39,18 +39,18 @@ function copiesIn({ answers }: PendingRead, object: Uint8Array): number {
 }
 
 /** Whether no primary has the key or will receive it from a hint. */
-function isNowhere({ tally, hasHints }: PendingRead): boolean {
+function isAbsentEverywhere({ tally, hasHints }: PendingRead): boolean {
   return !hasHints && countBits(tally.complete) === tally.n
 }
 
 /**
  * Sends the request to the chosen decider. If `read` is undefined, the node only takes the ownership word.
  */
-export function ask(
+export function sendToDecider(
   state: GatewayState,
   ring: Ring,
   envelope: Envelope<Get | Put>,
-  choice: Choice,
+  choice: DeciderChoice,
   read: Omit<PriorRead, 'term'> | undefined,
   turn: Turn,
 ): void {
@@ -75,7 +75,7 @@ export function ask(
     resumesAt: 0,
     mayHaveEffect: message.type === 'put' && read !== undefined,
   }
-  open(state, request, pending, turn)
+  addPending(state, request, pending, turn)
 }
 
 function putForRead({ key, hash, conflicts, n, w = n }: Get): Put {

@@ -6,9 +6,9 @@ import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { type Audit, addReports, emptyReport, type Synced } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
-import { hasLost, takesWrites } from '../active-preference.js'
+import { acceptsWrites, hasDiedOrRestarted } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
-import { fail, open, type RequestKind } from './open-requests.js'
+import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingAudit } from './state.js'
 
 export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: Turn): void {
@@ -19,7 +19,7 @@ export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: Turn
     return turn.send(requester, { type: 'audit-failed', code: 'unavailable' }, envelope.request)
   }
   const replicas = preferenceList(ring, partition).slice(0, n)
-  const up = replicas.filter((node) => takesWrites(state, node))
+  const up = replicas.filter((node) => acceptsWrites(state, node))
   const pending: PendingAudit = {
     type: 'audit',
     envelope,
@@ -36,9 +36,9 @@ function askNext(state: GatewayState, pending: PendingAudit, turn: Turn): void {
   const { partition, repairs, deep } = pending.envelope.message
   const [leader] = pending.replicas
   const [peer] = pending.peers
-  if (leader === undefined || peer === undefined) return answer(pending, turn)
+  if (leader === undefined || peer === undefined) return respond(pending, turn)
   const request = nextRequest(state)
-  open(state, request, pending, turn)
+  addPending(state, request, pending, turn)
   turn.send(
     vnodeAddress(leader, partition),
     { type: 'sync', peer, repairs, deep, isRoutine: false, copiesMin: 0 },
@@ -56,7 +56,7 @@ export function synced(state: GatewayState, envelope: Envelope, message: Synced,
   askNext(state, pending, turn)
 }
 
-function answer(pending: PendingAudit, turn: Turn): void {
+function respond(pending: PendingAudit, turn: Turn): void {
   const { envelope, report, missing } = pending
   turn.send(envelope.from as Address<'client'>, { type: 'audit-answered', report, missing }, envelope.request)
 }
@@ -65,7 +65,7 @@ export const auditKind: RequestKind<PendingAudit> = {
   /** Fails the request if the replica that runs the comparisons has died. The client may retry. */
   nodesChanged(state, request, pending, turn) {
     const [leader = 0] = pending.replicas
-    if (!hasLost(state, leader, pending.generations[0] ?? 0)) return
+    if (!hasDiedOrRestarted(state, leader, pending.generations[0] ?? 0)) return
     state.pending.delete(request)
     fail(pending, 'unavailable', {}, turn)
   },

@@ -29,9 +29,9 @@ import { attemptsBefore, isFirstAttempt } from '../../core/versions/attempts.js'
 import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
-import { coordinatorOf, hasLost, isHealthy } from '../active-preference.js'
+import { coordinatorOf, hasDiedOrRestarted, isHealthy } from '../active-preference.js'
 import { fullAmong, generationOf, nextRequest, type Turn } from '../actor.js'
-import { fail, isOver, open, type RequestKind } from './open-requests.js'
+import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
 
 /** The maximum number of coordinators tried for one put. */
@@ -41,15 +41,15 @@ const coordinatorsMax = 5
  * The maximum number of puts that have two coordinators at once. It lets the puts of one unresponsive node
  * move to other nodes within a few sweeps.
  */
-const joinedMax = 64
+const hedgedMax = 64
 /**
  * The lower limit that applies while all nodes are slow for lack of CPU, when every extra attempt adds to
  * their load.
  */
-const joinedMaxOverloaded = 4
+const hedgedMaxOverloaded = 4
 
 /** What the gateway did for the put before it needed a coordinator. */
-interface Earlier {
+interface PriorWork {
   readonly read?: PriorRead
   readonly mayBeStored?: boolean
   readonly direct?: CoordinatedPut['direct']
@@ -59,7 +59,7 @@ export function putByCoordinator(
   state: GatewayState,
   envelope: Envelope<Put>,
   turn: Turn,
-  earlier: Earlier = {},
+  earlier: PriorWork = {},
 ): void {
   const put: CoordinatedPut = {
     envelope,
@@ -139,7 +139,7 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
     silentAt: turn.now + coordinatorSilentMs,
     hasSecondCoordinator: false,
   }
-  open(state, request, pending, turn)
+  addPending(state, request, pending, turn)
 }
 
 function nextAttempt(state: GatewayState, put: CoordinatedPut): Incarnation {
@@ -164,13 +164,13 @@ export function askSecondCoordinators(
   all: readonly (readonly [RequestId, Pending])[],
   turn: Turn,
 ): void {
-  let joined = 0
-  let most: number | undefined
+  let hedged = 0
+  let limit: number | undefined
   for (const [, pending] of all) {
-    if (!isSilent(pending, turn) || isOver(pending, turn)) continue
-    most ??= areHealthyLate(state, all, turn) ? joinedMaxOverloaded : joinedMax
-    if (joined < most) coordinatorSilent(state, pending, turn)
-    if (pending.hasSecondCoordinator) joined++
+    if (!isSilent(pending, turn) || isPastDeadline(pending, turn)) continue
+    limit ??= areHealthyLate(state, all, turn) ? hedgedMaxOverloaded : hedgedMax
+    if (hedged < limit) coordinatorSilent(state, pending, turn)
+    if (pending.hasSecondCoordinator) hedged++
   }
 }
 
@@ -204,7 +204,7 @@ function areHealthyLate(
 function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: Turn): void {
   const { put, coordinator } = pending
   if (pending.hasSecondCoordinator || !mayTryAgain(put)) return
-  if (isHealthy(state, coordinator) && !mayHavePassedOn(state, pending)) return
+  if (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending)) return
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
   if (next === undefined || !isHealthy(state, next)) return
@@ -217,7 +217,7 @@ function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: T
  * Whether the coordinator is no longer a primary, and so may have forwarded the put to one. The gateway knows
  * neither which primary that is nor whether it has died.
  */
-function mayHavePassedOn(
+function mayHaveForwarded(
   { ring }: GatewayState,
   { wasPrimary, coordinator, envelope }: PendingAttempt,
 ): boolean {
@@ -229,7 +229,7 @@ function mayHavePassedOn(
 export const attemptKind: RequestKind<PendingAttempt> = {
   nodesChanged(state, request, pending, turn) {
     const { put, coordinator, generation } = pending
-    if (!hasLost(state, coordinator, generation)) return
+    if (!hasDiedOrRestarted(state, coordinator, generation)) return
     closeAttempt(state, request, put)
     put.mayBeStored = true
     if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
@@ -311,7 +311,7 @@ export function putFailed(state: GatewayState, envelope: Envelope, message: PutF
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   if (put.requests.length > 0) return
   const mayAskNext = !isDecided(put.envelope.message) && put.tried.length < coordinatorsMax
-  if (mayAskNext && concernsOneNode(message)) tryNext(state, put, turn)
+  if (mayAskNext && isLocalFailure(message)) tryNext(state, put, turn)
   else refuse(put, message.code, message.details, turn)
 }
 
@@ -319,7 +319,7 @@ export function putFailed(state: GatewayState, envelope: Envelope, message: PutF
  * Whether another node may accept the put, because this coordinator is dead or refused it for a local reason
  * without writing anything.
  */
-function concernsOneNode({ code, isUnseen }: PutFailed): boolean {
+function isLocalFailure({ code, isUnseen }: PutFailed): boolean {
   return isUnseen || code === 'unreadable' || code === 'overloaded'
 }
 

@@ -22,13 +22,19 @@ import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
-import { hasLost, isAlive, isHealthy, type KnownNodes, takesWrites } from '../active-preference.js'
+import {
+  acceptsWrites,
+  hasDiedOrRestarted,
+  isAlive,
+  isHealthy,
+  type KnownNodes,
+} from '../active-preference.js'
 import { fullAmong, nextRequest, type Turn } from '../actor.js'
 import { inLogOrder, nodeIn, stampIn } from '../deciders.js'
-import { ask } from './ask-decider.js'
+import { sendToDecider } from './ask-decider.js'
 import { noteUnseen } from './coordinated-put.js'
 import { isFinal, readMemory } from './memory-read.js'
-import { fail, isOver, open, type RequestKind, sweepMs } from './open-requests.js'
+import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import { readReplicas } from './read.js'
 import type { GatewayState, PendingDecision } from './state.js'
 
@@ -62,13 +68,14 @@ export function decide(
   const word = turn.deciders.read(partition)
   const named = nodeIn(word)
   const candidates = isExact(message) ? exactDeciders(primaries, w, partition, turn) : primaries
-  const decider = deciderAmong(state, candidates, named, message.type === 'get' ? isAlive : takesWrites)
+  const decider = deciderAmong(state, candidates, named, message.type === 'get' ? isAlive : acceptsWrites)
   if (decider === undefined && isExact(message)) {
     const details = { needed: w, reached: 0, of: n, ...fullAmong(state, primaries) }
     return fail({ envelope }, 'unavailable', details, turn)
   }
   const choice = decider === undefined ? undefined : { decider, term: stampIn(word), tries }
-  if (choice !== undefined && decider !== named) return ask(state, ring, envelope, choice, undefined, turn)
+  if (choice !== undefined && decider !== named)
+    return sendToDecider(state, ring, envelope, choice, undefined, turn)
   if (choice !== undefined && isExact(message)) {
     // A write from this thread that was aborted or not awaited may still be on its way to the decider.
     const mayAnswer = message.type === 'get' && !state.exactWrites.has(hash, turn.now)
@@ -77,10 +84,10 @@ export function decide(
     if (read !== undefined) {
       const isAnswered =
         term !== undefined && isFinal(read, term, turn) && answerGet(envelope, read.object, named, turn)
-      return isAnswered ? undefined : ask(state, ring, envelope, choice, read, turn)
+      return isAnswered ? undefined : sendToDecider(state, ring, envelope, choice, read, turn)
     }
   }
-  readReplicas(state, ring, envelope, answersWanted(state, message, primaries), turn, choice)
+  readReplicas(state, ring, envelope, responsesNeeded(state, message, primaries), turn, choice)
 }
 
 /**
@@ -117,7 +124,7 @@ function deciderAmong(
  * write, and an exact bucket never accepts fewer. For other buckets, the number is capped at the live
  * primaries, including slow and unresponsive ones.
  */
-export function answersWanted(known: KnownNodes, message: Get | Put, primaries: readonly NodeId[]): number {
+export function responsesNeeded(known: KnownNodes, message: Get | Put, primaries: readonly NodeId[]): number {
   const { n, w = n } = message
   const wanted = n - w + 1
   if (isExact(message)) return wanted
@@ -143,7 +150,7 @@ export function decisionAnswered(
     if (message.exact) state.exactWrites.forget(message.hash, envelope.request)
     return turn.send(client, answer, envelope.request)
   }
-  if (!answerGet(envelope, answer.result, choice.decider, turn)) beginAgain(state, pending, turn)
+  if (!answerGet(envelope, answer.result, choice.decider, turn)) retry(state, pending, turn)
 }
 
 /** Responds to a get. Returns false, without responding, if the encoded object is corrupt. */
@@ -174,7 +181,7 @@ export function decisionFailed(
   state.pending.delete(request)
   // The decider is dead, but the supervisor has not reported that yet.
   const isDead = isUnseen && code === 'unavailable'
-  if (code === 'decider-changed' || isDead) return beginAgain(state, pending, turn)
+  if (code === 'decider-changed' || isDead) return retry(state, pending, turn)
   const resumesAt = turn.now + Math.min(sweepMs * 2 ** pending.choice.tries, recoveryPauseMsMax)
   const { deadline, message } = pending.envelope
   if (code === 'condition-failed') state.exactWrites.forget(message.hash, pending.envelope.request)
@@ -184,7 +191,7 @@ export function decisionFailed(
 }
 
 /** Retries a request that is known to have had no effect. */
-function beginAgain(state: GatewayState, pending: PendingDecision, turn: Turn): void {
+function retry(state: GatewayState, pending: PendingDecision, turn: Turn): void {
   const tries = pending.choice.tries + 1
   if (state.ring !== undefined && tries % triesAtOnce !== 0)
     return decide(state, state.ring, pending.envelope, turn, tries)
@@ -201,12 +208,12 @@ function pause(state: GatewayState, pending: PendingDecision, resumesAt: Millis,
     resumesAt,
     mayHaveEffect: false,
   } as const
-  open(state, nextRequest(state), pausing, turn)
+  addPending(state, nextRequest(state), pausing, turn)
 }
 
 export const decisionKind: RequestKind<PendingDecision> = {
   nodesChanged(state, request, pending, turn) {
-    if (pending.stage === 'asked' && hasLost(state, pending.choice.decider, pending.generation))
+    if (pending.stage === 'asked' && hasDiedOrRestarted(state, pending.choice.decider, pending.generation))
       deciderLost(state, request, pending, turn)
   },
 
@@ -214,7 +221,7 @@ export const decisionKind: RequestKind<PendingDecision> = {
   due(state, request, pending, turn) {
     const { ring } = state
     const { envelope, choice, silentAt, stage, resumesAt, mayHaveEffect } = pending
-    if (ring === undefined || turn.now < resumesAt || isOver(pending, turn)) return false
+    if (ring === undefined || turn.now < resumesAt || isPastDeadline(pending, turn)) return false
     if (stage === 'pausing') {
       state.pending.delete(request)
       decide(state, ring, envelope, turn, choice.tries)
@@ -234,6 +241,6 @@ export const decisionKind: RequestKind<PendingDecision> = {
 /** Handles a decider that has died, or that is unresponsive and has been replaced. */
 function deciderLost(state: GatewayState, request: RequestId, pending: PendingDecision, turn: Turn): void {
   state.pending.delete(request)
-  if (!pending.mayHaveEffect) beginAgain(state, pending, turn)
+  if (!pending.mayHaveEffect) retry(state, pending, turn)
   else fail(pending, 'coordinator-lost', { coordinator: pending.choice.decider }, turn)
 }

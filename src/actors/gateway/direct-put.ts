@@ -33,11 +33,11 @@ import type { Sibling } from '../../core/versions/object.js'
 import { decodeObject, encodeFresh, hasValidChecksum } from '../../core/versions/object-codec.js'
 import { timestampSeconds } from '../../core/versions/timestamp.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
-import { isHealthy, nextFallback, takesWrites } from '../active-preference.js'
+import { acceptsWrites, isHealthy, nextFallback } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { putByCoordinator } from './coordinated-put.js'
 import { chooseLogWriters, logWriterAnswered } from './log-writers.js'
-import { isOver, open, type RequestKind } from './open-requests.js'
+import { addPending, isPastDeadline, type RequestKind } from './pending-requests.js'
 import { type GatewayState, PendingDirectPut, type PendingHint } from './state.js'
 
 const nothing = Buffer.alloc(0)
@@ -71,7 +71,7 @@ export function putDirect(state: GatewayState, ring: Ring, envelope: Envelope<Pu
   // it is fsynced). The others acknowledge from memory and log the version within 20 ms.
   const logWriters = level === 'memory' ? 0 : chooseLogWriters(state.logRotation, ring, list, n, dw, turn.now)
   const request = nextRequest(state)
-  open(state, request, new PendingDirectPut(state, envelope, list, object, travelEnd, logWriters), turn)
+  addPending(state, request, new PendingDirectPut(state, envelope, list, object, travelEnd, logWriters), turn)
   const durable = new Copy(key, hash, object, level)
   const others = level === 'memory' ? durable : new Copy(key, hash, object, 'memory')
   for (let slot = 0; slot < n; slot++) {
@@ -179,12 +179,12 @@ function settle(state: GatewayState, request: RequestId, pending: PendingDirectP
     if (verdict === 'lost' && mayBeRefused && !haveAllAnswered) return
     if (verdict === 'lost' || (verdict === 'waiting' && logWriterFailed))
       return handToCoordinator(state, request, pending, pending.envelope.message.coordinator, turn)
-    if (verdict === 'ok') answer(state, pending, level, turn)
+    if (verdict === 'ok') acknowledge(state, pending, level, turn)
   }
   if (pending.answered && haveAllAnswered) state.pending.delete(request)
 }
 
-function answer(state: GatewayState, pending: PendingDirectPut, level: Level, turn: Turn): void {
+function acknowledge(state: GatewayState, pending: PendingDirectPut, level: Level, turn: Turn): void {
   const { tally, envelope, stamp, counter, existed } = pending
   const { message } = envelope
   pending.answered = true
@@ -245,7 +245,7 @@ export const directPutKind: RequestKind<PendingDirectPut> = {
 
   /** Fails the outstanding replicas once the put's copies have expired in transit. */
   due(state, request, pending, turn) {
-    if (isOver(pending, turn) || turn.now <= pending.travelEnd) return false
+    if (isPastDeadline(pending, turn) || turn.now <= pending.travelEnd) return false
     for (let slot = 0; slot < pending.tally.n; slot++)
       if ((((pending.tally.stored | pending.tally.failed) >>> slot) & 1) === 0)
         replicaFailed(state, request, pending, slot, true, turn)
@@ -279,10 +279,10 @@ function sendHint(
   if (((tally.stored >>> slot) & 1) === 1) return
   const owner = list[slot] as NodeId
   const keeper = turn.now > travelEnd ? undefined : keeperFor(state, pending, slot, tried)
-  if (keeper === undefined) return wantSync(state, pending, owner, turn)
+  if (keeper === undefined) return requestSync(state, pending, owner, turn)
   const request = nextRequest(state)
   const generation = generationOf(state, keeper)
-  open(state, request, { type: 'hint', envelope, put: pending, slot, keeper, generation, tried }, turn)
+  addPending(state, request, { type: 'hint', envelope, put: pending, slot, keeper, generation, tried }, turn)
   const hint = {
     type: 'store-hint',
     owner,
@@ -308,13 +308,18 @@ function keeperFor(
   const fallback = nextFallback(state, list, tally.n, tried)
   if (fallback !== undefined) return fallback
   const others = list.filter(
-    (node, at) => at < tally.n && at !== slot && takesWrites(state, node) && !tried.includes(node),
+    (node, at) => at < tally.n && at !== slot && acceptsWrites(state, node) && !tried.includes(node),
   )
   return others.find((node) => ((tally.stored >>> list.indexOf(node)) & 1) === 1) ?? others[0]
 }
 
-function wantSync(state: GatewayState, { list, tally }: PendingDirectPut, owner: NodeId, turn: Turn): void {
-  const node = list.find((each, at) => ((tally.stored >>> at) & 1) === 1 && takesWrites(state, each))
+function requestSync(
+  state: GatewayState,
+  { list, tally }: PendingDirectPut,
+  owner: NodeId,
+  turn: Turn,
+): void {
+  const node = list.find((each, at) => ((tally.stored >>> at) & 1) === 1 && acceptsWrites(state, each))
   if (node !== undefined) turn.send(singleAddress('anti-entropy', node), { type: 'writes-missed', owner })
 }
 
@@ -326,7 +331,7 @@ function hintFailed(state: GatewayState, request: RequestId, hint: PendingHint, 
 
 export const hintKind: RequestKind<PendingHint> = {
   nodesChanged(state, request, hint, turn) {
-    const isSame = takesWrites(state, hint.keeper) && generationOf(state, hint.keeper) === hint.generation
+    const isSame = acceptsWrites(state, hint.keeper) && generationOf(state, hint.keeper) === hint.generation
     if (!isSame) hintFailed(state, request, hint, turn)
   },
 

@@ -24,19 +24,19 @@ import {
   putByCoordinator,
   putFailed,
 } from './coordinated-put.js'
-import { answersWanted, decide, decisionAnswered, decisionFailed, decisionKind } from './decided.js'
+import { accountsFailed, accountsFetched, tally, tallyKind } from './count.js'
+import { decide, decisionAnswered, decisionFailed, decisionKind, responsesNeeded } from './decided.js'
 import { directPutKind, hintKind, putDirect, replicated, replicateFailed } from './direct-put.js'
 import { get, readKind } from './get.js'
 import { hintFetched } from './hint-reads.js'
 import { startLogRotation } from './log-writers.js'
 import { scanKind } from './merged-scan.js'
-import { fail, isOver, type RequestKind, sweepMs } from './open-requests.js'
+import { fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import { PutSeries } from './put-series.js'
 import { entriesFailed, entriesFetched, range, rangeKind } from './range.js'
 import { fetched, fetchFailed, readReplicas } from './read.js'
 import { pageFailed, pageFetched, scan, vouchedScanKind } from './scan.js'
 import type { GatewayState, Pending, PendingDecision } from './state.js'
-import { accountsFailed, accountsFetched, tally, tallyKind } from './tally.js'
 import { UnseenWrites } from './unseen-writes.js'
 
 /**
@@ -149,7 +149,7 @@ function put(state: GatewayState, envelope: Envelope<Put>, turn: Turn): void {
     // The response reports the previous state, so read the replicas first: the coordinator may be the one
     // replica that missed the last write.
     const primaries = preferenceList(ring, partitionOf(ring, message.hash)).slice(0, message.n)
-    return readReplicas(state, ring, envelope, answersWanted(state, message, primaries), turn)
+    return readReplicas(state, ring, envelope, responsesNeeded(state, message, primaries), turn)
   }
   putByCoordinator(state, envelope, turn)
 }
@@ -195,7 +195,7 @@ function requestSweepDue(state: GatewayState, turn: Turn): void {
     // Another attempt at the same put may have closed this one.
     if (!state.pending.has(request)) continue
     const kind = kindOf(pending)
-    if (kind.due?.(state, request, pending, turn) === true || !isOver(pending, turn)) continue
+    if (kind.due?.(state, request, pending, turn) === true || !isPastDeadline(pending, turn)) continue
     state.pending.delete(request)
     if (kind.expired?.(state, pending, turn) === true) continue
     fail(pending, kind.code?.(pending) ?? 'deadline', kind.details?.(pending) ?? {}, turn)

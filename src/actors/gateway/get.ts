@@ -8,14 +8,14 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Get } from '../../core/protocol/read.js'
 import { isExact } from '../../core/protocol/write.js'
 import { countBits } from '../../core/quorum/tally.js'
-import { hasLost, isAlive } from '../active-preference.js'
+import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import { decide } from './decided.js'
 import { slotsWithHints } from './hint-reads.js'
-import type { RequestKind } from './open-requests.js'
-import { isOver } from './open-requests.js'
+import type { RequestKind } from './pending-requests.js'
+import { isPastDeadline } from './pending-requests.js'
 import { readReplicas } from './read.js'
-import { endRead, mustHearOthers, settleRead } from './read-verdict.js'
+import { endRead, mustAwaitPrimaries, settleRead } from './read-verdict.js'
 import type { GatewayState, PendingRead } from './state.js'
 
 export function get(state: GatewayState, envelope: Envelope<Get>, turn: Turn): void {
@@ -39,13 +39,13 @@ export const readKind: RequestKind<PendingRead> = {
   },
 
   due(state, request, pending, turn) {
-    const isRestDue = turn.now >= pending.restDue
+    const areStragglersDue = turn.now >= pending.restDue
     if (pending.answered) {
-      if (isRestDue) endRead(state, request, pending, turn)
+      if (areStragglersDue) endRead(state, request, pending, turn)
       return true
     }
-    if (!isRestDue) return false
-    if (mustHearOthers(state, pending)) return readAgainIfDelivered(state, request, pending, turn)
+    if (!areStragglersDue) return false
+    if (mustAwaitPrimaries(state, pending)) return readAgainIfDelivered(state, request, pending, turn)
     // The other replicas have had enough time, so count the responses that may be missing hinted writes.
     pending.tally.mayLackHints = 0
     settleRead(state, request, pending, turn)
@@ -65,7 +65,8 @@ function waitsForLost(state: GatewayState, pending: PendingRead): boolean {
   for (let slot = 0; slot < replicas.length; slot++) {
     if ((((tally.complete | tally.incomplete) >>> slot) & 1) === 1) continue
     const wasAsked = ((tally.primariesLost >>> slot) & 1) === 0
-    if (wasAsked && hasLost(state, replicas[slot] as NodeId, generations[slot] as number)) return true
+    if (wasAsked && hasDiedOrRestarted(state, replicas[slot] as NodeId, generations[slot] as number))
+      return true
     if (hintReads.some((read) => read.slot === slot && !isAlive(state, read.node))) return true
   }
   return false
@@ -82,7 +83,7 @@ function readAgainIfDelivered(
 ): boolean {
   const { tally, replicas, envelope, choice } = pending
   const delivered = tally.mayLackHints & tally.complete & ~slotsWithHints(replicas, turn)
-  if (delivered === 0 || state.ring === undefined || isOver(pending, turn)) return false
+  if (delivered === 0 || state.ring === undefined || isPastDeadline(pending, turn)) return false
   state.pending.delete(request)
   decide(state, state.ring, envelope, turn, choice?.tries)
   return true

@@ -60,8 +60,8 @@ export function readHints(
     .slice(0, fallbacksMax)
   for (const node of fallbacks) {
     hintReads.push({ node, slot, answered: false, hasHint: false, failed: false })
-    const question = { type: 'fetch-hint', owner, key, hash } as const
-    turn.send(singleAddress('hinted-handoff', node), question, request, envelope.deadline)
+    const query = { type: 'fetch-hint', owner, key, hash } as const
+    turn.send(singleAddress('hinted-handoff', node), query, request, envelope.deadline)
   }
   return fallbacks.length > 0
 }
@@ -110,8 +110,8 @@ function countHints(pending: PendingRead): void {
   for (let slot = 0; slot < replicas.length; slot++) {
     const bit = 1 << slot
     const reads = hintReads.filter((each) => each.slot === slot)
-    const isAway = (tally.primariesLost & bit) !== 0
-    if (!isAway || reads.length === 0 || reads.some(({ answered }) => !answered)) continue
+    const isUnreachable = (tally.primariesLost & bit) !== 0
+    if (!isUnreachable || reads.length === 0 || reads.some(({ answered }) => !answered)) continue
     tally.incomplete &= ~bit
     tally.fallbacksCounted &= ~bit
     tally.failed &= ~bit

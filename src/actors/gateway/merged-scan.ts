@@ -19,10 +19,10 @@ import { merge } from '../../core/versions/merge.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
-import { hasLost, isAlive } from '../active-preference.js'
+import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { slotsWithHints } from './hint-reads.js'
-import { fail, open, type RequestKind } from './open-requests.js'
+import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingScan, ReadPage, ReadRow } from './state.js'
 
 /**
@@ -34,7 +34,7 @@ const hintedWaitMs: Millis = 250
 export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envelope<Scan>, turn: Turn): void {
   const { message } = envelope
   const replicas = preferenceList(ring, message.partition).slice(0, message.n)
-  const away = ring.nodes.filter((node) => !isAlive(state, node))
+  const down = ring.nodes.filter((node) => !isAlive(state, node))
   const pending: PendingScan = {
     type: 'scan',
     envelope,
@@ -43,11 +43,11 @@ export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envel
     generations: replicas.map((node) => generationOf(state, node)),
     pages: [],
     hintsDue: turn.now + hintedWaitMs,
-    hintsCome: slotsWithHints(replicas, turn, [...replicas, ...away]) !== 0,
+    hintsCome: slotsWithHints(replicas, turn, [...replicas, ...down]) !== 0,
   }
   const request = nextRequest(state)
   const { prefix, after, limit, begunAt, n, since = 0 } = message
-  const question = {
+  const query = {
     type: 'fetch-page',
     form: 'versions',
     prefix,
@@ -61,10 +61,10 @@ export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envel
   for (let index = 0; index < replicas.length; index++) {
     const node = replicas[index] as number
     if (isAlive(state, node))
-      turn.send(vnodeAddress(node, message.partition), question, request, envelope.deadline)
+      turn.send(vnodeAddress(node, message.partition), query, request, envelope.deadline)
     else noteReadFailed(pending.tally, index)
   }
-  open(state, request, pending, turn)
+  addPending(state, request, pending, turn)
   settleScan(state, request, pending, turn)
 }
 
@@ -107,7 +107,7 @@ function settleScan(state: GatewayState, request: RequestId, pending: PendingSca
     const details = { needed: tally.r, reached, of: pending.replicas.length }
     return fail(pending, 'unavailable', details, turn)
   }
-  answer(envelope, mergePages(pending.pages, envelope.message), turn)
+  respondWithPage(envelope, mergePages(pending.pages, envelope.message), turn)
 }
 
 /**
@@ -124,7 +124,8 @@ export const scanKind: RequestKind<PendingScan> = {
   nodesChanged(state, request, pending, turn) {
     const { replicas, generations, tally } = pending
     for (let slot = 0; slot < replicas.length; slot++)
-      if (hasLost(state, replicas[slot] as NodeId, generations[slot] as number)) noteReadFailed(tally, slot)
+      if (hasDiedOrRestarted(state, replicas[slot] as NodeId, generations[slot] as number))
+        noteReadFailed(tally, slot)
     settleScan(state, request, pending, turn)
   },
 
@@ -144,7 +145,7 @@ export const scanKind: RequestKind<PendingScan> = {
 }
 
 /** Sends the client a page of objects in the form that it requested. */
-export function answer(envelope: Envelope<Scan>, { rows, next }: ReadPage, turn: Turn): void {
+export function respondWithPage(envelope: Envelope<Scan>, { rows, next }: ReadPage, turn: Turn): void {
   const client = envelope.from as Address<'client'>
   const { form, since } = envelope.message
   if (form === 'objects') {

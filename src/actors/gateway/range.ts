@@ -1,4 +1,4 @@
-// Reads a page of a range query. As for a count (tally.ts), the gateway queries nodes until r complete
+// Reads a page of a range query. As for a count (count.ts), the gateway queries nodes until r complete
 // replicas of each partition have responded. The union of their pages contains the entry of every
 // acknowledged write. The client then reads the keys and discards outdated entries.
 //
@@ -17,9 +17,9 @@ import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
-import { fail, isOver, open, type RequestKind } from './open-requests.js'
+import { hintedReplicas } from './count.js'
+import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingRange } from './state.js'
-import { hintedReplicas } from './tally.js'
 
 /** The pause before retrying nodes that could not contribute. */
 const pauseMs: Millis = 50
@@ -38,7 +38,7 @@ export function range(
   const pending = { type: 'range', envelope, ring, hinted, resumesAt, building } as const
   const request = nextRequest(state)
   const asked: PendingRange = { ...pending, waiting: new Map(), answers: new Map() }
-  open(state, request, asked, turn)
+  addPending(state, request, asked, turn)
   settleRange(state, request, asked, turn)
 }
 
@@ -48,7 +48,7 @@ export function entriesFetched(
   message: EntriesFetched,
   turn: Turn,
 ): void {
-  noteAnswer(state, envelope, message, turn)
+  noteResponse(state, envelope, message, turn)
 }
 
 export function entriesFailed(
@@ -57,10 +57,10 @@ export function entriesFailed(
   { code, percent }: EntriesFailed,
   turn: Turn,
 ): void {
-  noteAnswer(state, envelope, code, turn, percent)
+  noteResponse(state, envelope, code, turn, percent)
 }
 
-function noteAnswer(
+function noteResponse(
   state: GatewayState,
   { request, from }: Envelope,
   answer: EntriesFetched | ErrorCode,
@@ -90,7 +90,7 @@ export const rangeKind: RequestKind<PendingRange> = {
 
   /** Retries the request after a pause. */
   due(state, request, pending, turn) {
-    if (turn.now < pending.resumesAt || isOver(pending, turn)) return false
+    if (turn.now < pending.resumesAt || isPastDeadline(pending, turn)) return false
     state.pending.delete(request)
     range(state, pending.envelope, turn, pending.building)
     return true
@@ -125,8 +125,8 @@ function settleRange(state: GatewayState, request: RequestId, pending: PendingRa
   const { r: _r, ...wanted } = envelope.message
   for (const node of next) {
     pending.waiting.set(node, generationOf(state, node))
-    const question = { ...wanted, type: 'fetch-entries' } as const
-    turn.send(singleAddress('host', node), question, request, envelope.deadline)
+    const query = { ...wanted, type: 'fetch-entries' } as const
+    turn.send(singleAddress('host', node), query, request, envelope.deadline)
   }
 }
 
@@ -154,7 +154,7 @@ function nodesToAsk(
       const node = list[slot] as NodeId
       if (isAlive(state, node)) alive++
       const answer = answers.get(node)
-      const counts = answer === undefined ? chosen.has(node) : isWhole(answer, ring, partition)
+      const counts = answer === undefined ? chosen.has(node) : isComplete(answer, ring, partition)
       if (counts && lacking?.includes(node) !== true) missing--
     }
     if (alive < r) return 'too-few'
@@ -177,7 +177,7 @@ function nodesToAsk(
 }
 
 /** Whether the node used the same ring and was missing no write of the partition. */
-function isWhole(answer: EntriesFetched | ErrorCode, ring: Ring, partition: Partition): boolean {
+function isComplete(answer: EntriesFetched | ErrorCode, ring: Ring, partition: Partition): boolean {
   return typeof answer !== 'string' && answer.epoch === ring.epoch && !answer.lacking.includes(partition)
 }
 
@@ -202,39 +202,39 @@ function answerRange({ envelope, answers }: PendingRange, turn: Turn): void {
 
 /**
  * Responds with the number of keys. For each slot, the nodes together hold every key exactly once. If r slots
- * agree on a sum and no other slot has more keys, that sum is the count, as in tally.ts.
+ * agree on a sum and no other slot has more keys, that sum is the count, as in count.ts.
  */
 function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Turn): void {
   const { n, r } = envelope.message
   // If every node holds all keys, each node takes the place of a slot.
-  const areWhole = ring.nodes.length <= n
-  const sums: (Tally | undefined)[] = Array.from({ length: areWhole ? 0 : n }, () => new Int32Array(2))
-  const forget = (slot: number) => {
+  const eachHasAllKeys = ring.nodes.length <= n
+  const sums: (Tally | undefined)[] = Array.from({ length: eachHasAllKeys ? 0 : n }, () => new Int32Array(2))
+  const invalidate = (slot: number) => {
     sums[slot] = undefined
   }
   for (const [place, node] of ring.nodes.entries()) {
     const answer = answers.get(node)
     const isKnown = answer !== undefined && typeof answer !== 'string' && answer.epoch === ring.epoch
     const tally = isKnown ? answer.tally : []
-    if (areWhole) sums[place] = new Int32Array(2)
-    for (let slot = 0; slot < (areWhole ? 1 : n); slot++) {
-      const sum = sums[areWhole ? place : slot]
-      if (tally.length === 0) forget(areWhole ? place : slot)
+    if (eachHasAllKeys) sums[place] = new Int32Array(2)
+    for (let slot = 0; slot < (eachHasAllKeys ? 1 : n); slot++) {
+      const sum = sums[eachHasAllKeys ? place : slot]
+      if (tally.length === 0) invalidate(eachHasAllKeys ? place : slot)
       else if (sum !== undefined) addTally(sum, Int32Array.from(tally.slice(2 * slot, 2 * slot + 2)))
     }
     for (const partition of isKnown ? answer.lacking : [])
-      forget(areWhole ? place : preferenceList(ring, partition).indexOf(node))
+      invalidate(eachHasAllKeys ? place : preferenceList(ring, partition).indexOf(node))
   }
   for (const [partition, nodes] of hinted)
     for (const node of nodes)
-      forget(areWhole ? ring.nodes.indexOf(node) : preferenceList(ring, partition).indexOf(node))
+      invalidate(eachHasAllKeys ? ring.nodes.indexOf(node) : preferenceList(ring, partition).indexOf(node))
   const known = sums.filter((sum) => sum !== undefined)
   const agreed = known.find(
     (one) => known.filter((other) => other[0] === one[0] && other[1] === one[1]).length >= r,
   )
   const count = agreed === undefined ? -1 : (agreed[0] as number)
-  const isMost = known.every((other) => (other[0] as number) <= count)
+  const isMaximum = known.every((other) => (other[0] as number) <= count)
   const client = envelope.from as Address<'client'>
-  const answer = { entries: Buffer.alloc(0), isCut: false, count: isMost ? count : -1 }
+  const answer = { entries: Buffer.alloc(0), isCut: false, count: isMaximum ? count : -1 }
   turn.send(client, { type: 'range-answered', ...answer }, envelope.request)
 }

@@ -8,19 +8,19 @@ import { isDecided, isExact, type Put } from '../../core/protocol/write.js'
 import { countBits, exactVerdict, type ReadTally, readVerdict } from '../../core/quorum/tally.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
-import { hasLost, isReadable, takesWrites } from '../active-preference.js'
+import { acceptsWrites, hasDiedOrRestarted, isReadable } from '../active-preference.js'
 import type { Turn } from '../actor.js'
 import { askDecider } from './ask-decider.js'
 import { putByCoordinator } from './coordinated-put.js'
-import { fail } from './open-requests.js'
+import { fail } from './pending-requests.js'
 import type { GatewayState, PendingRead } from './state.js'
 
 export function settleRead(state: GatewayState, request: RequestId, pending: PendingRead, turn: Turn): void {
   if (pending.answered) return settleRepair(state, request, pending, turn)
   const { tally, envelope } = pending
   const verdict = isExact(envelope.message) ? exactVerdict(tally) : readVerdict(tally)
-  if (verdict === 'waiting' || (verdict === 'enough' && mayBeNowhere(state, pending, turn))) return
-  if (mustHearOthers(state, pending)) return
+  if (verdict === 'waiting' || (verdict === 'enough' && mayBeAbsentEverywhere(state, pending, turn))) return
+  if (mustAwaitPrimaries(state, pending)) return
   if (verdict === 'enough' || maySufficeForPut(pending)) conclude(state, pending, turn)
   else failUnavailable(pending, turn)
   // A failed read also repairs. Otherwise one corrupt copy would fail every later read with r = n.
@@ -33,7 +33,7 @@ export function settleRead(state: GatewayState, request: RequestId, pending: Pen
  * Whether an exact get that has found nothing so far should wait briefly for all n replicas. If none of them
  * has the key, the decider can respond without writing first (vnode/conditional-puts.ts).
  */
-function mayBeNowhere(state: GatewayState, pending: PendingRead, turn: Turn): boolean {
+function mayBeAbsentEverywhere(state: GatewayState, pending: PendingRead, turn: Turn): boolean {
   const { choice, envelope, object, tally, replicas, hasHints, restDue } = pending
   if (choice === undefined || envelope.message.type !== 'get' || object !== undefined) return false
   if (hasHints || turn.now >= restDue) return false
@@ -52,15 +52,15 @@ function isOpen(state: GatewayState, { incomplete, failed }: ReadTally, node: No
  * write, and with fewer than r responses that are missing no hints, only the remaining primaries may have
  * that write. The gateway waits even for suspected primaries, unless their threads are hung.
  */
-export function mustHearOthers(state: GatewayState, pending: PendingRead): boolean {
+export function mustAwaitPrimaries(state: GatewayState, pending: PendingRead): boolean {
   const { choice, envelope, tally, replicas, generations, refused } = pending
   if (choice === undefined || isExact(envelope.message)) return false
   if (countBits(tally.complete & ~tally.mayLackHints) >= tally.r) return false
-  const heard = tally.primariesAnswered | refused
+  const responded = tally.primariesAnswered | refused
   return replicas.some(
     (node, slot) =>
-      ((heard >>> slot) & 1) === 0 &&
-      !hasLost(state, node, generations[slot] as number) &&
+      ((responded >>> slot) & 1) === 0 &&
+      !hasDiedOrRestarted(state, node, generations[slot] as number) &&
       state.nodes[node]?.state !== 'slow',
   )
 }
@@ -119,12 +119,12 @@ function reachedOf({ tally, hintReads }: PendingRead): number {
 /** How long a read waits for the replicas that were not needed for its quorum. */
 const repairWaitMs: Millis = 100
 /** With more pending requests than this, a read does not wait for the remaining replicas. */
-const openMax = 4_096
+const pendingMax = 4_096
 
 function settleRepair(state: GatewayState, request: RequestId, pending: PendingRead, turn: Turn): void {
   const { n, complete, incomplete, failed } = pending.tally
   const all = (1 << n) - 1
-  if ((complete | incomplete | failed) !== all && state.pending.size <= openMax) return
+  if ((complete | incomplete | failed) !== all && state.pending.size <= pendingMax) return
   endRead(state, request, pending, turn)
 }
 
@@ -141,7 +141,7 @@ export function endRead(state: GatewayState, request: RequestId, pending: Pendin
   const reached = tally.complete | tally.incomplete | damaged
   for (let slot = 0; slot < replicas.length; slot++) {
     const node = replicas[slot] as NodeId
-    if (((reached >>> slot) & 1) === 0 || !takesWrites(state, node)) continue
+    if (((reached >>> slot) & 1) === 0 || !acceptsWrites(state, node)) continue
     const answer = ((damaged >>> slot) & 1) === 1 ? undefined : answers[slot]
     if (answer !== undefined && Buffer.compare(answer, encoded) === 0) continue
     const copy = { type: 'replicate', key, hash, object: encoded, level: 'memory' } as const

@@ -18,9 +18,9 @@ import { decodeObject } from '../../core/versions/object-codec.js'
 import { isAlive, isHealthy } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { hintReadsFailed, readHints, slotsWithHints } from './hint-reads.js'
-import { open } from './open-requests.js'
+import { addPending } from './pending-requests.js'
 import { settleRead } from './read-verdict.js'
-import type { Choice, GatewayState, PendingRead } from './state.js'
+import type { DeciderChoice, GatewayState, PendingRead } from './state.js'
 
 /**
  * How long to wait for other replicas if one that has responded may be missing writes that are still stored
@@ -31,7 +31,7 @@ const hintedWaitMs = 50
  * How long an exact get that finds nothing waits for the last healthy replica. Without that replica's
  * response, the decider has to write.
  */
-const nowhereWaitMs = 400
+const absentWaitMs = 400
 
 /** Starts a quorum read. If `choice` is given, the result goes to that decider (decided.ts). */
 export function readReplicas(
@@ -40,7 +40,7 @@ export function readReplicas(
   envelope: Envelope<Get | Put>,
   r: number,
   turn: Turn,
-  choice?: Choice,
+  choice?: DeciderChoice,
 ): void {
   const { message } = envelope
   const partition = partitionOf(ring, message.hash)
@@ -63,25 +63,25 @@ export function readReplicas(
     first: undefined,
     fastest: 0,
     answered: false,
-    restDue: turn.now + (isForExact ? nowhereWaitMs : hintedWaitMs),
+    restDue: turn.now + (isForExact ? absentWaitMs : hintedWaitMs),
     answers: [],
     differ: false,
     damaged: 0,
     refused: 0,
   }
   const request = nextRequest(state)
-  const question = { type: 'fetch', key: message.key, hash: message.hash } as const
+  const query = { type: 'fetch', key: message.key, hash: message.hash } as const
   for (let slot = 0; slot < replicas.length; slot++) {
     const node = replicas[slot] as NodeId
     const isAsked = isAlive(state, node)
     if (!isAsked || state.nodes[node]?.state === 'suspected') noteReadPrimaryLost(pending.tally, slot)
-    if (isAsked) turn.send(vnodeAddress(node, partition), question, request, envelope.deadline)
+    if (isAsked) turn.send(vnodeAddress(node, partition), query, request, envelope.deadline)
     else pending.refused |= 1 << slot
     if (isHealthy(state, node)) continue
     const asksFallback = !isForExact && readHints(state, request, pending, slot, turn)
     if (!asksFallback && !isAsked) noteReadFailed(pending.tally, slot)
   }
-  open(state, request, pending, turn)
+  addPending(state, request, pending, turn)
   settleRead(state, request, pending, turn)
 }
 
@@ -90,7 +90,7 @@ export function fetched(state: GatewayState, envelope: Envelope, message: Fetche
   if (pending?.type !== 'read') return
   const slot = pending.replicas.indexOf(envelope.from.node)
   if (slot < 0) return
-  if (mergeAnswer(pending, slot, message)) {
+  if (mergeResponse(pending, slot, message)) {
     if (pending.fastest === 0) pending.fastest = envelope.from.node
     noteRead(pending.tally, slot, isExact(pending.envelope.message) ? message.intact : message.complete)
   } else {
@@ -102,7 +102,7 @@ export function fetched(state: GatewayState, envelope: Envelope, message: Fetche
 }
 
 /** Merges a replica's response into the result. Returns false if its copy has a bad checksum. */
-function mergeAnswer(pending: PendingRead, slot: number, message: Fetched): boolean {
+function mergeResponse(pending: PendingRead, slot: number, message: Fetched): boolean {
   const bytes = message.object
   const isFirst = (pending.tally.complete | pending.tally.incomplete) === 0
   pending.answers[slot] = bytes

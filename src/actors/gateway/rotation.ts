@@ -21,7 +21,7 @@ export class GatewayRotation {
    * Indexed by node ID: until when the node is skipped, and how many backoffs it has had since it last
    * responded in time.
    */
-  private readonly passedOverUntil: Millis[] = []
+  private readonly skippedUntil: Millis[] = []
   private readonly pauses: number[] = []
 
   /** Returns the next node, or undefined if no node is alive. */
@@ -33,7 +33,7 @@ export class GatewayRotation {
     for (let i = 1; i <= nodes.length && least > 0; i++) {
       const node = nodes[(at + i) % nodes.length] as NodeId
       if (!isAlive(node)) continue
-      const doubts = !isHealthy(state, node) ? 2 : now < (this.passedOverUntil[node] ?? 0) ? 1 : 0
+      const doubts = !isHealthy(state, node) ? 2 : now < (this.skippedUntil[node] ?? 0) ? 1 : 0
       if (doubts >= least) continue
       best = node
       least = doubts
@@ -45,14 +45,14 @@ export class GatewayRotation {
   /** Records that a request served by this node has completed in time or has timed out. */
   ended(state: GatewayState, node: NodeId, isInTime: boolean, now: Millis): void {
     if (isInTime) {
-      this.passedOverUntil[node] = 0
+      this.skippedUntil[node] = 0
       this.pauses[node] = 0
       return
     }
     // Requests to one node that time out together cause only one backoff.
-    if (!isHealthy(state, node) || now < (this.passedOverUntil[node] ?? 0)) return
+    if (!isHealthy(state, node) || now < (this.skippedUntil[node] ?? 0)) return
     const pauses = this.pauses[node] ?? 0
-    this.passedOverUntil[node] = now + Math.min(pauseMsMax, pauseMs * 2 ** pauses)
+    this.skippedUntil[node] = now + Math.min(pauseMsMax, pauseMs * 2 ** pauses)
     this.pauses[node] = pauses + 1
   }
 }

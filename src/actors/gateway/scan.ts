@@ -11,10 +11,16 @@ import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PageFetched, Scan } from '../../core/protocol/pages.js'
 import { preferenceList } from '../../core/ring/preference.js'
-import { hasLost, isReadable } from '../active-preference.js'
+import { hasDiedOrRestarted, isReadable } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
-import { answer, mergedPageFailed, mergedPageFetched, readAllReplicas, readablePage } from './merged-scan.js'
-import { open, type RequestKind } from './open-requests.js'
+import {
+  mergedPageFailed,
+  mergedPageFetched,
+  readAllReplicas,
+  readablePage,
+  respondWithPage,
+} from './merged-scan.js'
+import { addPending, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingVouchedScan } from './state.js'
 
 const attemptsMax = 2
@@ -57,7 +63,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
   }
   // Only objects that arrived after `begunAt` can make a sum unknown.
   const begunAt = attempt === 1 ? envelope.message.begunAt : turn.now
-  const question = {
+  const query = {
     type: 'fetch-page',
     prefix,
     after,
@@ -68,10 +74,10 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     asOf: turn.wall,
   } as const
   replicas.forEach((node, place) => {
-    const message = { ...question, form: place === 0 ? form : 'sum' } as const
+    const message = { ...query, form: place === 0 ? form : 'sum' } as const
     turn.send(vnodeAddress(node, partition), message, request, envelope.deadline)
   })
-  open(state, request, pending, turn)
+  addPending(state, request, pending, turn)
 }
 
 export function pageFetched(state: GatewayState, envelope: Envelope, message: PageFetched, turn: Turn): void {
@@ -120,7 +126,7 @@ function answerPage(
     // The first object is corrupt.
     if (read === undefined) return readAgain(state, request, pending, turn)
     state.pending.delete(request)
-    return answer(envelope, read, turn)
+    return respondWithPage(envelope, read, turn)
   }
   state.pending.delete(request)
   const { keys, count, next } = page
@@ -142,7 +148,7 @@ function readAgain(
 export const vouchedScanKind: RequestKind<PendingVouchedScan> = {
   nodesChanged(state, request, pending, turn) {
     const { replicas, generations } = pending
-    if (replicas.some((node, place) => hasLost(state, node, generations[place] as number)))
+    if (replicas.some((node, place) => hasDiedOrRestarted(state, node, generations[place] as number)))
       readAgain(state, request, pending, turn)
   },
 

@@ -28,7 +28,7 @@ import type { UnseenWrites } from './unseen-writes.js'
  * The replicas that were queried, and their start counts at that time. A replica that has restarted since
  * then has lost the request.
  */
-export interface Asked {
+export interface QueriedReplicas {
   readonly replicas: readonly NodeId[]
   readonly generations: readonly number[]
 }
@@ -45,7 +45,7 @@ export interface HintRead {
 }
 
 /** The node that was chosen to decide a request (decided.ts). */
-export interface Choice {
+export interface DeciderChoice {
   readonly decider: NodeId
   /** The timestamp in the partition's ownership word, which is read before the replicas are. */
   readonly term: Timestamp
@@ -54,11 +54,11 @@ export interface Choice {
 }
 
 /** A quorum read, either for a get or ahead of a put that depends on the stored value. */
-export interface PendingRead extends Asked {
+export interface PendingRead extends QueriedReplicas {
   readonly type: 'read'
   readonly envelope: Envelope<Get | Put>
   /** Set if the result of the read goes to a decider. */
-  readonly choice: Choice | undefined
+  readonly choice: DeciderChoice | undefined
   readonly tally: ReadTally
   /** The merge of all responses so far, and the deadline for messages that carry it. */
   object: StoredObject | undefined
@@ -130,7 +130,7 @@ export interface PendingAttempt {
 export interface PendingDecision {
   readonly type: 'decision'
   readonly envelope: Envelope<Get | Put>
-  readonly choice: Choice
+  readonly choice: DeciderChoice
   /** The decider's start count when the request was sent. */
   readonly generation: number
   /** When to stop waiting for the decider if it is unhealthy. */
@@ -223,7 +223,7 @@ export interface ReadPage {
 }
 
 /** A page of a listing that all replicas read. */
-export interface PendingScan extends Asked {
+export interface PendingScan extends QueriedReplicas {
   readonly type: 'scan'
   readonly envelope: Envelope<Scan>
   readonly tally: ReadTally
@@ -235,7 +235,7 @@ export interface PendingScan extends Asked {
 }
 
 /** A page that one replica reads, while others vouch for it with their sums. */
-export interface PendingVouchedScan extends Asked {
+export interface PendingVouchedScan extends QueriedReplicas {
   readonly type: 'vouched-scan'
   readonly envelope: Envelope<Scan>
   /** The replicas that were queried, starting with the one that reads the page. */
@@ -252,7 +252,7 @@ export interface PendingVouchedScan extends Asked {
  * A running `verify` or `repair`. `replicas` holds a single node, which compares itself with each of `peers`
  * in turn.
  */
-export interface PendingAudit extends Asked {
+export interface PendingAudit extends QueriedReplicas {
   readonly type: 'audit'
   readonly envelope: Envelope<Audit>
   readonly peers: NodeId[]

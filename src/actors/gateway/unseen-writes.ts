@@ -10,7 +10,7 @@
 import type { Millis } from '../../base/units.js'
 
 /** The maximum number of keys in one map. Beyond this limit, every key counts as tracked. */
-const notesMax = 1 << 17
+const keysMax = 1 << 17
 
 export class UnseenWrites {
   /** How long a copy may be in flight. */
@@ -35,7 +35,7 @@ export class UnseenWrites {
 
   note(hash: number, counter: number, now: Millis): void {
     this.age(now)
-    if (this.young.size < notesMax) this.young.set(hash | 0, counter)
+    if (this.young.size < keysMax) this.young.set(hash | 0, counter)
     else this.overflowUntil = now + 2 * this.travelMs
   }
 

@@ -159,13 +159,13 @@ export function gossipActor(options: GossipOptions): Actor<GossipState, GossipMe
  * The factor by which rounds slow down while the cluster is idle. A membership change is still sent to other
  * nodes immediately.
  */
-const restingRoundsApart = 20
+const idleSlowdown = 20
 
 function gossipDue(state: GossipState, turn: Turn): void {
   const peer = choosePeer(state, turn)
   if (peer !== undefined) sendDigest(state, peer, turn)
   // Jitter keeps the nodes from running in lockstep.
-  const everyMs = turn.isResting ? restingRoundsApart * state.everyMs : state.everyMs
+  const everyMs = turn.isResting ? idleSlowdown * state.everyMs : state.everyMs
   turn.after(everyMs * (0.75 + turn.random() / 2), state.self, { type: 'gossip-due' })
 }
 

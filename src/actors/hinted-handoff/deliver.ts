@@ -18,7 +18,7 @@ import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
-import { askPage, awaitsPage, hasEnded, newWalk, takePage } from '../page-walk.js'
+import { awaitsPage, isWalkDone, newWalk, requestPage, takePage } from '../page-walk.js'
 import {
   type Delivery,
   type DeliveryRound,
@@ -56,14 +56,14 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
     const { round } = hints
     // The dispatcher responds to every page request, however slow the disk is. Only deliveries can be lost.
     const isLate = round?.walk.request === 0 && turn.now > round.pageAt + deliveryMsMax
-    const isCutShort = round !== undefined && (generationOf(state, owner) !== round.generation || isLate)
-    if (isCutShort) endRound(state, owner, hints)
-    if (hints.round === undefined && isDeliverable(state, owner)) beginRound(state, owner, hints, turn)
+    const isInterrupted = round !== undefined && (generationOf(state, owner) !== round.generation || isLate)
+    if (isInterrupted) endRound(state, owner, hints)
+    if (hints.round === undefined && isDeliverable(state, owner)) startRound(state, owner, hints, turn)
   }
   armDelivery(state, turn)
 }
 
-function beginRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints, turn: Turn): void {
+function startRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints, turn: Turn): void {
   hints.storedInRound = 0
   hints.round = {
     generation: generationOf(state, owner),
@@ -94,7 +94,7 @@ function readPage(state: HintedHandoffState, { walk, rewritten }: DeliveryRound,
   rewritten.clear()
   const limit = turn.rarely('hint-alone') ? 1 : limits.hintsInFlightMax
   // The first page shows whether there are any hints, and shared-memory reads are waiting to know that.
-  askPage(
+  requestPage(
     walk,
     state.self,
     nextRequest(state),
@@ -167,11 +167,11 @@ function pageDelivered(
   round: DeliveryRound,
   turn: Turn,
 ): void {
-  if (!hasEnded(round.walk)) return readPage(state, round, turn)
+  if (!isWalkDone(round.walk)) return readPage(state, round, turn)
   hints.round = undefined
   const isEmpty = round.found === 0 && hints.storedInRound === 0
   if (isEmpty) state.owners.delete(owner)
-  else if (round.failed === 0) beginRound(state, owner, hints, turn)
+  else if (round.failed === 0) startRound(state, owner, hints, turn)
 }
 
 export function replicated(state: HintedHandoffState, envelope: Envelope, turn: Turn): void {
@@ -256,8 +256,8 @@ export function nodesChanged(state: HintedHandoffState, message: NodesChanged, t
 // hints and resets it.
 
 function countNext(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
-  if (hasEnded(walk)) state.counting = undefined
-  else askPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'shared-reads')
+  if (isWalkDone(walk)) state.counting = undefined
+  else requestPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'shared-reads')
 }
 
 export function countPage(state: HintedHandoffState, walk: PageWalk, message: RowsRead, turn: Turn): void {

@@ -17,7 +17,7 @@ import {
 import type { RowsRead } from '../../core/protocol/pages.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { firstRequest, nextRequest, type ObjectActor, readsNothing, type Turn, unreadable } from '../actor.js'
-import { askPage, awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
+import { awaitsPage, isWalkDone, newWalk, type PageWalk, requestPage, takePage } from '../page-walk.js'
 import { storeCopy } from '../vnode/replicate.js'
 import {
   armDelivery,
@@ -198,10 +198,10 @@ function dropHints(state: HintedHandoffState, message: DropHints, turn: Turn): v
   if (state.ring === undefined) return
   const hints = hintsOf(state, owner, turn.now)
   if (hints.round !== undefined) endRound(state, owner, hints)
-  beginPass(state, owner, hints, hints.count, turn)
+  startDropPass(state, owner, hints, hints.count, turn)
 }
 
-function beginPass(
+function startDropPass(
   state: HintedHandoffState,
   owner: NodeId,
   hints: OwnerHints,
@@ -215,7 +215,7 @@ function beginPass(
 }
 
 function readPageToDrop(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
-  askPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'client')
+  requestPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'client')
 }
 
 /** Deletes a page of hints. Returns false if the page was not requested by a drop. */
@@ -234,8 +234,8 @@ function dropPage(
     drop.found += message.rows.length
     drop.left -= message.rows.length
     takePage(drop.walk, message)
-    if (!hasEnded(drop.walk)) readPageToDrop(state, drop.walk, turn)
-    else passEnded(state, owner, hints, drop, message.failed, turn)
+    if (!isWalkDone(drop.walk)) readPageToDrop(state, drop.walk, turn)
+    else finishDropPass(state, owner, hints, drop, message.failed, turn)
     return true
   }
   return false
@@ -246,7 +246,7 @@ function dropPage(
  * flushed yet. A steady stream of new hints does not keep the drop from finishing, though. Any remaining
  * hints stay listed, and are delivered or dropped later.
  */
-function passEnded(
+function finishDropPass(
   state: HintedHandoffState,
   owner: NodeId,
   hints: OwnerHints,
@@ -256,7 +256,7 @@ function passEnded(
 ): void {
   const hasNew = hints.storedInRound > 0
   if (!hasFailed && drop.found > 0 && (drop.left > 0 || !hasNew)) {
-    return beginPass(state, owner, hints, drop.left, turn)
+    return startDropPass(state, owner, hints, drop.left, turn)
   }
   state.drops.delete(owner)
   state.reportedAt.delete(owner)

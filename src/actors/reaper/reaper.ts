@@ -24,9 +24,9 @@ import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import { contextOf } from '../../core/versions/read.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
-import { takesWrites } from '../active-preference.js'
+import { acceptsWrites } from '../active-preference.js'
 import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
-import { awaitsPage, hasEnded, newWalk, type PageWalk, takePage } from '../page-walk.js'
+import { awaitsPage, isWalkDone, newWalk, type PageWalk, takePage } from '../page-walk.js'
 
 // The reaper's state consists of the candidates for deletion, each in one of three stages, and the progress
 // of its search. All of it can safely be lost, because the next round finds the objects again.
@@ -71,7 +71,7 @@ export interface ReaperState {
   ring: Ring | undefined
   nodes: readonly (NodeView | undefined)[]
   /** Each node's ID, start count and liveness, joined into one string for comparison. */
-  lives: string
+  nodeSummary: string
   /**
    * When a node's start count or liveness, or the ring, last changed. Earlier votes and hint checks do not
    * count.
@@ -119,7 +119,7 @@ function nodesToAsk(state: ReaperState): readonly NodeId[] | undefined {
   for (const view of nodes) {
     if (view !== undefined) all.add(view.node)
   }
-  for (const node of all) if (!takesWrites(state, node)) return undefined
+  for (const node of all) if (!acceptsWrites(state, node)) return undefined
   return [...all]
 }
 
@@ -137,7 +137,7 @@ export const reaperActor: Actor<ReaperState, ReaperMessage> = {
       self: self as Address<'reaper'>,
       ring: undefined,
       nodes: [],
-      lives: '',
+      nodeSummary: '',
       changedAt: 0,
       lastRequest: firstRequest(turn),
       candidates: new Map(),
@@ -179,22 +179,22 @@ function nodesChanged(state: ReaperState, message: NodesChanged, turn: Turn): vo
   const nodes = []
   for (const view of message.nodes) nodes[view.node] = view
   state.nodes = nodes
-  const lives = message.nodes
-    .map(({ node, generation }) => `${node}:${generation}:${takesWrites(state, node)}`)
+  const nodeSummary = message.nodes
+    .map(({ node, generation }) => `${node}:${generation}:${acceptsWrites(state, node)}`)
     .join(' ')
-  if (lives !== state.lives) beginAgain(state, turn)
-  state.lives = lives
+  if (nodeSummary !== state.nodeSummary) startOver(state, turn)
+  state.nodeSummary = nodeSummary
   arm(state, turn)
 }
 
 function ringChanged(state: ReaperState, message: RingChanged, turn: Turn): void {
   state.ring = message.ring
   state.walk = newWalk('objects')
-  beginAgain(state, turn)
+  startOver(state, turn)
   arm(state, turn)
 }
 
-function beginAgain(state: ReaperState, turn: Turn): void {
+function startOver(state: ReaperState, turn: Turn): void {
   dropAllCandidates(state)
   state.changedAt = turn.now
 }
@@ -213,7 +213,7 @@ function pauseMs(state: ReaperState, turn: Turn): Millis {
   const { stages, hintCheckDue } = state
   const resumesAt = resumeTime(state, turn)
   if (turn.now < resumesAt) return Math.max(stepEveryMs, resumesAt - turn.now)
-  if (!hasEnded(state.walk)) return stepEveryMs
+  if (!isWalkDone(state.walk)) return stepEveryMs
   let due = state.roundDue
   for (const [oldest] of Object.values(stages)) {
     if (oldest === undefined) continue
@@ -268,7 +268,7 @@ function readPage(state: ReaperState, turn: Turn): void {
   const { ring, self: asker, keys: known } = state
   if (ring === undefined || state.walk.request !== 0) return
   if (state.candidates.size + 2 * limits.walkRowsMax > limits.reapsMax || state.keyBytes > keyBytesMax) return
-  if (hasEnded(state.walk) && !beginRound(state, ring, turn)) return
+  if (isWalkDone(state.walk) && !startRound(state, ring, turn)) return
   const request = nextRequest(state)
   state.walk.request = request
   const { parts, after, begunAt = turn.now } = state.walk
@@ -277,7 +277,7 @@ function readPage(state: ReaperState, turn: Turn): void {
 }
 
 /** Starts a round. Returns false if there is nothing to read. */
-function beginRound(state: ReaperState, ring: Ring, turn: Turn): boolean {
+function startRound(state: ReaperState, ring: Ring, turn: Turn): boolean {
   if (turn.now < state.roundDue) return false
   state.roundDue = turn.now + Math.min(turn.reapAfterMs, roundEveryMsMax)
   state.walk = newWalk('objects', [], turn.now)
@@ -285,7 +285,7 @@ function beginRound(state: ReaperState, ring: Ring, turn: Turn): boolean {
     const isDue = turn.earliestDeath(partition) + turn.reapAfterMs <= turn.wall
     if (isDue && preferenceList(ring, partition)[0] === state.self.node) state.walk.parts.push(partition)
   }
-  return !hasEnded(state.walk)
+  return !isWalkDone(state.walk)
 }
 
 function rowsRead(state: ReaperState, envelope: Envelope, message: RowsRead, turn: Turn): void {

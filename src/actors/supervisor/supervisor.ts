@@ -13,7 +13,7 @@ import type { Envelope, SupervisorMessage } from '../../core/protocol/envelope.j
 import type { NodeExited, NodeState, NodeView } from '../../core/protocol/nodes.js'
 import type { Actor, Turn } from '../actor.js'
 
-interface NodeLife {
+interface NodeRecord {
   state: NodeState
   generation: number
   /** Times of the failures within limits.restartWindowMs, oldest first. */
@@ -21,7 +21,7 @@ interface NodeLife {
 }
 
 export interface SupervisorState {
-  readonly nodes: Map<NodeId, NodeLife>
+  readonly nodes: Map<NodeId, NodeRecord>
   /** Counts the `nodes-changed` messages. */
   version: number
 }
@@ -57,19 +57,19 @@ export const supervisorActor: Actor<SupervisorState, SupervisorMessage> = {
   },
 }
 
-function lifeOf(state: SupervisorState, node: NodeId): NodeLife {
-  let life = state.nodes.get(node)
-  if (life === undefined) {
-    life = { state: 'starting', generation: 0, failures: [] }
-    state.nodes.set(node, life)
+function recordOf(state: SupervisorState, node: NodeId): NodeRecord {
+  let record = state.nodes.get(node)
+  if (record === undefined) {
+    record = { state: 'starting', generation: 0, failures: [] }
+    state.nodes.set(node, record)
   }
-  return life
+  return record
 }
 
 function nodeReady(state: SupervisorState, node: NodeId, generation: number, turn: Turn): void {
-  const life = lifeOf(state, node)
-  life.state = 'up'
-  life.generation = generation
+  const record = recordOf(state, node)
+  record.state = 'up'
+  record.generation = generation
   turn.note(`node ${node} is up, start ${generation}`)
   publishNodes(state, turn)
 }
@@ -80,27 +80,27 @@ function nodeRemoved(state: SupervisorState, node: NodeId, turn: Turn): void {
 }
 
 function nodeExited(state: SupervisorState, message: NodeExited, turn: Turn): void {
-  const life = lifeOf(state, message.node)
-  life.generation = Math.max(life.generation, message.generation)
+  const record = recordOf(state, message.node)
+  record.generation = Math.max(record.generation, message.generation)
   if (!message.failure) {
-    life.state = 'draining'
+    record.state = 'draining'
     turn.note(`node ${message.node} ends: ${message.reason}`)
     publishNodes(state, turn)
     return
   }
-  while (life.failures.length > 0 && (life.failures[0] as Millis) < turn.now - limits.restartWindowMs) {
-    life.failures.shift()
+  while (record.failures.length > 0 && (record.failures[0] as Millis) < turn.now - limits.restartWindowMs) {
+    record.failures.shift()
   }
-  life.failures.push(turn.now)
-  let wait = Math.min(backoffMsMax, backoffMsMin * 2 ** (life.failures.length - 1))
-  if (life.state === 'failed' || life.failures.length > limits.restartsMax) {
-    life.state = 'failed'
+  record.failures.push(turn.now)
+  let wait = Math.min(backoffMsMax, backoffMsMin * 2 ** (record.failures.length - 1))
+  if (record.state === 'failed' || record.failures.length > limits.restartsMax) {
+    record.state = 'failed'
     wait = limits.retryMs
     turn.send(singleAddress('machine', supervisorThread), { type: 'mark-failed', node: message.node })
-  } else life.state = 'down'
+  } else record.state = 'down'
   // Jitter keeps nodes that exited for the same reason from restarting together.
   const delay = Math.round(wait * (0.5 + turn.random() / 2))
-  turn.note(`node ${message.node} is ${life.state}, and restarts in ${delay} ms: ${message.reason}`)
+  turn.note(`node ${message.node} is ${record.state}, and restarts in ${delay} ms: ${message.reason}`)
   turn.after(delay, singleAddress('supervisor', supervisorThread), {
     type: 'restart-due',
     node: message.node,
@@ -109,11 +109,11 @@ function nodeExited(state: SupervisorState, message: NodeExited, turn: Turn): vo
 }
 
 function restartDue(state: SupervisorState, node: NodeId, turn: Turn): void {
-  const life = state.nodes.get(node)
-  if (life?.state !== 'down' && life?.state !== 'failed') return
+  const record = state.nodes.get(node)
+  if (record?.state !== 'down' && record?.state !== 'failed') return
   // A failed node stays `failed` until it is up. It is still retried, because it may just be out of disk
   // space, which can be freed at any time.
-  if (life.state === 'down') life.state = 'starting'
+  if (record.state === 'down') record.state = 'starting'
   turn.send(singleAddress('machine', supervisorThread), { type: 'spawn', node })
 }
 
@@ -137,9 +137,9 @@ const reasonOf: Partial<Record<NodeState, string>> = {
 }
 
 function changeState(state: SupervisorState, node: NodeId, from: NodeState, to: NodeState, turn: Turn): void {
-  const life = state.nodes.get(node)
-  if (life?.state !== from) return
-  life.state = to
+  const record = state.nodes.get(node)
+  if (record?.state !== from) return
+  record.state = to
   turn.note(`node ${node} is ${to}, and was ${from}${reasonOf[to] ?? ''}`)
   publishNodes(state, turn)
 }
@@ -147,11 +147,12 @@ function changeState(state: SupervisorState, node: NodeId, from: NodeState, to: 
 /** Sends all node states to the dispatchers of the live nodes and to the supervisor's own dispatcher. */
 function publishNodes(state: SupervisorState, turn: Turn): void {
   const nodes: NodeView[] = []
-  for (const [node, life] of state.nodes) nodes.push({ node, state: life.state, generation: life.generation })
+  for (const [node, record] of state.nodes)
+    nodes.push({ node, state: record.state, generation: record.generation })
   const message = { type: 'nodes-changed', version: ++state.version, nodes } as const
   turn.send(singleAddress('host', supervisorThread), message)
-  for (const [node, life] of state.nodes) {
-    if (life.state === 'up' || life.state === 'slow' || life.state === 'full')
+  for (const [node, record] of state.nodes) {
+    if (record.state === 'up' || record.state === 'slow' || record.state === 'full')
       turn.send(singleAddress('host', node), message)
   }
 }

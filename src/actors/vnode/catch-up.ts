@@ -13,7 +13,7 @@ import type { PeerWalk } from './peer-walk-state.js'
 import { noteComplete, type VnodeState, walkOf } from './state.js'
 
 /** Called with each new ring. It does nothing if the vnode is complete or is not a replica. */
-export function beginCatchUp(state: VnodeState, turn: Turn): void {
+export function startCatchUp(state: VnodeState, turn: Turn): void {
   if (state.complete || state.catchingUp !== undefined || state.receiving !== undefined) return
   const { ring, self, preference } = state
   const copies = turn.catchUp?.copies ?? ring?.change?.copies ?? ring?.copies ?? 0
@@ -33,7 +33,7 @@ export function beginCatchUp(state: VnodeState, turn: Turn): void {
         peers.push({ node, copiesMin: Math.max(place, index) + 1, isOptional: true })
       })
   }
-  state.unheard = []
+  state.unsyncedPeers = []
   if (peers.length === 0) return noteComplete(state)
   // A node that has lost everything waits for all its peers. A node that is missing only the last few seconds
   // does not wait for peers that may be down for days, because the remaining replicas must serve reads.
@@ -64,7 +64,7 @@ export function catchUpDuringChange(state: VnodeState, turn: Turn): void {
   state.complete = false
   state.lacksLogged = true
   turn.markIncomplete()
-  beginCatchUp(state, turn)
+  startCatchUp(state, turn)
 }
 
 /**
@@ -79,7 +79,7 @@ export function catchUpAfterCorruption(state: VnodeState, turn: Turn): void {
   turn.markIncomplete()
   const walk = walkOf(state)
   if (walk === undefined) {
-    beginCatchUp(state, turn)
+    startCatchUp(state, turn)
     const { catchingUp } = state
     if (catchingUp === undefined) return
     catchingUp.copiesPages = false

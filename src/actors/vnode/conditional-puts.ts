@@ -24,7 +24,7 @@ import { type Turn, unreadable } from '../actor.js'
 import { coordinate } from './coordinate.js'
 import { forwardToReceivers } from './handoff/giver.js'
 import type { VnodeState } from './state.js'
-import { publishIfSettled, raiseWord, refuseAsOther } from './term.js'
+import { publishIfSettled, raiseWord, refuseAsNonDecider } from './term.js'
 
 /**
  * Returns the response to a put that writes nothing, or undefined if the put does write. `local` is this
@@ -124,7 +124,7 @@ export function answerFromStored(
   answer: PutAnswered | PutFailed,
   turn: Turn,
 ): void {
-  if (restsOnDisk(state, message, local, turn)) {
+  if (needsNoWrite(state, message, local, turn)) {
     if (message.exact && local !== undefined) keepCopy(state, message, local, turn)
     if (message.exact) publishIfSettled(state, turn)
     return turn.send(envelope.from as Address<'gateway'>, answer, envelope.request)
@@ -137,7 +137,7 @@ export function answerFromStored(
     return
   }
   const object = isFromEarlier ? renewed(state, message, local, turn) : local
-  if (isFromEarlier && !raiseWord(state, envelope, turn)) return refuseAsOther(envelope, turn)
+  if (isFromEarlier && !raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
   coordinate(state, envelope, message, { local, object, context: contextOf(object), list, answer }, turn)
 }
 
@@ -145,7 +145,7 @@ export function answerFromStored(
  * Whether the response can be sent without writing first, because w primaries have the version behind it or
  * because the bucket is not exact.
  */
-export function restsOnDisk(
+export function needsNoWrite(
   state: VnodeState,
   message: Put,
   local: StoredObject | undefined,
@@ -182,14 +182,14 @@ function answerAbsent(
   const dot = { actor: state.actor, counter: ++state.counter }
   const nothing = { dot, stamp: 0, expires: 0, deleted: true, encoding: 0, value: Buffer.alloc(0) }
   const object = renewed(state, message, { clock: [], siblings: [nothing] }, turn)
-  if (!raiseWord(state, envelope, turn)) return refuseAsOther(envelope, turn)
-  const told = isRead(message) ? answerWithoutWrite(state, message, object, turn) : undefined
+  if (!raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
+  const readResponse = isRead(message) ? answerWithoutWrite(state, message, object, turn) : undefined
   const context = contextOf(object)
   coordinate(
     state,
     envelope,
     message,
-    { local: undefined, object, context, list, answer: told ?? answer },
+    { local: undefined, object, context, list, answer: readResponse ?? answer },
     turn,
   )
 }

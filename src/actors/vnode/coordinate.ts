@@ -36,13 +36,13 @@ import type { Context, StoredObject } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { seen } from '../../core/versions/vector.js'
-import { isHealthy, nextFallback, takesWrites } from '../active-preference.js'
+import { acceptsWrites, isHealthy, nextFallback } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { inLogOrder } from '../deciders.js'
 import { forwardToReceivers } from './handoff/giver.js'
 import { type Asked, addPending, type PendingPut } from './pending.js'
 import { isAmong, type VnodeState } from './state.js'
-import { isInTerm, notePutAnswered, notePutBegun, refuseAsOther } from './term.js'
+import { isInTerm, notePutAnswered, notePutStarted, refuseAsNonDecider } from './term.js'
 
 /** The interval between checks for puts whose deadline has passed. */
 const sweepMs: Millis = 100
@@ -86,7 +86,7 @@ export function coordinate(
     tally: new WriteTally(n, message.w, message.dw, message.pw),
     asked: [],
     writers: 0,
-    insisted: 0,
+    hintsRetried: 0,
     encoded: encodeObject(object, message.hash),
     travelEnd: turn.travelEnd,
     level: message.level,
@@ -103,7 +103,7 @@ export function coordinate(
     answered: false,
   }
   const request = addPending(state, pending)
-  notePutBegun(state, pending)
+  notePutStarted(state, pending)
   // At least one replica, and otherwise dw, write through to the log (Dynamo 6.1): the coordinator first,
   // then the others in list order.
   let writers = message.level === 'memory' ? 0 : Math.max(1, message.dw)
@@ -223,8 +223,8 @@ function storeOwnCopy(
  * if it accepts writes at all.
  */
 function nodeFor(state: VnodeState, pending: PendingPut, primary: NodeId): NodeId | undefined {
-  if (isHealthy(state, primary) || (pending.tally.pw > 0 && takesWrites(state, primary))) return primary
-  return fallbackFor(state, pending) ?? (takesWrites(state, primary) ? primary : undefined)
+  if (isHealthy(state, primary) || (pending.tally.pw > 0 && acceptsWrites(state, primary))) return primary
+  return fallbackFor(state, pending) ?? (acceptsWrites(state, primary) ? primary : undefined)
 }
 
 function fallbackFor(state: VnodeState, pending: PendingPut): NodeId | undefined {
@@ -275,12 +275,12 @@ export function versionStored(
 }
 
 function countCopy(pending: PendingPut, { node, slot }: Asked, level: Level, astray = false): void {
-  const atHome = node === pending.list[slot] && !astray
+  const onPrimary = node === pending.list[slot] && !astray
   if (astray) notePrimaryLost(pending.tally, slot)
   // With pw, only primaries count as durable, because a read of the primaries would not find a write that is
   // in a hint.
-  const isDurable = level === pending.level && (pending.tally.pw === 0 || atHome)
-  noteStored(pending.tally, slot, pending.level === 'memory' || isDurable, atHome)
+  const isDurable = level === pending.level && (pending.tally.pw === 0 || onPrimary)
+  noteStored(pending.tally, slot, pending.level === 'memory' || isDurable, onPrimary)
 }
 
 export function versionRefused(
@@ -293,7 +293,7 @@ export function versionRefused(
   const asked = pending.asked.find(({ node }) => node === from.node)
   if (asked === undefined) return
   const hasNoRoom = code === 'overloaded' && from.kind === 'hinted-handoff'
-  if (!hasNoRoom || !insistOnHint(state, request, pending, asked, turn)) {
+  if (!hasNoRoom || !retryHintForQuorum(state, request, pending, asked, turn)) {
     replaceNode(state, request, pending, asked, true, turn)
   }
   answerPut(state, request, pending, turn)
@@ -307,7 +307,7 @@ export function replicasChanged(state: VnodeState, turn: Turn): void {
     for (const asked of pending.asked) {
       const { node } = asked
       if (node === 0 || node === state.self.node) continue
-      const isLost = !takesWrites(state, node) || generationOf(state, node) !== asked.generation
+      const isLost = !acceptsWrites(state, node) || generationOf(state, node) !== asked.generation
       if (isLost || !isHealthy(state, node)) replaceNode(state, request, pending, asked, isLost, turn)
     }
     answerPut(state, request, pending, turn)
@@ -377,7 +377,7 @@ function keepHint(state: VnodeState, pending: PendingPut, slot: number, turn: Tu
  * the retry, the fallback stores the hint if its node has any space at all. Returns false if the hint is not
  * needed or has already been retried.
  */
-function insistOnHint(
+function retryHintForQuorum(
   state: VnodeState,
   request: RequestId,
   pending: PendingPut,
@@ -388,8 +388,8 @@ function insistOnHint(
   const { node, slot } = asked
   const hopeful = ((1 << tally.n) - 1) & ~tally.failed & ~(1 << slot)
   if (countBits(tally.stored | hopeful) >= tally.w) return false
-  if (((pending.insisted >>> slot) & 1) === 1) return false
-  pending.insisted |= 1 << slot
+  if (((pending.hintsRetried >>> slot) & 1) === 1) return false
+  pending.hintsRetried |= 1 << slot
   asked.node = 0
   sendVersion(state, request, pending, slot, node, pending.level, turn, true)
   return true
@@ -473,7 +473,7 @@ function failPut(
     ...(tally.pw > 0 && { pw: tally.pw, atHome: countBits(tally.primariesStored) }),
   }
   turn.send(envelope.from as Address<'gateway'>, { type: 'put-failed', code, details }, envelope.request)
-  for (const { envelope } of pending.followers) refuseAsOther(envelope, turn)
+  for (const { envelope } of pending.followers) refuseAsNonDecider(envelope, turn)
   notePutAnswered(state, pending, false, turn)
 }
 

@@ -51,7 +51,7 @@ export function withEarlier({ context, attempt }: Put, time: number): Context | 
  * Without this replica's knowledge, another coordinator may have stored the put and a later put may have
  * replaced it, so a fresh timestamp would resurrect it. Returns undefined for any other put.
  */
-export function originalStamp({ attempt, conflicts }: Put, turn: Turn): Timestamp | undefined {
+export function originalTimestamp({ attempt, conflicts }: Put, turn: Turn): Timestamp | undefined {
   if (attempt === undefined || conflicts === 'siblings') return undefined
   const { begunAt, number, stamp } = attempt
   return isFirstAttempt(number) && turn.now < begunAt + coordinatorSilentMs ? undefined : stamp
@@ -62,7 +62,7 @@ export function originalStamp({ attempt, conflicts }: Put, turn: Turn): Timestam
  * one wins.
  */
 function isOvertaken(message: Put, latest: Sibling, turn: Turn): boolean {
-  const stamp = originalStamp(message, turn)
+  const stamp = originalTimestamp(message, turn)
   // A timestamp in the future means that the clock moved backwards, not that the write is later.
   return stamp !== undefined && latest.stamp > stamp && timestampMillis(latest.stamp) <= turn.wall
 }

@@ -14,12 +14,12 @@ import type { PageFetched } from '../../core/protocol/pages.js'
 import type { Synced } from '../../core/protocol/sync.js'
 import { hashOf } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
-import { takesWrites } from '../active-preference.js'
+import { acceptsWrites } from '../active-preference.js'
 import { generationOf, type Turn } from '../actor.js'
-import { noteLatency, noteTimeout } from './patience.js'
+import { noteLatency, noteTimeout } from './adaptive-timeout.js'
 import type { PeerWalk, WalkedPeer } from './peer-walk-state.js'
 import { addPending } from './pending.js'
-import { noteUnheard, type VnodeState } from './state.js'
+import { noteUnsynced, type VnodeState } from './state.js'
 
 /** The delay before retrying after a peer has failed to respond, or while no peer is up. */
 const retryMs: Millis = 250
@@ -68,7 +68,7 @@ export function continueWalk(state: VnodeState, walk: PeerWalk, turn: Turn): voi
     // A sync always ends with `synced`, and each row being stored gets a response. Only a page can be lost.
     const isLost = walk.copiesPages && walk.outstanding === 0 && turn.now >= walk.pageDeadline
     if (!isLost) return
-    noteTimeout(state.patience, walk.request, walk.askedAt)
+    noteTimeout(state.readTimeout, walk.request, walk.askedAt)
     closeRequest(state, walk)
   }
   // Timers of earlier requests also end up here. If each of them sent a request, the timers would multiply.
@@ -90,11 +90,11 @@ function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | u
     const { node, isOptional } = peers[at] as WalkedPeer
     const nodeState = state.nodes[node]?.state
     const isGivenUp = !walk.waitsForFailed && (nodeState === 'failed' || nodeState === 'full')
-    if (!isGivenUp && !(isOptional && isLate && !takesWrites(state, node))) continue
+    if (!isGivenUp && !(isOptional && isLate && !acceptsWrites(state, node))) continue
     peers.splice(at, 1)
-    noteUnheard(state, [node])
+    noteUnsynced(state, [node])
   }
-  const at = peers.findIndex(({ node }) => takesWrites(state, node))
+  const at = peers.findIndex(({ node }) => acceptsWrites(state, node))
   if (at < 0) return undefined
   const [peer] = peers.splice(at, 1) as [WalkedPeer]
   peers.unshift(peer)
@@ -131,7 +131,7 @@ function askPeer(state: VnodeState, walk: PeerWalk, { node, copiesMin }: WalkedP
     since: 0,
   } as const
   // The rows inherit this deadline, and no copy may be in transit for longer than `travelMsMax`.
-  const timeoutMs = Math.min(state.patience.timeoutMs, limits.travelMsMax)
+  const timeoutMs = Math.min(state.readTimeout.timeoutMs, limits.travelMsMax)
   walk.pageDeadline = turn.now + timeoutMs
   turn.send(vnodeAddress(node, state.self.partition), page, walk.request, walk.pageDeadline)
   turn.after(timeoutMs, state.self, { type: 'catch-up-due' })
@@ -150,7 +150,7 @@ export function storePage(
 ): void {
   // The same page may arrive twice.
   if (state.ring === undefined || walk.outstanding > 0) return
-  noteLatency(state.patience, turn.now - walk.askedAt)
+  noteLatency(state.readTimeout, turn.now - walk.askedAt)
   walk.next = message.next
   for (const { key, object } of message.rows) {
     // A peer earlier in the preference list also holds objects with fewer replicas, which do not belong on
@@ -209,7 +209,7 @@ export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure 
     return retryPeer(state, walk, turn)
   }
   const [peer] = walk.peers
-  if (report.unread > 0 && peer !== undefined) noteUnheard(state, [peer.node])
+  if (report.unread > 0 && peer !== undefined) noteUnsynced(state, [peer.node])
   walk.corruptTries = 0
   endPeer(state, walk, turn)
 }
@@ -227,6 +227,6 @@ export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 export function walkPeersChanged(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   const [peer] = walk.peers
   if (peer === undefined || walk.request === 0 || walk.outstanding > 0 || !walk.copiesPages) return
-  const isSameLife = generationOf(state, peer.node) === walk.generation
-  if (!takesWrites(state, peer.node) || !isSameLife) retryPeer(state, walk, turn)
+  const isSameIncarnation = generationOf(state, peer.node) === walk.generation
+  if (!acceptsWrites(state, peer.node) || !isSameIncarnation) retryPeer(state, walk, turn)
 }

@@ -1,4 +1,4 @@
-// A vnode's table of pending requests, keyed by request ID. answers.ts dispatches the responses to them.
+// A vnode's table of pending requests, keyed by request ID. responses.ts dispatches the responses to them.
 //
 // Requests of which at most one can be pending have no entry. Their ID is kept in the state of the sync,
 // transfer or role that awaits the response.
@@ -33,7 +33,7 @@ export interface PendingPut {
   /** A bitmask of the slots whose nodes must write through to the log. */
   writers: number
   /** A bitmask of the slots whose fallbacks were told that the put needs the hint for its quorum. */
-  insisted: number
+  hintsRetried: number
   /** The new version, and the deadline for messages that carry it. */
   readonly encoded: Uint8Array
   readonly travelEnd: Millis

@@ -25,14 +25,14 @@ import { operate } from '../../core/versions/operate.js'
 import { contextOf, inLine, liveSiblings } from '../../core/versions/read.js'
 import { timestampSeconds } from '../../core/versions/timestamp.js'
 import { contextAfter, nextWriteTimestamp, write } from '../../core/versions/write.js'
-import { primariesReached, replicasReached, takesWrites } from '../active-preference.js'
+import { acceptsWrites, primariesReached, replicasReached } from '../active-preference.js'
 import { fullAmong, type Turn, unreadable } from '../actor.js'
-import { answerFromStored, answerWithoutWrite, isRead, readAnswer, restsOnDisk } from './conditional-puts.js'
+import { answerFromStored, answerWithoutWrite, isRead, needsNoWrite, readAnswer } from './conditional-puts.js'
 import { coordinate, type NewVersion } from './coordinate.js'
-import { contextOfEarlier, originalStamp, withEarlier } from './earlier-attempts.js'
+import { contextOfEarlier, originalTimestamp, withEarlier } from './earlier-attempts.js'
 import { successorFor } from './handoff/giver.js'
 import { isAmong, newActor, type VnodeState } from './state.js'
-import { decides, raiseWord, refuseAsOther } from './term.js'
+import { decides, raiseWord, refuseAsNonDecider } from './term.js'
 
 const nothing = Buffer.alloc(0)
 
@@ -57,7 +57,7 @@ export function put(state: VnodeState, envelope: Envelope, message: Put, turn: T
     return refuse(envelope, 'unavailable', { needed: message.w, reached: 0, of: replicas.length }, turn)
   }
   // A node with a full disk still serves reads that need no write.
-  const writesNothing = isRead(message) && restsOnDisk(state, message, local, turn)
+  const writesNothing = isRead(message) && needsNoWrite(state, message, local, turn)
   const refusal = writesNothing ? undefined : refusalBeforeWrite(state, message, list, local, turn)
   if (refusal !== undefined) return refuse(envelope, refusal.code, refusal.details, turn)
   const answer = isDecided(message) ? answerWithoutWrite(state, message, local, turn) : undefined
@@ -74,7 +74,7 @@ function hasDecider(message: Put): boolean {
   return message.fallbackFor === 0 && isDecided(message)
 }
 
-type Made = Pick<NewVersion, 'object' | 'context' | 'result'>
+type CreatedVersion = Pick<NewVersion, 'object' | 'context' | 'result'>
 
 interface Stored {
   /** The stored object as far as it is known, and the preference list. */
@@ -91,7 +91,7 @@ function writeVersion(state: VnodeState, envelope: Envelope, message: Put, store
     return coordinate(state, envelope, message, { local, object: local, context: earlier, list }, turn)
   }
   const event = isPrimary ? nextDot(state, message, local) : nextDotOfHint(state, message, local)
-  const made: Made | Refusal = isOperation(message, local)
+  const made: CreatedVersion | Refusal = isOperation(message, local)
     ? operatedVersion(state, message, local, event, turn)
     : newVersion(state, message, local, event, turn)
   if ('code' in made) {
@@ -114,7 +114,7 @@ function writeVersion(state: VnodeState, envelope: Envelope, message: Put, store
   if (bytes > turn.objectBytesMax) {
     return refuse(envelope, 'value-too-large', { bytes, limit: turn.objectBytesMax }, turn)
   }
-  if (hasDecider(message) && !raiseWord(state, envelope, turn)) return refuseAsOther(envelope, turn)
+  if (hasDecider(message) && !raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
   coordinate(state, envelope, message, { local, list, ...made }, turn)
 }
 
@@ -163,7 +163,7 @@ function storedObject(
  * top N nodes.
  */
 function forwardPut(state: VnodeState, envelope: Envelope, replicas: readonly NodeId[], turn: Turn): void {
-  const first = replicas.find((node) => takesWrites(state, node))
+  const first = replicas.find((node) => acceptsWrites(state, node))
   if (first === undefined) return refuse(envelope, 'unavailable', { needed: 1, reached: 0 }, turn)
   turn.forward(envelope, vnodeAddress(first, state.self.partition))
 }
@@ -180,20 +180,20 @@ function refusalBeforeWrite(
   turn: Turn,
 ): Refusal | undefined {
   const replicas = list.slice(0, message.n)
-  const atHome = primariesReached(state, list, message.n)
+  const onPrimary = primariesReached(state, list, message.n)
   const reached = replicasReached(state, list, message.n)
   if (reached < message.w) {
     const details = { needed: message.w, reached, of: replicas.length, ...fullAmong(state, replicas) }
     return { code: 'unavailable', details }
   }
-  const isHomeDurable = message.pw > 0 && message.level !== 'memory'
-  if (atHome < message.pw || (isHomeDurable && atHome < message.dw)) {
+  const needsDurablePrimaries = message.pw > 0 && message.level !== 'memory'
+  if (onPrimary < message.pw || (needsDurablePrimaries && onPrimary < message.dw)) {
     return {
       code: 'unavailable',
       details: {
         needed: message.w,
         pw: message.pw,
-        atHome,
+        atHome: onPrimary,
         of: replicas.length,
         ...fullAmong(state, replicas),
       },
@@ -279,7 +279,7 @@ function newVersion(
   turn: Turn,
 ): Pick<NewVersion, 'object' | 'context'> {
   const { attempt, clockEntriesMax, conflicts } = message
-  const original = originalStamp(message, turn)
+  const original = originalTimestamp(message, turn)
   // A retry uses the gateway's timestamp, which must lose to any write that replaces the first attempt.
   const floor = Math.max(state.lastStamp, attempt?.stamp ?? 0)
   const stamp =

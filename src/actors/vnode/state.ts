@@ -12,11 +12,11 @@ import type { Ring } from '../../core/ring/ring.js'
 import type { Dot, Timestamp } from '../../core/versions/object.js'
 import type { LineEnds } from '../../core/versions/read.js'
 import type { DeciderWord } from '../deciders.js'
+import type { AdaptiveTimeout } from './adaptive-timeout.js'
 import type { LeftoverRun, Receiving, Transfer } from './handoff/state.js'
-import type { Patience } from './patience.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import type { Pending, PendingPut } from './pending.js'
-import type { SyncRun, SyncWanted } from './sync/state.js'
+import type { SyncRequest, SyncRun } from './sync/state.js'
 
 export interface VnodeState {
   readonly self: Address<'vnode'>
@@ -44,7 +44,7 @@ export interface VnodeState {
    * lists the peers that were given up on before they could supply their data.
    */
   lacksLogged: boolean
-  unheard: readonly NodeId[]
+  unsyncedPeers: readonly NodeId[]
   /** Set while this replica fetches its missing writes from its peers (catch-up.ts). */
   catchingUp: PeerWalk | undefined
   lastRequest: RequestId
@@ -55,9 +55,9 @@ export interface VnodeState {
   sweepsRelayed: boolean
   /** The running sync, and the syncs queued behind it. */
   run: SyncRun | undefined
-  readonly syncsWaiting: SyncWanted[]
+  readonly syncsWaiting: SyncRequest[]
   /** How long this vnode waits for a page or a listing. */
-  readonly patience: Patience
+  readonly readTimeout: AdaptiveTimeout
   receiving: Receiving | undefined
   /** Whether this node has taken over a position in the current ring change. */
   hasReceived: boolean
@@ -108,17 +108,17 @@ export function isServing(state: VnodeState): boolean {
 /** Records that this node has fetched everything from its peers, except from those in `unsyncedPeers`. */
 export function noteComplete(state: VnodeState): void {
   state.complete = true
-  if (state.unheard.length === 0) state.lacksLogged = false
+  if (state.unsyncedPeers.length === 0) state.lacksLogged = false
 }
 
-export function noteUnheard(state: VnodeState, peers: readonly NodeId[]): void {
-  state.unheard = [...new Set([...state.unheard, ...peers])]
+export function noteUnsynced(state: VnodeState, peers: readonly NodeId[]): void {
+  state.unsyncedPeers = [...new Set([...state.unsyncedPeers, ...peers])]
 }
 
 /** Records that the peer's replica equals this node's, or that the peer has left. */
-export function noteHeard(state: VnodeState, peer: NodeId): void {
-  if (!state.unheard.includes(peer)) return
-  state.unheard = state.unheard.filter((node) => node !== peer)
+export function notePeerSynced(state: VnodeState, peer: NodeId): void {
+  if (!state.unsyncedPeers.includes(peer)) return
+  state.unsyncedPeers = state.unsyncedPeers.filter((node) => node !== peer)
   if (state.complete) noteComplete(state)
 }
 

@@ -38,11 +38,11 @@ export function decides(
   if (!isPrimary) leaveWhenIdle(state, turn)
   else if (!isOwnWord(state, word)) takeWord(state, message, word, turn)
   else if (isReadInTerm(state, message)) return true
-  refuseAsOther(envelope, turn)
+  refuseAsNonDecider(envelope, turn)
   return false
 }
 
-export function refuseAsOther(envelope: Envelope, turn: Turn): void {
+export function refuseAsNonDecider(envelope: Envelope, turn: Turn): void {
   const refusal = { type: 'put-failed', code: 'decider-changed', details: {} } as const
   turn.send(envelope.from as Address<'gateway'>, refusal, envelope.request)
 }
@@ -124,7 +124,7 @@ export function isInTerm({ self, term }: VnodeState, since: Timestamp, turn: Tur
  * Registers a pending exact put, so that responses that depend on its version can wait for it
  * (conditional-puts.ts).
  */
-export function notePutBegun({ term }: VnodeState, put: PendingPut): void {
+export function notePutStarted({ term }: VnodeState, put: PendingPut): void {
   const { key, exact } = put.envelope.message as Put
   if (exact && put.term === term.since) term.open.set(key, put)
 }
@@ -138,7 +138,7 @@ export function notePutAnswered(state: VnodeState, put: PendingPut, isKept: bool
   if (isKept) term.doubted.delete(key)
   else term.doubted.add(key)
   // A new term treats all existing versions as in doubt, so it needs no list of them.
-  if (term.doubted.size > doubtedMax) giveUpWord(state, turn)
+  if (term.doubted.size > doubtedMax) releaseWord(state, turn)
   publishIfSettled(state, turn)
 }
 
@@ -147,7 +147,7 @@ export function notePutAnswered(state: VnodeState, put: PendingPut, isKept: bool
  * grace period has passed.
  */
 function leaveWhenIdle(state: VnodeState, turn: Turn): void {
-  if (mayLeave(state, turn)) giveUpWord(state, turn)
+  if (mayLeave(state, turn)) releaseWord(state, turn)
 }
 
 /**
@@ -169,7 +169,7 @@ function hasOpenDecisions({ pending }: VnodeState): boolean {
  * Releases the ownership word. Call it before the node deletes its copies, because it must not decide without
  * them.
  */
-export function giveUpWord({ self, term }: VnodeState, turn: Turn): void {
+export function releaseWord({ self, term }: VnodeState, turn: Turn): void {
   const word = turn.deciders.read(self.partition)
   if (nodeIn(word) === self.node) turn.deciders.replace(self.partition, word, deciderWord(stampIn(word), 0))
   term.word = undefined

@@ -1,5 +1,5 @@
 // The vnode actor, which holds one partition on one node. This file creates its initial state and dispatches
-// its messages. Each handler is named after its message, and answers.ts handles the responses to the vnode's
+// its messages. Each handler is named after its message, and responses.ts handles the responses to the vnode's
 // own requests.
 
 import { unreachable } from '../../base/assert.js'
@@ -12,8 +12,8 @@ import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import type { ListingRead } from '../../core/protocol/sync.js'
 import { preferenceAfter, preferenceList } from '../../core/ring/preference.js'
 import { firstRequest, lostCopy, type ObjectActor, readsNothing, type Turn } from '../actor.js'
-import { answered } from './answers.js'
-import { beginCatchUp, catchUpDue, catchUpDuringChange } from './catch-up.js'
+import { newAdaptiveTimeout } from './adaptive-timeout.js'
+import { catchUpDue, catchUpDuringChange, startCatchUp } from './catch-up.js'
 import { putSweepDue, replicasChanged } from './coordinate.js'
 import { fetch, fetchPage } from './fetch.js'
 import {
@@ -34,12 +34,12 @@ import {
   takeOverRefused,
   transferRetryDue,
 } from './handoff/receiver.js'
-import { newPatience } from './patience.js'
 import { walkPeersChanged } from './peer-walk.js'
 import { put } from './put.js'
 import { reap, requestReapVote } from './reap.js'
 import { raiseCopies, replicate } from './replicate.js'
-import { isAmong, noTerm, noteHeard, type VnodeState, walkOf } from './state.js'
+import { dispatchResponse } from './responses.js'
+import { isAmong, noTerm, notePeerSynced, type VnodeState, walkOf } from './state.js'
 import { listingFetched, pushObject } from './sync/compare-listings.js'
 import { fetchHashes, fetchListing } from './sync/run.js'
 import { comparisonFailed, hashesFetched, sync, syncDue, syncPeerChanged } from './sync/sync.js'
@@ -57,13 +57,13 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
       nodes: [],
       complete: turn.catchUp === undefined,
       lacksLogged: turn.catchUp !== undefined && turn.catchUp.since <= lostCopy,
-      unheard: [],
+      unsyncedPeers: [],
       catchingUp: undefined,
       lastRequest: firstRequest(turn),
       pending: new NumberMap(),
       run: undefined,
       syncsWaiting: [],
-      patience: newPatience(),
+      readTimeout: newAdaptiveTimeout(),
       receiving: undefined,
       hasReceived: false,
       transfers: [],
@@ -111,7 +111,7 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
       case 'synced':
       case 'rows-read':
       case 'listing-read':
-        return answered(state, envelope, message, turn)
+        return dispatchResponse(state, envelope, message, turn)
       case 'put-sweep-due':
         return putSweepDue(state, turn)
       case 'fetch':
@@ -208,12 +208,12 @@ export function ringChanged(state: VnodeState, message: RingChanged, turn: Turn)
     if (state.receiving !== undefined) abandon(state, state.receiving, 'unavailable', turn)
   }
   const copies = ring.change?.copies ?? ring.copies
-  for (const node of state.unheard) {
+  for (const node of state.unsyncedPeers) {
     const isReplica =
       isAmong(state.preference, copies, node) || isAmong(preferenceAfter(ring, partition), copies, node)
-    if (!isReplica) noteHeard(state, node)
+    if (!isReplica) notePeerSynced(state, node)
   }
-  beginCatchUp(state, turn)
+  startCatchUp(state, turn)
   if (ring.epoch === turn.bornInChange) catchUpDuringChange(state, turn)
 }
 

@@ -5,7 +5,7 @@
 // Invariant: a search leaves the partition's earliest time of death no later than that of any stored object.
 // So an object that the reaper could not remove is found again by the next search.
 
-import type { DeadWanted } from '../../actors/actor.js'
+import type { DeadRowsRequest } from '../../actors/actor.js'
 import { copyBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
@@ -38,11 +38,11 @@ export class DeadObjects {
     this.parts = parts
   }
 
-  sendPage(wanted: DeadWanted): void {
+  sendPage(wanted: DeadRowsRequest): void {
     this.parts.admission.schedule(() => this.readEntries(wanted))
   }
 
-  private readEntries(wanted: DeadWanted): void {
+  private readEntries(wanted: DeadRowsRequest): void {
     const { partition } = wanted
     const { expiries } = this.parts.derived
     const isFirst = wanted.after === ''
@@ -59,7 +59,7 @@ export class DeadObjects {
     })
   }
 
-  private unflushedDead({ partition, begunAt, diedBy, known }: DeadWanted): WalkedRow[] {
+  private unflushedDead({ partition, begunAt, diedBy, known }: DeadRowsRequest): WalkedRow[] {
     const { derived, walks, hashOf } = this.parts
     const rows: WalkedRow[] = []
     for (const key of walks.unflushedKeys(partition, begunAt)) {
@@ -74,7 +74,7 @@ export class DeadObjects {
     return rows
   }
 
-  private readObjects(wanted: DeadWanted, rows: WalkedRow[], entries: readonly Row[]): void {
+  private readObjects(wanted: DeadRowsRequest, rows: WalkedRow[], entries: readonly Row[]): void {
     const { memory, store } = this.storage
     const { keys, next } = dueKeys(wanted, entries)
     const cold: Key[] = []
@@ -94,19 +94,19 @@ export class DeadObjects {
     })
   }
 
-  private fail(wanted: DeadWanted, error: Error): void {
+  private fail(wanted: DeadRowsRequest, error: Error): void {
     if (isCorruption(error)) this.ports.damaged?.(error)
     this.respond(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
   }
 
-  private respond({ asker, request }: DeadWanted, message: RowsRead): void {
+  private respond({ asker, request }: DeadRowsRequest, message: RowsRead): void {
     this.parts.deliver({ to: asker, from: asker, request, deadline: 0, message })
     this.ports.wake()
   }
 }
 
 /** The keys of one page, and the entry after which the next page starts, if there is one. */
-function dueKeys({ diedBy, known }: DeadWanted, entries: readonly Row[]) {
+function dueKeys({ diedBy, known }: DeadRowsRequest, entries: readonly Row[]) {
   const keys: Key[] = []
   let bytes = 0
   for (const { row, value } of entries) {

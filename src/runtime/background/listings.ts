@@ -5,7 +5,7 @@
 // Invariant: a full listing responds with the first page that arrives after one second, however few keys it
 // has found. The requester therefore sees progress, and reading stops when the requester gives up.
 
-import type { ListWanted, RowsWanted } from '../../actors/actor.js'
+import type { ListingRequest, RowsRequest } from '../../actors/actor.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { type Signature, type Stored, sign } from '../../core/merkle/tree.js'
@@ -49,7 +49,7 @@ export class Listings {
     this.parts = parts
   }
 
-  sendListing(wanted: ListWanted): void {
+  sendListing(wanted: ListingRequest): void {
     const { keys } = wanted
     if (keys === undefined) return this.read(wanted, nothingFound(), wanted.after, this.responseTime())
     const { memory } = this.storage
@@ -61,15 +61,15 @@ export class Listings {
     return this.ports.now() + respondAfterMs
   }
 
-  private respond({ asker, request }: ListWanted, listing: Listing, failed: boolean): void {
+  private respond({ asker, request }: ListingRequest, listing: Listing, failed: boolean): void {
     const message: ListingRead = { type: 'listing-read', ...listing, failed }
     this.parts.deliver({ to: asker, from: asker, request, deadline: 0, message })
     this.ports.wake()
   }
 
-  private read(wanted: ListWanted, found: Found, after: string, respondAt: Millis): void {
+  private read(wanted: ListingRequest, found: Found, after: string, respondAt: Millis): void {
     const { asker, limit, begunAt, deadline } = wanted
-    const rows: RowsWanted = {
+    const rows: RowsRequest = {
       asker,
       partition: asker.partition,
       owner: 0,
@@ -91,7 +91,7 @@ export class Listings {
     })
   }
 
-  private addPage(wanted: ListWanted, found: Found, page: RowsRead): void {
+  private addPage(wanted: ListingRequest, found: Found, page: RowsRead): void {
     const signature: Signature = { high: 0, low: 0 }
     for (const { key, object } of page.rows) {
       const hash = this.parts.hashOf(key)
@@ -130,7 +130,7 @@ export class Listings {
   }
 
   /** Reads the signatures of the `cold` keys, which are not in memory. */
-  private readNamed(wanted: ListWanted, keys: readonly Key[], cold: Key[], rows: Map<Key, Stored>): void {
+  private readNamed(wanted: ListingRequest, keys: readonly Key[], cold: Key[], rows: Map<Key, Stored>): void {
     if (cold.length === 0) return this.respond(wanted, this.listNamed(wanted, keys, rows), false)
     if (wanted.deadline !== 0 && this.ports.now() > wanted.deadline)
       return this.respond(wanted, { ...nothingFound(), next: undefined }, true)
@@ -149,7 +149,7 @@ export class Listings {
    * A row may be unreadable, or outdated by now. Its true signature then stays in the remainder of its leaf,
    * so the sync does not consider that leaf explained.
    */
-  private listNamed(wanted: ListWanted, keys: readonly Key[], rows: ReadonlyMap<Key, Stored>): Listing {
+  private listNamed(wanted: ListingRequest, keys: readonly Key[], rows: ReadonlyMap<Key, Stored>): Listing {
     const { memory, trees } = this.storage
     const tree = trees.tree(wanted.asker.partition, wanted.copiesMin)
     const remainders = new Map([...(wanted.leaves ?? [])].map((leaf) => [leaf, tree.leaf(leaf)]))

@@ -4,7 +4,7 @@
 //
 // Invariant: a walk visits every key that exists throughout the walk.
 
-import type { RowsWanted } from '../../actors/actor.js'
+import type { RowsRequest } from '../../actors/actor.js'
 import { copyBytes } from '../../base/bytes.js'
 import { HashList } from '../../base/hash-list.js'
 import { limits } from '../../base/limits.js'
@@ -109,14 +109,14 @@ export class Walks {
     this.keyLists.releaseIdle(now)
   }
 
-  sendPage(wanted: RowsWanted): void {
+  sendPage(wanted: RowsRequest): void {
     this.readPage(wanted, (message) =>
       this.deliver({ to: wanted.asker, from: wanted.asker, request: wanted.request, deadline: 0, message }),
     )
   }
 
   /** Calls back with one page. */
-  readPage(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
+  readPage(wanted: RowsRequest, done: (rows: RowsRead) => void): void {
     const isUrgent = wanted.priority === 'client' || this.admission.isUnlimited
     const begin = () => {
       if (wanted.owner === 0) this.read(wanted, done)
@@ -133,7 +133,7 @@ export class Walks {
    * Chooses the cheapest source that is currently valid. If that source becomes invalid while the page waits,
    * the read restarts here.
    */
-  private read(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
+  private read(wanted: RowsRequest, done: (rows: RowsRead) => void): void {
     const isListing = wanted.priority === 'client'
     if (isListing && this.isInMemory(wanted.prefix)) this.readFromMemory(wanted, done)
     // A listing of a small bucket mostly hits empty partitions, and a store iterator costs 100 microseconds.
@@ -142,7 +142,7 @@ export class Walks {
     else this.readFromStore(wanted, done)
   }
 
-  private readFromMemory(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
+  private readFromMemory(wanted: RowsRequest, done: (rows: RowsRead) => void): void {
     const { form = 'versions' } = wanted
     this.keyLists.prepare({ ...wanted, form }, this.ports.now(), (page) => {
       // Memory may have evicted objects while the page waited.
@@ -151,7 +151,7 @@ export class Walks {
     })
   }
 
-  private readFromStore(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
+  private readFromStore(wanted: RowsRequest, done: (rows: RowsRead) => void): void {
     const { partition } = wanted
     const unflushed = this.unflushedKeys(partition, wanted.begunAt, wanted.priority === 'client')
     const sumBefore = this.unflushed.sums?.[partition]
@@ -177,12 +177,12 @@ export class Walks {
     })
   }
 
-  private sum({ partition, prefix, n = 1, asOf = 0 }: RowsWanted): ReplicaSum {
+  private sum({ partition, prefix, n = 1, asOf = 0 }: RowsRequest): ReplicaSum {
     return replicaSum(this.storage, this.accounts, partition, prefix, n, asOf)
   }
 
   /** Returns undefined if the rows must be read again. */
-  private storedPage(wanted: RowsWanted, read: StoredRows): RowsRead | undefined {
+  private storedPage(wanted: RowsRequest, read: StoredRows): RowsRead | undefined {
     const { form = 'versions', partition } = wanted
     const { rows, unflushed, sumBefore } = read
     const { memory, trees } = this.storage
@@ -269,7 +269,7 @@ export class Walks {
   }
 
   /** The number of rows that roughly fill one page. */
-  private rowCountOf(wanted: RowsWanted): number {
+  private rowCountOf(wanted: RowsRequest): number {
     return Math.min(wanted.limit, Math.max(rowsMin, Math.floor(limits.walkBytesMax / this.rowBytes)))
   }
 
@@ -281,7 +281,7 @@ export class Walks {
    * Reads a page of hints for one node. `next` is a row key, because rows are ordered by partition, which a
    * hint's key does not contain.
    */
-  private readHints(wanted: RowsWanted, done: (rows: RowsRead) => void): void {
+  private readHints(wanted: RowsRequest, done: (rows: RowsRead) => void): void {
     const { after, before } = hintBounds(wanted.owner)
     const from = wanted.after === '' ? after : wanted.after
     const limit = this.rowCountOf(wanted)
@@ -291,7 +291,7 @@ export class Walks {
     })
   }
 
-  private hintPage(wanted: RowsWanted, stored: readonly Row[], limit: number): RowsRead {
+  private hintPage(wanted: RowsRequest, stored: readonly Row[], limit: number): RowsRead {
     const rows: WalkedRow[] = []
     let largest = 0
     const taken = new Set<Key>()
@@ -337,7 +337,7 @@ function isSame(sum: readonly number[], other: readonly number[] = []): boolean 
   return sum.length > 0 && sum.every((word, at) => word === other[at])
 }
 
-function isWithin(key: Key, { prefix, after }: RowsWanted, last: string | undefined): boolean {
+function isWithin(key: Key, { prefix, after }: RowsRequest, last: string | undefined): boolean {
   return key.startsWith(prefix) && key > after && (last === undefined || key <= last)
 }
 

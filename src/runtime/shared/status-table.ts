@@ -135,8 +135,8 @@ export class StatusTable {
     return Atomics.load(this.words, idleWord) === idle
   }
 
-  set isResting(isResting: boolean) {
-    Atomics.store(this.words, idleWord, isResting ? idle : waking)
+  set isResting(isIdle: boolean) {
+    Atomics.store(this.words, idleWord, isIdle ? idle : waking)
   }
 
   /** False while the cluster is idle, and afterwards until the nodes have had time to send a heartbeat. */

@@ -15,11 +15,11 @@ import type { DropPartition, ForwardWrites } from '../../../core/protocol/handof
 import type { Replicate, Replicated, ReplicateFailed } from '../../../core/protocol/write.js'
 import { transfersOf } from '../../../core/ring/transfers.js'
 import { modeOf } from '../../../core/versions/encoded-object.js'
-import { takesWrites } from '../../active-preference.js'
+import { acceptsWrites } from '../../active-preference.js'
 import { generationOf, type Turn } from '../../actor.js'
 import { addPending, type ForwardedWrite, type RelayedRequest } from '../pending.js'
 import type { VnodeState } from '../state.js'
-import { giveUpWord, mayLeave } from '../term.js'
+import { mayLeave, releaseWord } from '../term.js'
 import { clearPartition } from './receiver.js'
 import type { Transfer } from './state.js'
 
@@ -38,7 +38,7 @@ export function forwardWrites(
   const { node } = envelope.from
   // Not responding makes the receiver retry. A source that is catching up does not have all the data yet, and
   // one that does not know of this transfer would keep serving after it.
-  if (!state.complete || !takesWrites(state, node) || state.ring === undefined) return
+  if (!state.complete || !acceptsWrites(state, node) || state.ring === undefined) return
   const planned = transfersOf(state.ring, state.self.partition).find(({ place }) => place === message.place)
   if (planned?.giver !== state.self.node || planned.receiver !== node) return
   state.isUnsure = false
@@ -137,7 +137,7 @@ function isFor({ place, until }: Transfer, copies: number): boolean {
 /** Returns the node, if any, that has taken over from this one for objects with this replica count. */
 export function successorFor(state: VnodeState, copies: number): NodeId | undefined {
   const transfer = state.transfers.find((each) => each.stage === 'taken-over' && isFor(each, copies))
-  return transfer !== undefined && takesWrites(state, transfer.receiver) ? transfer.receiver : undefined
+  return transfer !== undefined && acceptsWrites(state, transfer.receiver) ? transfer.receiver : undefined
 }
 
 /**
@@ -159,7 +159,7 @@ export function relay(state: VnodeState, envelope: Envelope, successor: NodeId, 
   turn.after(relaySweepMs, state.self, { type: 'relay-sweep-due' })
 }
 
-export function answerRelayed(
+export function relayResponse(
   state: VnodeState,
   { envelope: asked }: RelayedRequest,
   { message, deadline, request }: Envelope,
@@ -191,7 +191,7 @@ export function receiversChanged(state: VnodeState): boolean {
     const transfer = state.transfers[at] as Transfer
     const { receiver, stage, isOver } = transfer
     const generation = generationOf(state, receiver)
-    const isDown = stage === 'taken-over' && !takesWrites(state, receiver)
+    const isDown = stage === 'taken-over' && !acceptsWrites(state, receiver)
     // The ring has made the receiver the replica, regardless of its incarnation.
     if (stage === 'taken-over' && isOver) transfer.generation = generation
     if (generation === transfer.generation && (isOver || !isDown)) continue
@@ -231,7 +231,7 @@ export function dropPartition(state: VnodeState, message: DropPartition, turn: T
   if (state.receiving !== undefined || state.hasReceived) return
   if (state.preference.slice(0, message.copies).includes(state.self.node)) return
   if (!mayLeave(state, turn)) return turn.after(dropRetryMs, state.self, message)
-  giveUpWord(state, turn)
+  releaseWord(state, turn)
   state.complete = false
   state.lacksLogged = true
   // If this node may hold extra writes, anti-entropy has the objects handed back to a replica before they are

@@ -13,10 +13,10 @@ import { hashOf } from '../../../core/ring/ring.js'
 import { modeOf } from '../../../core/versions/encoded-object.js'
 import { isHealthy } from '../../active-preference.js'
 import type { Turn } from '../../actor.js'
-import { askPage, hasEnded, newWalk, takePage } from '../../page-walk.js'
+import { isWalkDone, newWalk, requestPage, takePage } from '../../page-walk.js'
 import { addPending, type PendingLeftover } from '../pending.js'
 import { isAmong, type VnodeState } from '../state.js'
-import { giveUpWord } from '../term.js'
+import { releaseWord } from '../term.js'
 import type { LeftoverRun } from './state.js'
 
 /**
@@ -32,10 +32,10 @@ export function returnLeftovers(state: VnodeState, turn: Turn): void {
     if (turn.now < leftovers.endsAt) return
     dropRun(state, leftovers)
   }
-  if (!isAmong(state.preference, ring.copies, state.self.node)) giveUpWord(state, turn)
+  if (!isAmong(state.preference, ring.copies, state.self.node)) releaseWord(state, turn)
   const walk = newWalk('objects', [state.self.partition], turn.now)
   state.leftovers = { walk, endsAt: turn.now + answerMs, epoch: ring.epoch, inFlight: 0 }
-  goOn(state, state.leftovers, turn)
+  continueRun(state, state.leftovers, turn)
 }
 
 function dropRun(state: VnodeState, run: LeftoverRun): void {
@@ -62,7 +62,7 @@ export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRea
     sign(object, hash, signature)
     sendLeftover(state, run, target, { key, hash, object, ...signature }, turn)
   }
-  goOn(state, run, turn)
+  continueRun(state, run, turn)
 }
 
 function sendLeftover(
@@ -79,11 +79,11 @@ function sendLeftover(
   turn.send(vnodeAddress(target, state.self.partition), copy, request, run.endsAt)
 }
 
-function goOn(state: VnodeState, run: LeftoverRun, turn: Turn): void {
+function continueRun(state: VnodeState, run: LeftoverRun, turn: Turn): void {
   if (run.inFlight > 0) return
-  if (hasEnded(run.walk)) state.leftovers = undefined
+  if (isWalkDone(run.walk)) state.leftovers = undefined
   else
-    askPage(
+    requestPage(
       run.walk,
       state.self,
       addPending(state, { type: 'leftover-page', run }),
@@ -104,5 +104,5 @@ export function leftoverAnswered(
   run.inFlight--
   // `reap` deletes it only if it is still the version that was sent.
   if (answer.type === 'replicated') turn.send(state.self, { type: 'reap', key, hash, high, low })
-  goOn(state, run, turn)
+  continueRun(state, run, turn)
 }

@@ -18,14 +18,14 @@ import type { Envelope } from '../../../core/protocol/envelope.js'
 import type { StartTransfer, TakenOver } from '../../../core/protocol/handoff.js'
 import type { RowsRead } from '../../../core/protocol/pages.js'
 import { hashOf } from '../../../core/ring/ring.js'
-import { takesWrites } from '../../active-preference.js'
+import { acceptsWrites } from '../../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../../actor.js'
 import type { PageWalk } from '../../page-walk.js'
-import { askPage, hasEnded, newWalk, takePage } from '../../page-walk.js'
+import { isWalkDone, newWalk, requestPage, takePage } from '../../page-walk.js'
 import { closeRequest, startWalk } from '../peer-walk.js'
 import type { WalkedPeer } from '../peer-walk-state.js'
 import { addPending } from '../pending.js'
-import { noteComplete, noteUnheard, type VnodeState } from '../state.js'
+import { noteComplete, noteUnsynced, type VnodeState } from '../state.js'
 import type { Receiving } from './state.js'
 
 /** The delay before retrying an unresponsive source. It doubles with each retry, up to the maximum. */
@@ -35,7 +35,7 @@ const retryMsMax: Millis = 1_600
  * The transfer fails if the source does not respond for this long. The claimant then starts other transfers
  * before it retries this one.
  */
-const patienceMs: Millis = 20_000
+const giveUpMs: Millis = 20_000
 
 export function startTransfer(
   state: VnodeState,
@@ -68,10 +68,10 @@ export function startTransfer(
   if (!receiving.isHolder) {
     state.complete = false
     state.lacksLogged = true
-    state.unheard = []
+    state.unsyncedPeers = []
   }
   if (giver === 0) return copyObjects(state, receiving, !receiving.isHolder, turn)
-  if (!takesWrites(state, giver)) return abandon(state, receiving, 'unavailable', turn)
+  if (!acceptsWrites(state, giver)) return abandon(state, receiving, 'unavailable', turn)
   askGiver(state, receiving, turn)
 }
 
@@ -97,7 +97,7 @@ export function transferRetryDue(state: VnodeState, turn: Turn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.stage === 'copying') return
   if (turn.now < receiving.askedAt + receiving.pause) return
-  if (turn.now > receiving.since + patienceMs) return abandon(state, receiving, 'recovering', turn)
+  if (turn.now > receiving.since + giveUpMs) return abandon(state, receiving, 'recovering', turn)
   receiving.pause = Math.min(retryMsMax, receiving.pause * 2)
   askGiver(state, receiving, turn)
 }
@@ -112,9 +112,9 @@ export function forwardingStarted(state: VnodeState, envelope: Envelope, turn: T
 function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boolean, turn: Turn): void {
   const { giver, place } = receiving
   const others = otherReplicas(state)
-  const sources: NodeId[] = giver === 0 ? others.filter((node) => takesWrites(state, node)) : [giver]
+  const sources: NodeId[] = giver === 0 ? others.filter((node) => acceptsWrites(state, node)) : [giver]
   if (giver === 0)
-    noteUnheard(
+    noteUnsynced(
       state,
       others.filter((node) => !sources.includes(node)),
     )
@@ -146,7 +146,7 @@ export function takenOver(state: VnodeState, envelope: Envelope, { intact }: Tak
   const { receiving } = state
   if (receiving?.stage !== 'taking-over' || receiving.request !== envelope.request) return
   // Whatever the source is missing, this node is missing too.
-  if (!intact) noteUnheard(state, otherReplicas(state))
+  if (!intact) noteUnsynced(state, otherReplicas(state))
   finish(state, receiving, turn)
 }
 
@@ -208,7 +208,7 @@ export function giverChanged(state: VnodeState, turn: Turn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.giver === 0) return
   const { giver, generation } = receiving
-  if (takesWrites(state, giver) && generationOf(state, giver) === generation) return
+  if (acceptsWrites(state, giver) && generationOf(state, giver) === generation) return
   abandon(state, receiving, 'unavailable', turn)
 }
 
@@ -222,7 +222,7 @@ export function clearPartition(
 ): void {
   state.pending.delete(state.clearing)
   state.clearing = addPending(state, { type: 'cleared-page', walk })
-  askPage(walk, state.self, state.clearing, turn, limits.walkRowsMax)
+  requestPage(walk, state.self, state.clearing, turn, limits.walkRowsMax)
 }
 
 export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, turn: Turn): void {
@@ -234,5 +234,5 @@ export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, 
   }
   state.clearing = 0
   takePage(walk, message)
-  if (!hasEnded(walk)) clearPartition(state, turn, walk)
+  if (!isWalkDone(walk)) clearPartition(state, turn, walk)
 }

@@ -14,7 +14,7 @@ import type { Listing, ListingFetched, ListingRead, PushObject } from '../../../
 import { hashOf } from '../../../core/ring/ring.js'
 import { hasValidChecksum } from '../../../core/versions/object-codec.js'
 import { type Turn, unreadable } from '../../actor.js'
-import { noteLateAnswer, noteLatency } from '../patience.js'
+import { noteLatency, noteLateResponse } from '../adaptive-timeout.js'
 import { addPending } from '../pending.js'
 import type { VnodeState } from '../state.js'
 import { listSameKeys, retryRecent, takeExplained } from './compare-recent.js'
@@ -47,7 +47,7 @@ export function listingFetched(
 ): void {
   const { run } = state
   if (run === undefined || run.request !== envelope.request)
-    return noteLateAnswer(state.patience, envelope.request, turn.now)
+    return noteLateResponse(state.readTimeout, envelope.request, turn.now)
   run.request = 0
   run.counts.messages++
   run.theirs = message
@@ -65,7 +65,7 @@ export function ownListingRead(state: VnodeState, run: SyncRun, message: Listing
 function compareListings(state: VnodeState, run: SyncRun, turn: Turn): void {
   const { own, theirs } = run
   if (own === undefined || theirs === undefined || state.ring === undefined) return
-  noteLatency(state.patience, turn.now - run.askedAt)
+  noteLatency(state.readTimeout, turn.now - run.askedAt)
   run.stage = 'exchanging'
   if (run.isRecent) {
     for (const at of takeExplained(state.ring, run, own, theirs))

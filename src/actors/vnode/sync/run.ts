@@ -7,18 +7,18 @@ import { type Address, vnodeAddress } from '../../../core/protocol/address.js'
 import type { Envelope, VnodeMessage } from '../../../core/protocol/envelope.js'
 import type { FetchHashes, FetchListing, ListingRead, SyncReport } from '../../../core/protocol/sync.js'
 import { nextRequest, type Turn } from '../../actor.js'
-import { answerMs, noteTimeout } from '../patience.js'
+import { noteTimeout, responseMs } from '../adaptive-timeout.js'
 import type { PeerWalk } from '../peer-walk-state.js'
 import { addPending } from '../pending.js'
 import type { VnodeState } from '../state.js'
-import type { SyncRun, SyncWanted } from './state.js'
+import type { SyncRequest, SyncRun } from './state.js'
 
 /** Within this time a write has normally reached all replicas, or has failed. */
 const pauseMs: Millis = 200
 
 /** When the sync gives up waiting. */
 export function deadlineOf(state: VnodeState, run: SyncRun): Millis {
-  return run.askedAt + (needsDisk(run) ? state.patience.timeoutMs : answerMs)
+  return run.askedAt + (needsDisk(run) ? state.readTimeout.timeoutMs : responseMs)
 }
 
 function needsDisk({ stage }: SyncRun): boolean {
@@ -58,7 +58,7 @@ export function pause(state: VnodeState, run: SyncRun, turn: Turn): void {
 }
 
 /** The catch-up or handoff that requested this sync, if any. */
-export function walkBehind(state: VnodeState, { requester, request }: SyncWanted): PeerWalk | undefined {
+export function walkBehind(state: VnodeState, { requester, request }: SyncRequest): PeerWalk | undefined {
   const pending = requester.kind === 'vnode' ? state.pending.get(request) : undefined
   return pending?.type === 'peer-walk' ? pending.walk : undefined
 }
@@ -82,7 +82,7 @@ export function setTimer(state: VnodeState, run: SyncRun, turn: Turn): void {
 export function giveUp(state: VnodeState, run: SyncRun, turn: Turn): void {
   const requests = needsDisk(run) ? [run.request, run.ownRequest] : []
   for (const [request, { type }] of state.pending) if (type === 'sync-object') requests.push(request)
-  for (const request of requests) noteTimeout(state.patience, request, run.askedAt)
+  for (const request of requests) noteTimeout(state.readTimeout, request, run.askedAt)
   endSync(state, run, 'deadline', turn)
 }
 
@@ -99,7 +99,7 @@ export function endSync(state: VnodeState, run: SyncRun, failure: ErrorCode | un
 }
 
 export function answerSync(
-  wanted: SyncWanted,
+  wanted: SyncRequest,
   report: SyncReport,
   failure: ErrorCode | undefined,
   turn: Turn,

@@ -5,7 +5,7 @@ import type { Address } from '../../../core/protocol/address.js'
 import type { Listing, Sync, SyncReport } from '../../../core/protocol/sync.js'
 
 /** A sync, and its requester: anti-entropy, a gateway, or this vnode itself while it catches up. */
-export interface SyncWanted {
+export interface SyncRequest {
   readonly sync: Sync
   readonly requester: Address
   readonly request: RequestId
@@ -23,7 +23,7 @@ export interface SyncObject {
 }
 
 export interface SyncRun {
-  readonly wanted: SyncWanted
+  readonly wanted: SyncRequest
   readonly peer: NodeId
   /** The peer's start count when the sync started. */
   readonly generation: number

@@ -15,11 +15,11 @@ import {
   type HashesFetched,
   type Sync,
 } from '../../../core/protocol/sync.js'
-import { takesWrites } from '../../active-preference.js'
+import { acceptsWrites } from '../../active-preference.js'
 import { generationOf, type Turn } from '../../actor.js'
-import { noteLateAnswer } from '../patience.js'
+import { noteLateResponse } from '../adaptive-timeout.js'
 import type { InterruptedSync } from '../peer-walk-state.js'
-import { noteHeard, type VnodeState } from '../state.js'
+import { notePeerSynced, type VnodeState } from '../state.js'
 import { requestListings } from './compare-listings.js'
 import { requestRecent } from './compare-recent.js'
 import {
@@ -33,7 +33,7 @@ import {
   setTimer,
   walkBehind,
 } from './run.js'
-import type { SyncRun, SyncWanted } from './state.js'
+import type { SyncRequest, SyncRun } from './state.js'
 
 /** The maximum number of queued syncs. Any more are refused. */
 const waitingMax = 64
@@ -45,9 +45,9 @@ export function sync(state: VnodeState, envelope: Envelope, message: Sync, turn:
   else answerSync(wanted, emptyReport, 'overloaded', turn)
 }
 
-function startSync(state: VnodeState, wanted: SyncWanted, turn: Turn): void {
+function startSync(state: VnodeState, wanted: SyncRequest, turn: Turn): void {
   const { peer, deep } = wanted.sync
-  if (!takesWrites(state, peer)) return answerSync(wanted, emptyReport, 'unavailable', turn)
+  if (!acceptsWrites(state, peer)) return answerSync(wanted, emptyReport, 'unavailable', turn)
   const resumed = takeProgress(state, wanted)
   const isListing = deep || resumed !== undefined
   const run: SyncRun = {
@@ -85,7 +85,7 @@ function startSync(state: VnodeState, wanted: SyncWanted, turn: Turn): void {
 }
 
 /** Where the last sync of the same walk with the same peer was interrupted, if it was. */
-function takeProgress(state: VnodeState, wanted: SyncWanted): InterruptedSync | undefined {
+function takeProgress(state: VnodeState, wanted: SyncRequest): InterruptedSync | undefined {
   const walk = walkBehind(state, wanted)
   const { peer } = wanted.sync
   if (walk?.interrupted?.peer !== peer) return undefined
@@ -123,7 +123,7 @@ export function hashesFetched(
   const own = hashesOf(state, run.copiesMin, level, parents, turn)
   const found = differingNodes(own, theirs, level, parents)
   if (found.length === 0) {
-    noteHeard(state, run.peer)
+    notePeerSynced(state, run.peer)
     return endSync(state, run, undefined, turn)
   }
   if (level < leafLevel(state)) return requestHashes(state, run, level + 1, found, turn)
@@ -209,13 +209,13 @@ export function comparisonFailed(
 ): void {
   const { run } = state
   if (run !== undefined && run.request === envelope.request) endSync(state, run, message.code, turn)
-  else noteLateAnswer(state.patience, envelope.request, turn.now)
+  else noteLateResponse(state.readTimeout, envelope.request, turn.now)
 }
 
 /** Ends the sync if the peer has died or restarted, since it will not respond. */
 export function syncPeerChanged(state: VnodeState, turn: Turn): void {
   const { run } = state
   if (run === undefined) return
-  const isSameLife = generationOf(state, run.peer) === run.generation
-  if (!takesWrites(state, run.peer) || !isSameLife) endSync(state, run, 'unavailable', turn)
+  const isSameIncarnation = generationOf(state, run.peer) === run.generation
+  if (!acceptsWrites(state, run.peer) || !isSameIncarnation) endSync(state, run, 'unavailable', turn)
 }

@@ -16,11 +16,11 @@ export const decidingBugs = [
     name: 'before a decision the gateway reads one replica too few',
     near: 96,
     file: 'actors/gateway/decided.js',
-    of: 'answersWanted',
+    of: 'responsesNeeded',
     plant:
-      (answersWanted) =>
+      (responsesNeeded) =>
       (...all) =>
-        Math.max(1, answersWanted(...all) - 1),
+        Math.max(1, responsesNeeded(...all) - 1),
   },
   {
     name: 'before a decision the gateway reads the memory of only one replica',
@@ -46,7 +46,7 @@ export const decidingBugs = [
     name: 'a former replica keeps the word',
     near: 13,
     file: term,
-    of: 'giveUpWord',
+    of: 'releaseWord',
     plant: () => () => {},
     found: ['the cluster is not whole', ...found],
     focus: { ...focus, kinds: ['ring', 'kill', 'pause'] },

@@ -93,7 +93,7 @@ export const listBugs = [
     name: 'a replica that lacks writes counts for a range',
     near: 33,
     file: 'actors/gateway/range.js',
-    of: 'isWhole',
+    of: 'isComplete',
     plant: () => (answer) => typeof answer !== 'string',
     found,
     focus: { ...focus, kinds: ['wipe'], bucket: { r: 1, w: 3 } },

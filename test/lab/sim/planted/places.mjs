@@ -123,8 +123,9 @@ export const placeBugs = [
     name: 'suspected nodes do not get a new ring',
     near: 17,
     file: 'actors/claimant/claimant.js',
-    of: 'canHear',
-    plant: (canHear) => (state, node) => state.nodes[node]?.state !== 'suspected' && canHear(state, node),
+    of: 'mayReceive',
+    plant: (mayReceive) => (state, node) =>
+      state.nodes[node]?.state !== 'suspected' && mayReceive(state, node),
     found: ['the ring is wrong'],
     focus: { kinds: ['ring', 'split', 'isolate', 'cut'] },
   },
@@ -132,8 +133,8 @@ export const placeBugs = [
     name: 'half of the nodes do not get a new ring',
     near: 18,
     file: 'actors/claimant/claimant.js',
-    of: 'canHear',
-    plant: (canHear) => (state, node) => (state.ring.epoch + node) % 2 === 0 && canHear(state, node),
+    of: 'mayReceive',
+    plant: (mayReceive) => (state, node) => (state.ring.epoch + node) % 2 === 0 && mayReceive(state, node),
     found: ['the ring is wrong', 'the cluster is not whole'],
   },
   {

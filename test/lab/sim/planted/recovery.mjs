@@ -33,7 +33,7 @@ export const recoveryBugs = [
     file: 'actors/vnode/sync/sync.js',
     of: 'hashesFetched',
     plant: (hashesFetched) => (state, envelope, message, turn) => {
-      state.patience.timeoutMs = 10_000
+      state.readTimeout.timeoutMs = 10_000
       const rarely = (branch) => branch === 'recent-keys-unknown' || turn.rarely(branch)
       hashesFetched(state, envelope, message, Object.create(turn, { rarely: { value: rarely } }))
     },

@@ -117,7 +117,7 @@ export const writeBugs = [
     name: 'a coordinator repeats a put that another has coordinated since',
     near: 32,
     file: 'actors/vnode/earlier-attempts.js',
-    of: 'originalStamp',
+    of: 'originalTimestamp',
     plant: () => () => undefined,
     found: back,
     focus: { kinds: ['pause'], style: 'latest' },
@@ -140,7 +140,7 @@ export const writeBugs = [
   },
   {
     name: 'requests have no deadline',
-    file: 'actors/gateway/open-requests.js',
+    file: 'actors/gateway/pending-requests.js',
     of: 'fail',
     plant:
       (fail) =>

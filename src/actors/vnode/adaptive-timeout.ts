@@ -7,37 +7,37 @@
 import type { Millis, RequestId } from '../../base/units.js'
 
 /** The timeout for a response that needs no disk access, and the minimum timeout for any other. */
-export const answerMs: Millis = 10_000
+export const responseMs: Millis = 10_000
 const timeoutMsMax: Millis = 320_000
 const abandonedMax = 64
 
-export interface Patience {
+export interface AdaptiveTimeout {
   timeoutMs: Millis
   /** The send times of the most recent requests that timed out. */
   abandoned: Map<RequestId, Millis> | undefined
 }
 
-export function newPatience(): Patience {
-  return { timeoutMs: answerMs, abandoned: undefined }
+export function newAdaptiveTimeout(): AdaptiveTimeout {
+  return { timeoutMs: responseMs, abandoned: undefined }
 }
 
-export function noteLatency(patience: Patience, latencyMs: Millis): void {
-  patience.timeoutMs = Math.min(timeoutMsMax, Math.max(answerMs, 3 * latencyMs))
+export function noteLatency(timeout: AdaptiveTimeout, latencyMs: Millis): void {
+  timeout.timeoutMs = Math.min(timeoutMsMax, Math.max(responseMs, 3 * latencyMs))
 }
 
-export function noteTimeout(patience: Patience, request: RequestId, askedAt: Millis): void {
+export function noteTimeout(timeout: AdaptiveTimeout, request: RequestId, askedAt: Millis): void {
   if (request === 0) return
-  patience.abandoned ??= new Map()
-  const { abandoned } = patience
+  timeout.abandoned ??= new Map()
+  const { abandoned } = timeout
   abandoned.set(request, askedAt)
   const [oldest = 0] = abandoned.keys()
   if (abandoned.size > abandonedMax) abandoned.delete(oldest)
 }
 
 /** Records the latency of a response that matches no pending request. */
-export function noteLateAnswer(patience: Patience, request: RequestId, now: Millis): void {
-  const askedAt = patience.abandoned?.get(request)
+export function noteLateResponse(timeout: AdaptiveTimeout, request: RequestId, now: Millis): void {
+  const askedAt = timeout.abandoned?.get(request)
   if (askedAt === undefined) return
-  patience.abandoned?.delete(request)
-  noteLatency(patience, now - askedAt)
+  timeout.abandoned?.delete(request)
+  noteLatency(timeout, now - askedAt)
 }

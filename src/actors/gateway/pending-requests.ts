@@ -32,11 +32,14 @@ export interface RequestKind<P extends Pending> {
   details?(pending: P): ErrorDetails
 }
 
-export function isOver({ envelope: { deadline } }: Pick<Pending, 'envelope'>, { now }: Turn): boolean {
+export function isPastDeadline(
+  { envelope: { deadline } }: Pick<Pending, 'envelope'>,
+  { now }: Turn,
+): boolean {
   return deadline !== 0 && now >= deadline
 }
 
-export function open(state: GatewayState, request: RequestId, pending: Pending, turn: Turn): void {
+export function addPending(state: GatewayState, request: RequestId, pending: Pending, turn: Turn): void {
   state.pending.set(request, pending)
   if (state.sweeping) return
   state.sweeping = true

@@ -7,13 +7,13 @@ import type { Fetched, FetchFailed } from '../../core/protocol/read.js'
 import type { ListingRead, Synced } from '../../core/protocol/sync.js'
 import type { Replicated, ReplicateFailed } from '../../core/protocol/write.js'
 import type { Turn } from '../actor.js'
+import { noteLateResponse } from './adaptive-timeout.js'
 import { endWalk } from './catch-up.js'
 import { versionRefused, versionStored } from './coordinate.js'
 import { answerPage } from './fetch.js'
-import { answerRelayed, forwardAnswered } from './handoff/giver.js'
+import { forwardAnswered, relayResponse } from './handoff/giver.js'
 import { leftoverAnswered, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
-import { noteLateAnswer } from './patience.js'
 import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
 import type { Pending, RelayedRequest } from './pending.js'
 import type { VnodeState } from './state.js'
@@ -26,7 +26,7 @@ import {
 } from './sync/compare-listings.js'
 import { answerListing } from './sync/run.js'
 
-type Answer =
+type VnodeResponse =
   | Replicated
   | ReplicateFailed
   | Fetched
@@ -37,14 +37,14 @@ type Answer =
   | RowsRead
   | ListingRead
 
-type Handler<P, A> = (state: VnodeState, envelope: Envelope, pending: P, answer: A, turn: Turn) => void
+type Handler<P, A> = (state: VnodeState, envelope: Envelope, pending: P, response: A, turn: Turn) => void
 
 /** The handlers for the responses that one kind of request accepts. */
-type Kind<P> = { readonly [A in Answer as A['type']]?: Handler<P, A> }
+type Kind<P> = { readonly [A in VnodeResponse as A['type']]?: Handler<P, A> }
 
 /** Passes the response back to the original requester unchanged. */
-const relay: Handler<RelayedRequest, Answer> = (state, envelope, pending, _answer, turn) =>
-  answerRelayed(state, pending, envelope, turn)
+const relay: Handler<RelayedRequest, VnodeResponse> = (state, envelope, pending, _response, turn) =>
+  relayResponse(state, pending, envelope, turn)
 
 const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
   put: { replicated: versionStored, 'replicate-failed': versionRefused },
@@ -54,8 +54,8 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
       reportProgress(state, turn)
       endWalk(state, walk, turn)
     },
-    'page-failed': (state, _envelope, { walk }, _answer, turn) => retryPeer(state, walk, turn),
-    replicated(state, _envelope, { walk }, _answer, turn) {
+    'page-failed': (state, _envelope, { walk }, _response, turn) => retryPeer(state, walk, turn),
+    replicated(state, _envelope, { walk }, _response, turn) {
       rowStored(state, walk, turn)
       endWalk(state, walk, turn)
     },
@@ -64,16 +64,16 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
       endWalk(state, walk, turn)
     },
     // A sync that this vnode requested from itself has finished.
-    synced(state, _envelope, { walk }, answer, turn) {
-      peerSynced(state, walk, answer, turn)
+    synced(state, _envelope, { walk }, response, turn) {
+      peerSynced(state, walk, response, turn)
       endWalk(state, walk, turn)
     },
   },
   'sync-object': {
     fetched: objectFetched,
-    'fetch-failed': (state, { request }, own, answer, turn) =>
-      objectNotFetched(state, request, own, answer, turn),
-    replicated: (state, { request }, own, _answer, turn) => objectStored(state, request, own, turn),
+    'fetch-failed': (state, { request }, own, response, turn) =>
+      objectNotFetched(state, request, own, response, turn),
+    replicated: (state, { request }, own, _response, turn) => objectStored(state, request, own, turn),
     'replicate-failed': (state, { request }, _own, { code }, turn) =>
       objectRefused(state, request, code, turn),
   },
@@ -104,12 +104,17 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
   },
 }
 
-export function answered(state: VnodeState, envelope: Envelope, answer: Answer, turn: Turn): void {
+export function dispatchResponse(
+  state: VnodeState,
+  envelope: Envelope,
+  response: VnodeResponse,
+  turn: Turn,
+): void {
   const pending = state.pending.get(envelope.request)
-  if (pending === undefined) return noteLateAnswer(state.patience, envelope.request, turn.now)
-  const { type } = answer
+  if (pending === undefined) return noteLateResponse(state.readTimeout, envelope.request, turn.now)
+  const { type } = response
   // The dispatcher responds to each read exactly once. Other requests are closed by their handlers.
   if (type === 'rows-read' || type === 'listing-read') state.pending.delete(envelope.request)
-  const handler = kinds[pending.type][type] as Handler<Pending, Answer> | undefined
-  handler?.(state, envelope, pending, answer, turn)
+  const handler = kinds[pending.type][type] as Handler<Pending, VnodeResponse> | undefined
+  handler?.(state, envelope, pending, response, turn)
 }

@@ -20,7 +20,7 @@ import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isReadable } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
-import { fail, open, type RequestKind } from './open-requests.js'
+import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, NodeAccounts, PendingTally } from './state.js'
 
 /** The offsets of the account fields that are compared: the key count and the two signature words. */
@@ -39,10 +39,10 @@ export function tally(state: GatewayState, envelope: Envelope<Tally>, turn: Turn
   runsByNode(ring, partitions, n).forEach((runs, node) => {
     if (!isReadable(state, node)) return
     pending.waiting.set(node, generationOf(state, node))
-    const question = { type: 'fetch-accounts', prefix, runs, n, asOf: turn.wall } as const
-    turn.send(singleAddress('host', node), question, request, envelope.deadline)
+    const query = { type: 'fetch-accounts', prefix, runs, n, asOf: turn.wall } as const
+    turn.send(singleAddress('host', node), query, request, envelope.deadline)
   })
-  open(state, request, pending, turn)
+  addPending(state, request, pending, turn)
   settleTally(state, request, pending, turn)
 }
 
@@ -92,14 +92,14 @@ export function accountsFetched(
   const numbers = new Float64Array(accountNumbers + accounts.length / Float64Array.BYTES_PER_ELEMENT + 1)
   new Uint8Array(numbers.buffer).set(accounts, accountNumbers * Float64Array.BYTES_PER_ELEMENT)
   numbers[numbers.length - 1] = Number.POSITIVE_INFINITY
-  noteAnswer(state, envelope, { numbers, next: accountNumbers, at: noAccount }, turn)
+  noteResponse(state, envelope, { numbers, next: accountNumbers, at: noAccount }, turn)
 }
 
 export function accountsFailed(state: GatewayState, envelope: Envelope, turn: Turn): void {
-  noteAnswer(state, envelope, undefined, turn)
+  noteResponse(state, envelope, undefined, turn)
 }
 
-function noteAnswer(
+function noteResponse(
   state: GatewayState,
   { request, from }: Envelope,
   answer: NodeAccounts | undefined,
@@ -127,13 +127,13 @@ function settleTally(state: GatewayState, request: RequestId, pending: PendingTa
   const { partitions, r } = envelope.message
   const unknown: Partition[] = []
   const live: Partition[] = []
-  const told: NodeAccounts[] = []
+  const reported: NodeAccounts[] = []
   let keys = 0
   let expires = 0
   let expirySum = 0
   for (const partition of partitions) {
-    findTold(pending, preferenceList(ring, partition), partition, told)
-    const agreed = agreedOf(told, r)
+    collectAccounts(pending, preferenceList(ring, partition), partition, reported)
+    const agreed = agreedOf(reported, r)
     if (agreed === undefined) unknown.push(partition)
     else if (agreed.at !== noAccount) {
       const { numbers, at } = agreed
@@ -152,15 +152,15 @@ function settleTally(state: GatewayState, request: RequestId, pending: PendingTa
  * Fills the output array with the responses of all replicas that know the partition's count, each positioned
  * at the partition's account.
  */
-function findTold(
+function collectAccounts(
   { envelope, hinted, answers }: PendingTally,
   list: readonly NodeId[],
   partition: Partition,
-  told: NodeAccounts[],
+  reported: NodeAccounts[],
 ): void {
   const { n } = envelope.message
   const lacking = hinted.get(partition)
-  told.length = 0
+  reported.length = 0
   for (let slot = 0; slot < n && slot < list.length; slot++) {
     const node = list[slot] as NodeId
     const answer = answers[node]
@@ -168,17 +168,17 @@ function findTold(
     const { numbers } = answer
     while ((numbers[answer.next] as number) < partition) answer.next += accountNumbers
     answer.at = numbers[answer.next] === partition ? answer.next : noAccount
-    if (numbers[answer.at + 1] !== unknownKeys) told.push(answer)
+    if (numbers[answer.at + 1] !== unknownKeys) reported.push(answer)
   }
 }
 
 /** Returns one of r replicas that agree, or undefined if fewer agree or another replica has more keys. */
-function agreedOf(told: readonly NodeAccounts[], r: number): NodeAccounts | undefined {
-  for (const one of told) {
+function agreedOf(reported: readonly NodeAccounts[], r: number): NodeAccounts | undefined {
+  for (const one of reported) {
     let equal = 0
-    for (const other of told) if (areEqual(one, other)) equal++
+    for (const other of reported) if (areEqual(one, other)) equal++
     if (equal < r) continue
-    for (const other of told) if (keysOf(other) > keysOf(one)) return undefined
+    for (const other of reported) if (keysOf(other) > keysOf(one)) return undefined
     return one
   }
   return undefined
