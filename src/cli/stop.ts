@@ -1,4 +1,4 @@
-// `ringspun stop`: shuts down the process that hosts the nodes of a data directory. It needs no signals, so it
+// `ringspun stop`: shuts down the process that runs the nodes of a data directory. It needs no signals, so it
 // also works on Windows.
 
 import { statSync } from 'node:fs'
