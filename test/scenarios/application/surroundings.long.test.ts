@@ -1,5 +1,5 @@
-// Environments of a cluster: a process that preloads modules, a log that no process reads, a large machine, a
-// small container. The cluster works in all of them without options.
+// A cluster works without options in unusual environments: a process that preloads modules, a log that no
+// process reads, a large machine and a small container.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'

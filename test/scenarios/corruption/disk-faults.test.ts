@@ -1,5 +1,5 @@
-// Faults of a disk. A failed commit has an unknown outcome: it ends that life of the node, and the write is not
-// acknowledged. A damaged row is never returned: the other replicas answer.
+// Disk faults. A failed commit has an unknown outcome, so it crashes the node, which does not acknowledge the
+// write. A corrupt row is never returned, and the other replicas serve the read.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -24,11 +24,14 @@ import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'
 
 interface Faults {
-  /** Whether the next commit fails, and whether it takes effect all the same. */
+  /**
+   * Whether the next commit succeeds, fails without effect (`lost`), or fails although it took effect
+   * (`applied`).
+   */
   commit: (node: number) => 'fine' | 'lost' | 'applied'
-  /** Whether the read of a row returns damaged bytes. */
+  /** Whether a point read returns corrupt bytes. */
   damage: (node: number) => boolean
-  /** The same for a row of a walk. */
+  /** Whether a walk returns corrupt bytes for an object's row. */
   damageWalked: (node: number) => boolean
 }
 
@@ -72,7 +75,7 @@ const none: Faults = { commit: () => 'fine', damage: () => false, damageWalked: 
 
 describe('a commit that fails', () => {
   it.each(['lost', 'applied'] as const)(
-    '(%s) ends the life of the node, and another node coordinates the put',
+    '(%s) crashes the node, and another node coordinates the put',
     (fault) => {
       const faults = { ...none }
       const world = startWorld({ seed: 1, nodes: 3, wrapStore: faulty(faults) })
@@ -90,7 +93,7 @@ describe('a commit that fails', () => {
     },
   )
 
-  it('on another replica costs its acknowledgement only: the others reach dw, or the outcome of the put is unknown', () => {
+  it('on another replica loses only that acknowledgement: the put succeeds if the rest reach dw, and is indeterminate otherwise', () => {
     const faults = { ...none }
     const world = startWorld({ seed: 2, nodes: 3, wrapStore: faulty(faults) })
     const key = keyLedBy(world, 1)
@@ -126,14 +129,14 @@ describe('a commit that fails', () => {
   })
 })
 
-describe('a row that comes back damaged', () => {
+describe('a row that is corrupt when read', () => {
   const keys = Array.from({ length: 20 }, (_, index) => `k${index}`)
 
   /** A world whose nodes have nothing in memory: every first read of a key goes to the disk. */
   function cold(seed: number, faults: Faults) {
     const world = startWorld({ seed, nodes: 3, warms: false, wrapStore: faulty(faults) })
     for (const key of keys) mustPut(world, key, `value of ${key}`, { w: 3, dw: 3 })
-    // Long enough that the next life does not fetch them again.
+    // Wait long enough that the next incarnation does not fetch these keys from its peers.
     world.pass(200_000)
     for (let i = 0; i < 20; i++) mustPut(world, `late ${i}`, 'v', { w: 3, dw: 3 })
     world.pass(5_000)
@@ -145,7 +148,7 @@ describe('a row that comes back damaged', () => {
   }
 
   it.each([1, 2, 3])(
-    'on node %i is an error of that replica: the others answer the read, and mend it',
+    'on node %i is an error of that replica only: the others serve the read and repair it',
     (node) => {
       const faults = { ...none }
       const world = cold(node, faults)
@@ -160,7 +163,7 @@ describe('a row that comes back damaged', () => {
     },
   )
 
-  it('on the coordinator does not stop a put: another replica coordinates it, and the new copy mends the damaged one', () => {
+  it('on the coordinator does not stop a put: another replica coordinates, and the new version repairs the row', () => {
     const faults = { ...none }
     const world = cold(4, faults)
     faults.damage = (of) => of === 1
@@ -174,35 +177,32 @@ describe('a row that comes back damaged', () => {
     }
   })
 
-  it.each(seeds(21, 23))(
-    'on a node that hands over its partitions does not block that for ever (%i)',
-    (seed) => {
-      const faults = { ...none }
-      const world = startWorld({ seed, nodes: 3, memoryBytes: 512 * 1024, wrapStore: faulty(faults) })
-      for (const key of keys) mustPut(world, key, `value of ${key}`, { w: 3, dw: 3 })
-      // Writes enough other objects that these are evicted from memory.
-      for (let i = 0; i < 40; i++) {
-        mustPut(world, `late ${i}`, 'v'.repeat(20_000), { w: 3, dw: 3 })
-        world.pass(5_000)
-      }
-      world.add(4)
-      faults.damage = (of) => of === 1
-      faults.damageWalked = faults.damage
-      let walks = 0
-      world.watch = ({ message }) => {
-        if (message.type === 'fetch-page') walks++
-      }
-      world.change(Uint16Array.from(world.ring.owners, (owner) => (owner === 1 ? 4 : owner)))
-      expect(
-        world.runUntil(() => world.ring.change === undefined && world.ring.nodes.includes(4), 200_000),
-      ).toBe(true)
-      // Each row is requested again for a while, at a bounded rate.
-      expect(walks).toBeLessThan(16 * 3 * 30)
-      for (const key of keys) expect(values(world, key, { r: 2 })).toEqual([`value of ${key}`])
-    },
-  )
+  it.each(seeds(21, 23))('on the source of a handoff does not block the handoff forever (%i)', (seed) => {
+    const faults = { ...none }
+    const world = startWorld({ seed, nodes: 3, memoryBytes: 512 * 1024, wrapStore: faulty(faults) })
+    for (const key of keys) mustPut(world, key, `value of ${key}`, { w: 3, dw: 3 })
+    // Writes enough other objects that these are evicted from memory.
+    for (let i = 0; i < 40; i++) {
+      mustPut(world, `late ${i}`, 'v'.repeat(20_000), { w: 3, dw: 3 })
+      world.pass(5_000)
+    }
+    world.add(4)
+    faults.damage = (of) => of === 1
+    faults.damageWalked = faults.damage
+    let walks = 0
+    world.watch = ({ message }) => {
+      if (message.type === 'fetch-page') walks++
+    }
+    world.change(Uint16Array.from(world.ring.owners, (owner) => (owner === 1 ? 4 : owner)))
+    expect(
+      world.runUntil(() => world.ring.change === undefined && world.ring.nodes.includes(4), 200_000),
+    ).toBe(true)
+    // Each row is requested again for a while, at a bounded rate.
+    expect(walks).toBeLessThan(16 * 3 * 30)
+    for (const key of keys) expect(values(world, key, { r: 2 })).toEqual([`value of ${key}`])
+  })
 
-  it('anywhere leads to an error or to the answer of another replica, never to a wrong value', () => {
+  it('on any node yields an error or the value of another replica, never a wrong value', () => {
     let refused = 0
     for (const seed of seeds(10, 19)) {
       const random = seededRandom(seed, 4)

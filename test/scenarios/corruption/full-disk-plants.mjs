@@ -1,5 +1,5 @@
-// Planted into a copy of the build: the disk counts as full while the file `flag` exists, so tests need not mount a
-// small disk.
+// Patches for a copy of the build. The disk counts as full while the file `flag` exists, so tests need not
+// mount a small disk.
 
 import { existsSync } from 'node:fs'
 
@@ -15,7 +15,7 @@ export function plants(flag) {
         },
     },
     'storage/rocksdb/rocksdb-store.js': {
-      // RocksDB writes at each opening, unless it only reads.
+      // RocksDB writes to disk whenever it is opened, except in read-only mode.
       open: (open) => (dir, options) => (existsSync(flag) ? Promise.reject(noRoom()) : open(dir, options)),
       'RocksRows.write': (write) =>
         function (...batch) {

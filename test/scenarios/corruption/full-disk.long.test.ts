@@ -1,5 +1,5 @@
-// A full disk under real threads: the nodes stay up, answer reads and refuse writes. When there is room again, they
-// restart one after the other, with every acknowledged write. A cluster can also be opened on a full disk.
+// A full disk on real threads. The nodes stay up, serve reads and refuse writes. Once space is freed, they
+// restart one at a time, with every acknowledged write. A cluster can also be opened on a full disk.
 
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -49,7 +49,7 @@ async function fullAfterPuts(store: StoreKind) {
 }
 
 describe.each(availableStores)('with the store %s', (store) => {
-  test('nodes whose disk is full answer reads, refuse writes, and take them again when there is room', async () => {
+  test('nodes with a full disk serve reads, refuse writes, and accept them again once space is freed', async () => {
     const { cluster, bucket, flag, states } = await fullAfterPuts(store)
     expect(await read(cluster)).toEqual(all)
     await expect(bucket.put('key 1', 'second')).rejects.toMatchObject({
@@ -61,7 +61,7 @@ describe.each(availableStores)('with the store %s', (store) => {
     expect(await read(cluster)).toEqual(all)
     expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([1, 1, 1])
     rmSync(flag)
-    // Two of three nodes are never down at the same time, so reads go on.
+    // Two of the three nodes are never down at the same time, so reads continue.
     let isOver = false
     const reading = (async () => {
       while (!isOver) {
@@ -77,7 +77,7 @@ describe.each(availableStores)('with the store %s', (store) => {
     expect((await bucket.get('key 1')).value).toBe('second')
   })
 
-  test('a cluster that is closed after there is room again has every write when it is opened', async () => {
+  test('a cluster that is closed after space was freed reopens with every write', async () => {
     const { Cluster, options, cluster, flag } = await fullAfterPuts(store)
     rmSync(flag)
     await cluster.close()
@@ -87,7 +87,7 @@ describe.each(availableStores)('with the store %s', (store) => {
   })
 
   test.each(['closed in order', 'killed'])(
-    'a cluster that was %s and is opened on a full disk answers reads, and takes writes when there is room',
+    'a cluster that was %s serves reads when reopened on a full disk, and accepts writes once space is freed',
     async (end) => {
       const { Cluster, options, cluster, flag } = await openedWithPuts(store)
       // The files of a running cluster are what `kill -9` leaves.

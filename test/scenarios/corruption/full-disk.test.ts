@@ -1,5 +1,5 @@
-// A node with a full disk answers reads and takes no writes until there is room. Writes go to other nodes, or are
-// refused before they have an effect. No acknowledged write is missing, then or later.
+// A node with a full disk serves reads, but accepts no writes until space is freed. Writes go to other nodes,
+// or are refused before they have any effect. No acknowledged write is lost, then or later.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -22,7 +22,7 @@ import { runs, seeds } from '../../support/runs.js'
 
 const lastWins = { conflicts: 'last-write-wins' } as const
 
-/** Disks whose commits fail without an effect while `isFull` says so, and until the node's next life. */
+/** Wraps stores so that commits fail without effect once `isFull` returns true, until the node restarts. */
 function disks(isFull: (node: number) => boolean): (node: number, store: Store) => Store {
   return (node, store) => {
     let failed = false
@@ -47,7 +47,7 @@ function untilKnown(world: World, nodes: readonly number[]): void {
 }
 
 describe('a full disk', () => {
-  it('of all nodes: reads are answered, writes are refused without an effect, and go on when there is room', () => {
+  it('on all nodes leaves reads working, and writes are refused without effect until space is freed', () => {
     let isFull = false
     const world = startWorld({ seed: 1, nodes: 3, wrapStore: disks(() => isFull) })
     for (let i = 0; i < 20; i++) mustPut(world, `k${i}`, 'before', lastWins)
@@ -65,7 +65,7 @@ describe('a full disk', () => {
       expect(values(world, `k${i}`, { ...lastWins, r: 3 })).toEqual(['before'])
       expect(glance(world, `k${i}`, lastWins)).toEqual(['before'])
     }
-    // The deciders of exact buckets need no write for these.
+    // The deciders of exact buckets can serve these reads without writing.
     expect(values(world, 'exact', { ...lastWins, w: 2 })).toEqual(['before'])
     expect(values(world, 'missing', { ...lastWins, w: 2 })).toEqual([])
     expect([1, 2, 3].map((node) => nodeOf(world, node).generation)).toEqual(lives)
@@ -78,7 +78,7 @@ describe('a full disk', () => {
     }
   })
 
-  it('of one node of three: the others take its writes and decisions, and it gets them when there is room', () => {
+  it('on one node of three moves its writes and decisions to the others, and it catches up once space is freed', () => {
     let isFull = false
     const world = startWorld({ seed: 2, nodes: 3, wrapStore: disks((node) => isFull && node === 1) })
     const key = keyLedBy(world, 1)
@@ -102,7 +102,7 @@ describe('a full disk', () => {
     expect(valuesAtEach(world, key)).toEqual([['meanwhile'], ['meanwhile'], ['meanwhile']])
   })
 
-  it('at any moment, for any time, loses no acknowledged write', () => {
+  it('at any moment and for any duration loses no acknowledged write', () => {
     let times = 0
     for (const seed of seeds(1, 30)) {
       const random = seededRandom(seed, 13)

@@ -1,5 +1,6 @@
-// The nodes know how many keys of a bucket live, partition by partition. What they say is compared with a recount of their memory and
-// disks: after lives that end, in stores that are larger than memory, and while keys expire.
+// Each node tracks the number of live keys per bucket and partition. These tests compare those statistics
+// with a recount of the node's memory and disk: after crashes, in stores that are larger than memory, and
+// while keys expire.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -34,7 +35,10 @@ function count(world: World): { readonly keys: number; readonly unknown: readonl
   return answer
 }
 
-/** A store whose pages take some milliseconds, so that clients write while a partition is counted. */
+/**
+ * Wraps a store so that each page takes a few milliseconds, which lets clients write while a partition is
+ * being counted.
+ */
 function withSlowWalks(store: Store, world: () => World): Store {
   return {
     commit: (...all) => store.commit(...all),
@@ -55,8 +59,8 @@ function withSlowWalks(store: Store, world: () => World): Store {
 const isCounted = (world: World) => () =>
   [...world.nodes.values()].every(({ host }) => host?.accounts?.prefixes() !== undefined)
 
-describe('a bucket is counted', () => {
-  it('while a node is away, and when it is back', () => {
+describe('the key count of a bucket', () => {
+  it('is correct while a node is down, and after it returns', () => {
     const world = startWorld({ seed: 1, nodes: 3 })
     for (let i = 0; i < 50; i++) mustPut(world, `key-${i}`, 'a')
     expect(count(world)).toMatchObject({ keys: 50, unknown: [] })
@@ -68,7 +72,7 @@ describe('a bucket is counted', () => {
     expectRight(world)
   })
 
-  it('without the keys that have expired, at any moment', () => {
+  it('excludes expired keys at every moment', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     const begun = world.wall()
     for (let i = 1; i <= 40; i++) mustPut(world, `key-${i}`, 'a', { expires: begun + 1_000 * i })
@@ -78,7 +82,7 @@ describe('a bucket is counted', () => {
     }
   })
 
-  it('with a key that two of its replicas lack, because other nodes still keep the write for them', () => {
+  it('does not miss a key that two replicas have yet to receive as hints', () => {
     const world = startWorld({ seed: 4, nodes: 6 })
     const key = keyLedBy(world, 1)
     const [, second, third, ...keepers] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -98,7 +102,7 @@ describe('a bucket is counted', () => {
     expect(page).toMatchObject({ type: 'scan-answered', count: 1 })
   })
 
-  it('by a walk only when the clock was set back over an expiry', () => {
+  it('needs a walk only when the clock has moved backwards past an expiry', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
     for (let i = 0; i < 20; i++) mustPut(world, `key-${i}`, 'a', { expires: world.wall() + 1_000 })
     world.pass(2_000)
@@ -110,12 +114,12 @@ describe('a bucket is counted', () => {
   })
 })
 
-describe('a life that begins with rows', () => {
+describe('a node that starts with stored rows', () => {
   it.each(Array.from({ length: runs(8) }, (_, seed) => seed + 1))(
     'counts them while clients write (seed %i)',
     { timeout: 60_000 },
     (seed) => {
-      // Pages have some 60 rows, and memory has room for half of the objects.
+      // A page has about 60 rows, and half of the objects fit in memory.
       const world: World = new World({
         seed,
         nodes: 2,
@@ -159,7 +163,7 @@ describe('a life that begins with rows', () => {
   )
 })
 
-it('a partition whose keys expire in the store alone is read, and after a while counted again', () => {
+it('a partition whose keys expire outside memory has an unknown count, until it is recounted later', () => {
   const world = startWorld({ seed: 6, nodes: 3, warms: false })
   const expires = world.wall() + 200_000
   for (let i = 0; i < 60; i++)

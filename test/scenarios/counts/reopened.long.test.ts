@@ -1,4 +1,4 @@
-// A directory that is closed and opened again knows how many keys it has, without reading them.
+// A reopened cluster knows its key counts without reading the keys.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,7 +8,7 @@ import { Cluster } from '../../../dist/index.js'
 
 const names = ['plain', 'sessions', 'cache']
 
-test('a bucket has as many keys after each opening as before, wherever they are kept', {
+test('key counts survive reopening, and a memory-only bucket restarts at zero', {
   timeout: 60_000,
 }, async () => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-counts-'))

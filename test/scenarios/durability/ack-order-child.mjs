@@ -1,5 +1,5 @@
-// Puts one value after the other into a cluster of three nodes. It reports each acknowledgement on standard output, by
-// a system call of its own. Arguments: directory, dw, durability, number of puts.
+// Puts values one at a time into a cluster of three nodes, and reports each acknowledgement on standard
+// output with a separate system call. Arguments: directory, dw, durability, number of puts.
 
 import { writeSync } from 'node:fs'
 import { Cluster } from '../../../dist/index.js'

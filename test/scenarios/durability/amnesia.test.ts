@@ -1,6 +1,7 @@
-// A node that starts without some of its acknowledged writes never answers as if it had them all. Its
-// answers say "incomplete" and do not count toward r until it has caught up with its peers. Three records reveal the
-// loss: the row in its store, the high-water mark beside it, and the memory of its peers.
+// A node that starts without some of its acknowledged writes never responds as if it had them all. Its
+// responses are marked incomplete, and do not count toward r until it has caught up with its peers. Three
+// records can reveal the loss: the metadata row in its store, the high-water mark next to the store, and the
+// batch numbers that its peers remember.
 
 import { describe, expect, it } from 'vitest'
 import { sameObject } from '../../../src/core/versions/read.js'
@@ -54,7 +55,7 @@ const losses: Record<string, Loss> = {
   },
 }
 
-/** Node 1 loses data and is up again, but receives no messages. */
+/** Makes node 1 lose data and restart, with the links from its peers cut. */
 function deaf(world: World, loss: Loss): void {
   loss(world)
   for (const other of [2, 3]) world.network.cutLink(other, 1)
@@ -64,7 +65,7 @@ function deaf(world: World, loss: Loss): void {
 describe.each(Object.keys(losses))('%s', (name) => {
   const loss = losses[name] as Loss
 
-  it('is detected: the verdict is amnesia, and answers say incomplete', () => {
+  it('is detected as amnesia, and the node marks its responses as incomplete', () => {
     const world = filled(1, 'os')
     deaf(world, loss)
     const { verdict, host } = nodeOf(world, 1)
@@ -74,7 +75,7 @@ describe.each(Object.keys(losses))('%s', (name) => {
     for (const key of keys) expect(fetchFrom(world, 2, key)).toMatchObject({ complete: true })
   })
 
-  it('its answers do not count toward r, but the answers of all n replicas suffice', () => {
+  it('keeps the node from counting toward r, unless all n replicas respond', () => {
     const world = filled(2, 'os')
     deaf(world, loss)
     for (const key of keys) {
@@ -90,7 +91,7 @@ describe.each(Object.keys(losses))('%s', (name) => {
     })
   })
 
-  it('the node catches up with the others, and then counts again', () => {
+  it('is recovered from the peers, after which the node counts again', () => {
     const world = filled(3, 'os')
     loss(world)
     world.start()
@@ -104,7 +105,7 @@ describe.each(Object.keys(losses))('%s', (name) => {
     for (const key of keys) expect(values(world, key, { r: 1 })).toEqual([`value of ${key}`])
   })
 
-  it('a put with a condition waits until its coordinator has caught up', () => {
+  it('makes a conditional put wait until its coordinator has caught up', () => {
     const world = filled(4, 'os')
     loss(world)
     world.start()
@@ -114,7 +115,7 @@ describe.each(Object.keys(losses))('%s', (name) => {
     expect(put(world, key, 'w', { condition: 'absent' })).toMatchObject({ code: 'condition-failed' })
   })
 
-  it('a put with a condition is refused while its coordinator may lack the key, and one without is not', () => {
+  it('makes the node refuse conditional puts, but not plain puts, while it cannot catch up', () => {
     const world = filled(4, 'os')
     deaf(world, loss)
     const key = keyLedBy(world, 1, 'fresh')
@@ -129,8 +130,8 @@ describe.each(Object.keys(losses))('%s', (name) => {
   })
 })
 
-describe('the memory of the peers', () => {
-  it('reveals a store and a high-water mark that were both set back to the same moment', () => {
+describe('the batch number that the peers remember', () => {
+  it('reveals a store and a high-water mark that were rolled back together', () => {
     const world = filled(5, 'os')
     // The peers store what they know of the node with their batches, and read it at their next start.
     world.pass(2_000)
@@ -140,7 +141,8 @@ describe('the memory of the peers', () => {
     world.kill(2)
     settle(world)
     takeDown(world, [1])
-    // An operator has restored an old copy of the directory: its high-water mark does not contradict its store.
+    // An operator has restored an old copy of the directory, so the high-water mark is consistent with the
+    // store.
     const node = nodeOf(world, 1)
     const old = { ...(node.meta as Meta), incarnation: 7, sequence: 2, peers: [] }
     const copy = createMemoryStore((task) => world.schedule(0.2, task))
@@ -155,8 +157,8 @@ describe('the memory of the peers', () => {
   })
 })
 
-describe('an end without loss', () => {
-  it('of the process fetches only possibly unflushed writes from the peers', () => {
+describe('a restart without data loss', () => {
+  it('after a process crash fetches only the possibly unflushed writes from the peers', () => {
     const world = filled(6, 'disk')
     world.pass(200_000)
     mustPut(world, 'new', 'v', { w: 3, dw: 1 })
@@ -168,7 +170,7 @@ describe('an end without loss', () => {
     for (const key of [...keys, 'new']) expect(mustGet(world, key, { r: 3 }).object?.siblings).toHaveLength(1)
   })
 
-  it('of a thread fetches nothing: the next life takes over its memory', () => {
+  it('after a thread crash fetches nothing, because the new incarnation adopts the memory', () => {
     const world = filled(7, 'disk')
     world.kill(1)
     world.runUntil(() => nodeOf(world, 1).host !== undefined)
@@ -178,7 +180,7 @@ describe('an end without loss', () => {
 })
 
 describe('a node that catches up', () => {
-  it('repeats lost requests, and is complete soon after the links are repaired', () => {
+  it('retries lost requests, and completes soon after the links are repaired', () => {
     for (const seed of seeds(1, 20)) {
       const world = filled(200 + seed, 'os')
       takeDown(world, [1])
@@ -214,7 +216,7 @@ describe('a node that catches up', () => {
   })
 })
 
-describe('all nodes lose data at once', () => {
+describe('when all nodes lose data at once', () => {
   it('each fetches from the others before it is complete, and reads find every write that is on a disk', () => {
     for (const seed of seeds(1, 20)) {
       const world = filled(100 + seed, 'disk', 3)

@@ -1,6 +1,6 @@
-// A bucket changes its level of durability to `memory`. Values that later writes replace or delete do not come back
-// from the disk, neither after a crash of the process nor after the new value is evicted. Values without a later write
-// stay.
+// A bucket changes its durability to `memory`. A value that a later write replaces or deletes must not come
+// back from disk, either after a process crash or after the new value is evicted. Values that are not
+// overwritten remain.
 
 import { describe, expect, it } from 'vitest'
 import type { World } from '../../../src/lab/sim/world.js'
@@ -24,54 +24,58 @@ function expectOnNoDisk(world: World, key: string): void {
     expect(diskAt(world, node, key), `disk of node ${node}`).toBeUndefined()
 }
 
-describe.each(['in its row', 'in the log alone'])('a durable value %s', (where) => {
-  function begun(seed: number, memoryBytes?: number): World {
-    const world = startWorld({ seed, nodes: 3, ...(memoryBytes && { memoryBytes }) })
-    for (const key of ['replaced', 'deleted', 'kept']) mustPut(world, key, 'durable', durable)
-    if (where === 'in its row') untilFlushed(world)
-    mustPut(world, 'replaced', 'cached', inMemory)
-    mustPut(world, 'deleted', '', { ...inMemory, change: 'delete' })
-    return world
-  }
+describe.each(['in its row', 'in the log alone'])(
+  'a durable value %s, once overwritten at level memory,',
+  (where) => {
+    function begun(seed: number, memoryBytes?: number): World {
+      const world = startWorld({ seed, nodes: 3, ...(memoryBytes && { memoryBytes }) })
+      for (const key of ['replaced', 'deleted', 'kept']) mustPut(world, key, 'durable', durable)
+      if (where === 'in its row') untilFlushed(world)
+      mustPut(world, 'replaced', 'cached', inMemory)
+      mustPut(world, 'deleted', '', { ...inMemory, change: 'delete' })
+      return world
+    }
 
-  it.each(['process', 'power'] as const)('is gone for ever after a %s failure', (kind) => {
-    const world = begun(7)
-    expect([values(world, 'replaced'), values(world, 'deleted')]).toEqual([['cached'], []])
-    world.pass(kind === 'power' ? 3_000 : 100)
-    world.crashAndRestart(kind, 0)
-    settle(world)
-    expect(valuesAtEach(world, 'replaced')).toEqual([[], [], []])
-    expect(valuesAtEach(world, 'deleted')).toEqual([[], [], []])
-    expect(valuesAtEach(world, 'kept')).toEqual([['durable'], ['durable'], ['durable']])
-    expectOnNoDisk(world, 'replaced')
-  })
-
-  it('is deleted from the stores at once, and the death of a thread loses nothing', () => {
-    const world = begun(8)
-    untilFlushed(world)
-    expectOnNoDisk(world, 'replaced')
-    for (const node of world.nodes.keys()) {
-      world.kill(node)
-      world.runUntil(() => nodeOf(world, node).host !== undefined)
+    it.each(['process', 'power'] as const)('does not come back after a %s failure', (kind) => {
+      const world = begun(7)
+      expect([values(world, 'replaced'), values(world, 'deleted')]).toEqual([['cached'], []])
+      world.pass(kind === 'power' ? 3_000 : 100)
+      world.crashAndRestart(kind, 0)
       settle(world)
-    }
-    expect(valuesAtEach(world, 'replaced')).toEqual([['cached'], ['cached'], ['cached']])
-    mustPut(world, 'replaced', 'durable again', durable)
-    settle(world)
-    world.crashAndRestart('power', 0)
-    settle(world)
-    expect(values(world, 'replaced')).toEqual(['durable again'])
-  })
+      expect(valuesAtEach(world, 'replaced')).toEqual([[], [], []])
+      expect(valuesAtEach(world, 'deleted')).toEqual([[], [], []])
+      expect(valuesAtEach(world, 'kept')).toEqual([['durable'], ['durable'], ['durable']])
+      expectOnNoDisk(world, 'replaced')
+    })
 
-  it('does not come back when memory evicts its replacement', () => {
-    const world = begun(9, 1024 * 1024)
-    // Each is used twice, so that the buffer keeps it. The key itself is not read, since a read counts as a use.
-    for (let i = 0; i < 2_500; i++) {
-      world.client.put(`other ${i >>> 1}`, 'x'.repeat(1_000), inMemory)
-      if (i % 50 === 0) world.pass(20)
-    }
-    const found = valuesAtEach(world, 'replaced')
-    expect(found).toContainEqual([])
-    expect(found.flat()).not.toContain('durable')
-  })
-})
+    it('is deleted from the stores, and its replacement survives the death of a thread', () => {
+      const world = begun(8)
+      untilFlushed(world)
+      expectOnNoDisk(world, 'replaced')
+      for (const node of world.nodes.keys()) {
+        world.kill(node)
+        world.runUntil(() => nodeOf(world, node).host !== undefined)
+        settle(world)
+      }
+      expect(valuesAtEach(world, 'replaced')).toEqual([['cached'], ['cached'], ['cached']])
+      mustPut(world, 'replaced', 'durable again', durable)
+      settle(world)
+      world.crashAndRestart('power', 0)
+      settle(world)
+      expect(values(world, 'replaced')).toEqual(['durable again'])
+    })
+
+    it('does not come back when memory evicts its replacement', () => {
+      const world = begun(9, 1024 * 1024)
+      // Write each key twice, so that the buffer keeps it. The key under test is not read, because a read
+      // counts as a use.
+      for (let i = 0; i < 2_500; i++) {
+        world.client.put(`other ${i >>> 1}`, 'x'.repeat(1_000), inMemory)
+        if (i % 50 === 0) world.pass(20)
+      }
+      const found = valuesAtEach(world, 'replaced')
+      expect(found).toContainEqual([])
+      expect(found.flat()).not.toContain('durable')
+    })
+  },
+)

@@ -1,5 +1,6 @@
-// A node that has lost writes fetches them from its peers page by page. On an overloaded machine nodes are slow and
-// healthy by turns. That must not restart the catching up, or no replica would ever complete it.
+// A node that has lost writes fetches them from its peers page by page. On an overloaded machine, nodes
+// alternate between slow and healthy. That must not restart the catch-up, or no replica would ever complete
+// it.
 
 import { expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -8,12 +9,15 @@ import { mustGet, mustPut, nodeOf, setNetwork, startWorld, takeDown } from '../.
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)
 
-/** The news of the machine when a node stops responding, and responds again. */
+/** Sends the supervisor the message that the machine sends when a node stops or resumes responding. */
 function changePace(world: World, node: NodeId, type: 'node-slow' | 'node-responsive'): void {
   world.tellSupervisor(type === 'node-slow' ? { type, node, silentMs: 300 } : { type, node })
 }
 
-/** A cluster in which node 1 restarts empty, and answers take longer than a node stays slow or healthy. */
+/**
+ * Returns a cluster in which node 1 restarts empty, and a round trip takes longer than a node stays slow or
+ * healthy.
+ */
 function catchingUp(seed: number): World {
   const world = startWorld({ seed, nodes: 3 })
   for (const key of keys) mustPut(world, key, `value of ${key}`, { w: 3, dw: 1, level: 'os' })
@@ -25,7 +29,7 @@ function catchingUp(seed: number): World {
   return world
 }
 
-it('nodes that are slow and healthy by turns do not keep a node from catching up', () => {
+it('a node catches up although its peers alternate between slow and healthy', () => {
   const world = catchingUp(1)
   for (let turn = 0; turn < 400 && !world.whole; turn++) {
     const node = 2 + (turn % 2)
@@ -39,7 +43,7 @@ it('nodes that are slow and healthy by turns do not keep a node from catching up
   for (const key of keys) expect(mustGet(world, key, { r: 3 }).object?.siblings).toHaveLength(1)
 })
 
-it('a peer that dies during a request gets it again in its next life', () => {
+it('a catch-up request is sent again to a peer that died and restarted', () => {
   const world = catchingUp(2)
   world.kill(2)
   world.pass(30)

@@ -1,5 +1,6 @@
-// What survives which failure: the death of a thread loses nothing, because its next life takes over its memory. The
-// death of the process loses no write at level `os`, and a power cut none at level `disk`.
+// Which writes survive which failure. The death of a thread loses nothing, because the next incarnation
+// adopts its memory. A process crash loses no write at level `os`, and a power failure loses no write at
+// level `disk`.
 
 import { describe, expect, it } from 'vitest'
 import { type Random, randomBelow } from '../../../src/base/random.js'
@@ -8,7 +9,7 @@ import { settle, startWorld } from '../../lab/sim/helpers.js'
 import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'
 
-/** Kills a node now and then, at any moment, at most two at once. */
+/** Occasionally kills a random node, with at most two nodes down at a time. */
 function killer(world: World, random: Random): void {
   if (random() > 0.08) return
   const node = 1 + randomBelow(random, world.nodes.size)
@@ -69,7 +70,7 @@ describe('the process dies at any moment', () => {
     { kind: 'process', level: 'os' },
     { kind: 'process', level: 'disk' },
     { kind: 'power', level: 'disk' },
-  ] as const)('$kind: nothing that dw 1 at level $level promised is lost', ({ kind, level }) => {
+  ] as const)('a $kind failure loses no write acknowledged with dw 1 at level $level', ({ kind, level }) => {
     let crashes = 0
     let acknowledged = 0
     for (const seed of seeds(1, 100)) {
@@ -95,7 +96,7 @@ describe('the process dies at any moment', () => {
   })
 
   it.each(['process', 'power'] as const)(
-    '%s, dw 0: writes may be lost, and the cluster converges',
+    'a %s failure may lose writes with dw 0, but the cluster converges',
     (kind) => {
       let lost = 0
       for (const seed of seeds(1, 50)) {
@@ -123,29 +124,32 @@ describe('threads die, the process dies, links fail and clocks jump', () => {
   it.each([
     { kind: 'process', level: 'os' },
     { kind: 'power', level: 'disk' },
-  ] as const)('$kind, $level: nothing acknowledged is lost, and all nodes are whole in the end', (each) => {
-    for (const seed of seeds(1, 60)) {
-      const world = startWorld({ seed: 5_000 + seed, nodes: 4 })
-      // Only links between nodes fail: on threads the supervisor's messages are never lost, and it does not repeat
-      // them.
-      const nemesis = (_world: World, random: Random) => {
-        const chance = random()
-        const node = 1 + randomBelow(random, 4)
-        if (chance < 0.03 && world.nodes.get(node)?.host !== undefined) world.kill(node)
-        else if (chance < 0.04) {
-          world.crash(each.kind)
-          world.start()
-        } else if (chance < 0.1) world.network.cutLink(1 + randomBelow(random, 4), node)
-        else if (chance < 0.16) world.network.healAll()
-        else if (chance < 0.18) world.wallOffset += (random() - 0.5) * 7_200_000
+  ] as const)(
+    'with $kind failures at level $level, no acknowledged write is lost and all nodes catch up',
+    (each) => {
+      for (const seed of seeds(1, 60)) {
+        const world = startWorld({ seed: 5_000 + seed, nodes: 4 })
+        // Only links between nodes fail. On real threads the supervisor's messages are never lost, so it does
+        // not retry them.
+        const nemesis = (_world: World, random: Random) => {
+          const chance = random()
+          const node = 1 + randomBelow(random, 4)
+          if (chance < 0.03 && world.nodes.get(node)?.host !== undefined) world.kill(node)
+          else if (chance < 0.04) {
+            world.crash(each.kind)
+            world.start()
+          } else if (chance < 0.1) world.network.cutLink(1 + randomBelow(random, 4), node)
+          else if (chance < 0.16) world.network.healAll()
+          else if (chance < 0.18) world.wallOffset += (random() - 0.5) * 7_200_000
+        }
+        const write = { w: 2, dw: 1, level: each.level, timeoutMs: 500 }
+        const workload = new Workload(world, { steps: 80, keys: 3, write, r: 2, nemesis, regular: true })
+        workload.run()
+        world.network.healAll()
+        settle(world)
+        expect(world.whole, `seed ${seed}`).toBe(true)
+        expect(workload.finish().lost, `seed ${seed}`).toEqual([])
       }
-      const write = { w: 2, dw: 1, level: each.level, timeoutMs: 500 }
-      const workload = new Workload(world, { steps: 80, keys: 3, write, r: 2, nemesis, regular: true })
-      workload.run()
-      world.network.healAll()
-      settle(world)
-      expect(world.whole, `seed ${seed}`).toBe(true)
-      expect(workload.finish().lost, `seed ${seed}`).toEqual([])
-    }
-  })
+    },
+  )
 })

@@ -1,5 +1,5 @@
-// The data directory of a cluster: it keeps acknowledged writes and the options that it was made with, and no second
-// process can open it meanwhile. A refusal gives the reason and leaves the directory unchanged.
+// A cluster's data directory keeps the acknowledged writes and the options it was created with, and only one
+// process can have it open. A refusal to open it gives the reason and leaves the directory unchanged.
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -38,7 +38,7 @@ import {
 import { replaceFile } from '../../storage/replace-file.js'
 import { some } from '../../support/runs.js'
 
-/** Names, sizes and times of all files, which a refusal must not change. */
+/** Returns the name, size and modification time of each file, which a refusal must not change. */
 function pictureOf(dir: string): string[] {
   return readdirSync(dir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && entry.name !== 'LOCK')
@@ -49,7 +49,10 @@ function pictureOf(dir: string): string[] {
     .sort()
 }
 
-/** A closed cluster with one key. It is made once and then copied, which is cheaper. */
+/**
+ * Returns the directory of a closed cluster with one key. It is copied from a template, which is cheaper than
+ * creating it.
+ */
 function made(): string {
   const dir = temporary()
   cpSync(template, dir, { recursive: true })
@@ -70,8 +73,8 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(template, { recursive: true }))
 
-describe('opened again', () => {
-  test('a cluster has all its data, and knows that it was closed in order', async () => {
+describe('a reopened cluster', () => {
+  test('has all its data, and knows that it was shut down gracefully', async () => {
     const dir = temporary()
     const lines: string[] = []
     const first = await Cluster.open({ ...quick, dir })
@@ -108,7 +111,7 @@ describe('opened again', () => {
     expect((await again.get('k0')).values).toEqual(['new'])
   })
 
-  test('buckets have the properties that they were given, and only those', async () => {
+  test('keeps the bucket properties that were set explicitly, and only those', async () => {
     const cluster = await openCluster({ dir: made(), dw: 0, w: 1 })
     expect(cluster.bucket('set').properties).toMatchObject({
       n: 2,
@@ -119,7 +122,7 @@ describe('opened again', () => {
     expect(cluster.bucket('plain').properties).toMatchObject({ w: 1, dw: 0 })
   })
 
-  test('three times, it has the keys of all earlier lives', async () => {
+  test('has the keys of all earlier runs, three times in a row', async () => {
     const dir = temporary()
     for (let life = 1; life <= 3; life++) {
       const cluster = await Cluster.open({ ...quick, dir })
@@ -132,7 +135,7 @@ describe('opened again', () => {
     }
   })
 
-  test('without options it keeps the options that it was made with', async () => {
+  test('uses the options it was created with, if none are given', async () => {
     const dir = temporary()
     const first = await Cluster.open({ ...quick, dir, nodes: 4, partitions: 24, hash: 'md5' })
     await first.bucket('kept').put('k', 'v')
@@ -144,8 +147,8 @@ describe('opened again', () => {
   })
 })
 
-describe('flushed', () => {
-  test('every acknowledged write has its row, on all nodes, also on those that are down', async () => {
+describe('a flush', () => {
+  test('writes the row of every acknowledged write on all nodes, including those that are restarting', async () => {
     const cluster = await openCluster({ dir: temporary() })
     const entries = Array.from({ length: 500 }, (_, i) => [`k${i}`, i] as const)
     await cluster.bucket<number>('loaded').putMany(entries, { dw: 0 })
@@ -154,11 +157,11 @@ describe('flushed', () => {
     for (const node of [1, 2, 3]) cluster.faults.kill(node)
     await cluster.admin.flush()
     expect(cluster.status().nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
-    // Without a request, a flush begins ten seconds after the last one.
+    // The periodic flush would only start ten seconds after the last one.
     await until('nothing is unflushed', () => unflushed() === 0, 5_000)
   })
 
-  test('close waits for a flush in progress', async () => {
+  test('that is in progress completes before close returns', async () => {
     const cluster = await openCluster({ dir: temporary() })
     await cluster.bucket('loaded').put('k', 'v', { dw: 0 })
     const flushed = cluster.admin.flush()
@@ -168,8 +171,8 @@ describe('flushed', () => {
   })
 })
 
-describe('refused', () => {
-  test('open in this or another process', async () => {
+describe('opening is refused', () => {
+  test('while the directory is open in this or another process', async () => {
     const dir = made()
     const cluster = await openCluster({ dir })
     expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-locked', outcome: 'refused' })
@@ -191,16 +194,19 @@ describe('refused', () => {
     [{ hash: 'md5' }, 'was created with the hash halfsip; it cannot be opened with md5'],
   ] as const
 
-  test.each(some(layouts, 2))('with %j, which it was not made with', async (options, sentence) => {
-    const dir = made()
-    const before = pictureOf(dir)
-    const error = await refusalOf({ dir, ...options })
-    expect(error.code).toBe('data-dir-layout')
-    expect(error.message).toBe(`${dir} ${sentence}`)
-    expect(pictureOf(dir)).toEqual(before)
-  })
+  test.each(some(layouts, 2))(
+    'with %j, which differs from the layout of the directory',
+    async (options, sentence) => {
+      const dir = made()
+      const before = pictureOf(dir)
+      const error = await refusalOf({ dir, ...options })
+      expect(error.code).toBe('data-dir-layout')
+      expect(error.message).toBe(`${dir} ${sentence}`)
+      expect(pictureOf(dir)).toEqual(before)
+    },
+  )
 
-  test('in a newer format', async () => {
+  test('for a directory in a newer format', async () => {
     const dir = made()
     const file = join(dir, 'ringspun.json')
     const identity = JSON.parse(readFileSync(file, 'utf8'))
@@ -212,7 +218,7 @@ describe('refused', () => {
     expect(pictureOf(dir)).toEqual(before)
   })
 
-  test('with a store that keeps writes for other hosts, which stay there', async () => {
+  test('for a store that holds writes for other hosts, and those writes are kept', async () => {
     const dir = made()
     const key = hintKey(hostsOwner, 'kept\0k' as Key)
     const openRows = () =>
@@ -248,7 +254,7 @@ describe('refused', () => {
     ['with half a seed', '{"format":1,"id":"a","partitions":16,"nodes":3,"hash":"md5","seed":[1]}'],
   ]
 
-  test.each(some(damages, 3))('with an identity that is %s', async (_name, text) => {
+  test.each(some(damages, 3))('for an identity file that is %s', async (_name, text) => {
     const dir = made()
     replaceFile(join(dir, 'ringspun.json'), text)
     const before = pictureOf(dir)
@@ -259,7 +265,7 @@ describe('refused', () => {
   })
 
   test.each(some(['{', '[1]', '7', '{"kept": null}', '{"kept": []}', '{"a b": {}}'], 2))(
-    'with buckets that are %s',
+    'for a buckets.json that contains %s',
     async (text) => {
       const dir = made()
       replaceFile(join(dir, 'buckets.json'), text)
@@ -270,13 +276,13 @@ describe('refused', () => {
     },
   )
 
-  test('with a bucket whose quorum does not fit the new defaults: no data is damaged', async () => {
+  test('if a stored bucket quorum does not fit the new defaults, which is not reported as corruption', async () => {
     const error = await refusalOf({ dir: made(), n: 2 })
     expect(error.code).toBe('quorum-invalid')
     expect(error.message).toMatch(/bucket made: .*buckets\.json/)
   })
 
-  test('a directory that holds something else', async () => {
+  test('for a directory that holds unrelated files', async () => {
     const dir = temporary()
     writeFileSync(join(dir, 'thesis.txt'), 'years of work')
     const error = await refusalOf({ dir })
@@ -285,7 +291,7 @@ describe('refused', () => {
     expect(readdirSync(dir)).toEqual(['thesis.txt'])
   })
 
-  test('a file, and a path below a file', async () => {
+  test('for a file, and for a path below a file', async () => {
     const dir = temporary()
     const file = join(dir, 'file')
     writeFileSync(file, 'x')
@@ -297,8 +303,8 @@ describe('refused', () => {
   })
 })
 
-describe('made', () => {
-  test('makes missing directories, at any depth, for their owner only', async () => {
+describe('a new data directory', () => {
+  test('is created with any missing parents, accessible only to its owner', async () => {
     const dir = join(temporary(), 'a', 'b')
     const cluster = await openCluster({ dir })
     await cluster.bucket('kept').put('k', 'v')
@@ -317,7 +323,7 @@ describe('made', () => {
     ])
   })
 
-  test('through a symbolic link', async () => {
+  test('can be created through a symbolic link', async () => {
     const parent = temporary()
     mkdirSync(join(parent, 'real'))
     symlinkSync(join(parent, 'real'), join(parent, 'link'))
@@ -327,7 +333,7 @@ describe('made', () => {
     expect((await refusalOf({ dir: join(parent, 'real') })).code).toBe('data-dir-locked')
   })
 
-  test('after it was removed: makes another, empty cluster', async () => {
+  test('in place of a removed one holds a different, empty cluster', async () => {
     const dir = made()
     const before = readFileSync(join(dir, 'ringspun.json'), 'utf8')
     rmSync(dir, { recursive: true })
@@ -337,8 +343,8 @@ describe('made', () => {
   })
 })
 
-describe('lost while it is in use', () => {
-  test('renamed: requests fail and say so, and the directory opens with all that was acknowledged', async () => {
+describe('a directory that disappears while in use', () => {
+  test('makes requests fail with storage-unavailable, and reopens under its new name with every acknowledged write', async () => {
     const dir = made()
     const moved = `${temporary()}/moved`
     const log: string[] = []
@@ -359,7 +365,7 @@ describe('lost while it is in use', () => {
     expect((await again.bucket('kept').get('k', { r: 3 })).values).toEqual(['v'])
   })
 
-  test('the folder of one node: the node begins again, and takes its data from the others', async () => {
+  test('restarts only the affected node if it is the folder of one node, and the peers refill it', async () => {
     const dir = made()
     const log: string[] = []
     const cluster = await openCluster({ dir, log: (_level, text) => log.push(text) })

@@ -1,6 +1,6 @@
-// Durable before acknowledged, from the client to the disk and back, as the kernel sees it: before the application gets
-// the acknowledgement, the value is in the logs of dw nodes, and those logs are synced. The store alone is tested in
-// test/storage/rocksdb/rocksdb-store.system.test.ts.
+// Checks end to end, from the system calls, that a write is durable before it is acknowledged. By the time
+// the application gets the acknowledgement, the value is in the logs of dw nodes, and at level `disk` those
+// logs are fsynced. The store alone is tested in test/storage/rocksdb/rocksdb-store.system.test.ts.
 
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -52,20 +52,23 @@ function logsWith(calls: readonly Call[], i: number, mark: Call, synced: boolean
   return logs
 }
 
-describe.skipIf(!hasStrace)('seen by strace (skipped where there is none): an acknowledged put', () => {
-  it.each([
-    [1, 'disk'],
-    [2, 'disk'],
-    [3, 'disk'],
-    [1, 'os'],
-    [2, 'os'],
-  ] as const)('with dw %i at level %s is in so many logs', (dw, durability) => {
-    const calls = traced(dw, durability)
-    for (let i = 1; i <= puts; i++) {
-      const mark = calls.find(({ text }) => text.includes(`"ACKNOWLEDGED ${i}\\n`)) as Call
-      expect(mark, `put ${i} is acknowledged`).toBeDefined()
-      const logs = logsWith(calls, i, mark, durability === 'disk')
-      expect(logs.size, `logs with put ${i}`).toBeGreaterThanOrEqual(dw)
-    }
-  })
-})
+describe.skipIf(!hasStrace)(
+  'according to strace (skipped if it is not installed), an acknowledged put',
+  () => {
+    it.each([
+      [1, 'disk'],
+      [2, 'disk'],
+      [3, 'disk'],
+      [1, 'os'],
+      [2, 'os'],
+    ] as const)('with dw %i at level %s is in at least dw logs', (dw, durability) => {
+      const calls = traced(dw, durability)
+      for (let i = 1; i <= puts; i++) {
+        const mark = calls.find(({ text }) => text.includes(`"ACKNOWLEDGED ${i}\\n`)) as Call
+        expect(mark, `put ${i} is acknowledged`).toBeDefined()
+        const logs = logsWith(calls, i, mark, durability === 'disk')
+        expect(logs.size, `logs with put ${i}`).toBeGreaterThanOrEqual(dw)
+      }
+    })
+  },
+)

@@ -1,4 +1,5 @@
-// Planted into a copy of the build: the process is killed at the stage of its first opening that the variable ENDS_AT names.
+// Patches for a copy of the build. They kill the process during its first open, at the stage that the
+// environment variable ENDS_AT names.
 
 const before = (stage) => (original) =>
   function (...all) {

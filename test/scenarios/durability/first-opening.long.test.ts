@@ -1,5 +1,5 @@
-// The first opening of a data directory is killed at any stage: the next one finds a new cluster, and says nothing alarming. A store that
-// held data and is gone is still an error.
+// The process is killed at each stage of creating a data directory. The next open finds a new cluster and
+// logs no error. A store that held data and has disappeared is still reported as an error.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -22,7 +22,7 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(home, { recursive: true }))
 
-/** Opens the directory and answers what the log has at each level. */
+/** Opens the directory, and returns the cluster with its log lines and the errors among them. */
 async function opened(dir: string) {
   const lines: string[] = []
   const cluster = await openCluster({ dir, log: (level, text) => lines.push(`${level}: ${text}`) })
@@ -30,7 +30,7 @@ async function opened(dir: string) {
 }
 
 test.each(['folder of node 2', 'stores made', 'stores open'])(
-  'killed at the stage "%s", the next opening finds a new cluster',
+  'after a kill at the stage "%s", the next open finds a new cluster',
   async (stage) => {
     const dir = join(temporary(), 'data')
     const env = { ...process.env, ENDS_AT: stage }
@@ -46,7 +46,7 @@ test.each(['folder of node 2', 'stores made', 'stores open'])(
   },
 )
 
-test('a cluster whose nodes have all lost their data says so for each', async () => {
+test('a cluster whose nodes have all lost their data logs an error for each', async () => {
   const dir = temporary()
   const first = await Cluster.open({ ...quick, dir })
   await first.bucket('kept').put('k', 'v')

@@ -1,6 +1,6 @@
-// Opens the data directory DIR and is killed at a step of the opening: `node format-3-opener.mjs DIR STEP`. Steps are
-// 'begins', 'written' and 'renamed' (of the file with the format), 'first node', 'open', or milliseconds after
-// 'renamed'.
+// Opens the data directory DIR, and kills itself at one step of opening it: `node format-3-opener.mjs DIR
+// STEP`. STEP is 'begins', 'written' or 'renamed' (the stages of replacing ringspun.json), 'first node',
+// 'open', or a number of milliseconds after 'renamed'.
 
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
@@ -28,5 +28,5 @@ syncBuiltinESMExports()
 const { Cluster } = await import('../../../dist/index.js')
 await Cluster.open({ dir, log: (_level, text) => / is up/.test(text) && die('first node') })
 die('open')
-// For a kill after the cluster is open.
+// Keep the process alive for a kill that comes after the cluster is open.
 setTimeout(() => {}, 60_000)

@@ -1,5 +1,5 @@
-// A data directory of format 3, whose program was killed while there were hints for one of its nodes. It opens with all
-// its data, also when the first opening is killed at any step, and its old contexts stay valid.
+// A data directory of format 3, whose process was killed while hints for one node were pending. It opens with
+// all its data, even if the first attempt is killed at any step, and its old contexts stay valid.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,7 +18,7 @@ function fromBefore(): string {
   return dir
 }
 
-/** Opens it, and waits until every node has all its acknowledged writes. */
+/** Opens the directory, and waits until every node has all its acknowledged writes. */
 async function opened(dir: string): Promise<LocalCluster> {
   const cluster = await openCluster({ dir, partitions: undefined })
   await until('all nodes are complete', () => cluster.status().nodes.every(({ complete }) => complete))
@@ -45,13 +45,13 @@ async function expectWhole(cluster: LocalCluster): Promise<void> {
   expect(await valuesOf(latest, 'flushed')).toEqual([Buffer.from([1, 2, 3])])
   expect(await valuesOf(latest, 'deleted')).toEqual([])
   expect((await cluster.bucket('cache').get('k')).values).toEqual([])
-  // Node 3 gets some of these by hints only.
+  // Node 3 gets some of these keys only through hints.
   await until('hints are delivered', () => cluster.status().nodes.every(({ hints }) => hints === 0))
   for (let i = 0; i < 20; i++) expect(await valuesOf(latest, `hinted-${i}`)).toEqual([`value ${i}`])
   expect(await cluster.verify()).toMatchObject({ equal: true, missing: 0, damaged: 0 })
 }
 
-test('it opens whole, takes writes, and has all of it at the next start', async () => {
+test('a format 3 directory opens with all its data, accepts writes, and keeps both across a restart', async () => {
   const dir = fromBefore()
   const cluster = await opened(dir)
   await expectWhole(cluster)
@@ -87,7 +87,7 @@ test('a put with an old context replaces the versions that the context covers, a
   })
 })
 
-test('it keeps format 3 when the options of the cluster do not fit', async () => {
+test('a directory stays in format 3 if opening it is refused because of the options', async () => {
   const dir = fromBefore()
   replaceFile(join(dir, 'buckets.json'), '{ "wide": { "r": 3 } }')
   const identity = readFileSync(join(dir, 'ringspun.json'), 'utf8')
@@ -96,7 +96,7 @@ test('it keeps format 3 when the options of the cluster do not fit', async () =>
 })
 
 test.each(['begins', 'written', 'renamed', '15', '40', '100', 'first node', 'open'])(
-  'its first opening is killed: %s',
+  'the upgrade from format 3 survives a kill at the step: %s',
   async (step) => {
     const dir = fromBefore()
     const script = fileURLToPath(new URL('./format-3-opener.mjs', import.meta.url))

@@ -1,5 +1,5 @@
-// What the next life of a node must not inherit: answers to requests of the last life, and the claim that its data is
-// complete.
+// A restarted node must not inherit two things from its previous incarnation: responses to the old requests,
+// and a false belief that its data is complete.
 
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
@@ -21,7 +21,7 @@ import {
 
 const latest = { conflicts: 'last-write-wins' } as const
 
-/** Ends the node's thread and waits for its next life. */
+/** Kills the node's thread and waits for its next incarnation. */
 function reborn(world: World, node: NodeId): void {
   const { generation } = nodeOf(world, node)
   world.kill(node)
@@ -29,8 +29,8 @@ function reborn(world: World, node: NodeId): void {
   world.pass(5)
 }
 
-describe('the next life of a node', () => {
-  it('ignores answers to requests of the last life', () => {
+describe('a restarted node', () => {
+  it('ignores responses to the requests of its previous incarnation', () => {
     let slowNode = 0
     let world!: World
     world = startWorld({
@@ -57,7 +57,7 @@ describe('the next life of a node', () => {
     world.client.put('a', '2', { ...latest, coordinator: leader, w: 3, dw: 3 })
     world.pass(5)
     reborn(world, leader)
-    // The puts that it coordinates now reach no other node, so no other replica can have them.
+    // From here on, the puts that it coordinates reach no other node, so no other replica can have them.
     separate(world, leader, third)
     world.network.cutLink(leader, slow)
     const asked = ['x', 'y', 'z'].map((value) =>
@@ -68,7 +68,7 @@ describe('the next life of a node', () => {
     expect(asked.map(({ answer }) => answer?.type)).toEqual(['put-failed', 'put-failed', 'put-failed'])
   })
 
-  it('knows that the last life had lost a copy, and does not count toward r before it has caught up', () => {
+  it('remembers that it had lost a version, and does not count toward r until it has caught up', () => {
     const world = startWorld({ seed: 4, nodes: 3 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -76,7 +76,7 @@ describe('the next life of a node', () => {
     mustPut(world, key, 'FIRST-VALUE', { w: 2, coordinator: first })
     world.pass(200)
     world.network.healAll()
-    // The second node's copy is damaged, and a write whose context does not cover it takes its place.
+    // Corrupt the second node's object, and overwrite it with a write whose context does not cover it.
     const bytes = Buffer.from(nodeOf(world, second).memory as SharedArrayBuffer)
     for (let at = bytes.indexOf('FIRST-VALUE'); at >= 0; at = bytes.indexOf('FIRST-VALUE', at + 1)) {
       bytes[at] = (bytes[at] as number) ^ 1
@@ -93,7 +93,7 @@ describe('the next life of a node', () => {
     expect(copyAt(world, second, key)?.siblings).toHaveLength(2)
   })
 
-  it('begins empty when the last life was wiped, also when that one never began', () => {
+  it('is incomplete after a wipe, even if the first incarnation after the wipe died while starting', () => {
     const world = startWorld({ seed: 5, nodes: 3 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -103,7 +103,7 @@ describe('the next life of a node', () => {
       const { generation } = each
       world.kill(node)
       each.wipe()
-      // The empty life ends during its start.
+      // Kill the empty incarnation while it is starting.
       expect(world.runUntil(() => each.generation > generation && each.memory !== undefined)).toBe(true)
       expect(each.host).toBeUndefined()
       world.kill(node)
@@ -115,10 +115,10 @@ describe('the next life of a node', () => {
     expect(put(world, key, 'again', { w: 2 })).toMatchObject({ type: 'put-answered' })
   })
 
-  it('does not wait for a node that was given up, when only the last seconds may be missing', () => {
+  it('does not wait for a permanently failed peer if only the last few seconds may be missing', () => {
     const world = startWorld({ seed: 6, nodes: 3 })
     for (let i = 0; i < 50; i++) mustPut(world, `k${i}`, 'there', { w: 3, dw: 1 })
-    // Flushed, so that only new writes can be missing.
+    // Wait for a flush, so that only new writes can be missing.
     world.pass(30_000)
     world.crashAndRestart('process', 1)
     const third = nodeOf(world, 3)

@@ -1,4 +1,4 @@
-// Opens the given directory and prints the outcome: the second process in tests of the lock.
+// The second process in tests of the directory lock. It opens the given directory and prints the outcome.
 
 import { Cluster } from '../../../dist/ringspun.js'
 

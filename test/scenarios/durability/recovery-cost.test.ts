@@ -1,5 +1,5 @@
-// Recovery costs what the crash lost, not what the store holds. When a sync does have to read a partition, it
-// makes progress however slow the pages are.
+// The cost of recovery depends on the writes that the crash lost, not on the size of the store. When a sync
+// does have to read a partition, it makes progress however slow the pages are.
 
 import { describe, expect, it } from 'vitest'
 import { internalKey } from '../../../src/lab/sim/client.js'
@@ -50,7 +50,7 @@ describe('catching up after a crash reads no page of objects', () => {
   it.each([
     ['small values', 'new'],
     ['values that are too large for the redo log', 'x'.repeat(20_000)],
-  ])('with %s, and the bucket is counted at once', (_name, value) => {
+  ])('with %s, and the key count is available immediately', (_name, value) => {
     const { world, meter } = filledWorld()
     crashAfter(world, lastKeys, value)
     meter.reset()
@@ -64,7 +64,7 @@ describe('catching up after a crash reads no page of objects', () => {
     expectEverywhere(world, lastKeys, value)
   })
 
-  it('while one key is written without a pause', () => {
+  it('while one key is written continuously', () => {
     const { world, meter } = filledWorld({ network: { delayMsMin: 0.5, delayMsMax: 4 } })
     crashAfter(world, lastKeys, 'new')
     meter.reset()

@@ -1,5 +1,5 @@
-// Acknowledged writes that are in the redo log and not yet in rows survive the process, with hints, deletions and hash
-// trees. A log that cannot be read counts as a loss.
+// Acknowledged writes that are in the redo log but not yet in rows survive a process crash, including hints,
+// deletions and their effect on the hash trees. An unreadable log counts as data loss.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -43,7 +43,7 @@ function logRows(world: World, node: NodeId): number {
 }
 
 describe('an object without a row', () => {
-  it.each(['process', 'power'] as const)('is there after each of several %s failures', (kind) => {
+  it.each(['process', 'power'] as const)('survives several %s failures in a row', (kind) => {
     const world = startWorld({ seed: 1, nodes: 3 })
     for (const key of keys) mustPut(world, key, `first ${key}`, { ...latest, w: 3, dw: 3 })
     for (const key of keys) mustPut(world, key, `second ${key}`, { ...latest, w: 3, dw: 3 })
@@ -63,7 +63,7 @@ describe('an object without a row', () => {
     }
   })
 
-  it('that was taken over from a dead thread survives a failure of the process before its flush', () => {
+  it('that was adopted from a dead thread survives a power failure before it is flushed', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     for (const key of keys) mustPut(world, key, `value ${key}`, { ...latest, w: 3, dw: 1, level: 'disk' })
     for (const node of [1, 2, 3]) world.kill(node)
@@ -75,7 +75,7 @@ describe('an object without a row', () => {
 })
 
 describe('a hint', () => {
-  it('that is a hint in the log of its fallback is delivered after a failure of the process', () => {
+  it('that is only in the log of its fallback is delivered after a process crash', () => {
     const world = startWorld({ seed: 3, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, , fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
@@ -113,8 +113,8 @@ describe('a reaped object', () => {
   })
 })
 
-describe('a damaged row of the log', () => {
-  it('counts as a loss: the node is incomplete until it has caught up with the others', () => {
+describe('a corrupt record in the redo log', () => {
+  it('counts as data loss, and the node is incomplete until it has caught up with its peers', () => {
     const world = startWorld({ seed: 5, nodes: 3 })
     for (const key of keys) mustPut(world, key, `value ${key}`, { ...latest, w: 3, dw: 3 })
     const node = nodeOf(world, 1)

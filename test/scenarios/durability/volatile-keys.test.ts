@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { startWorld } from '../../lab/sim/helpers.js'
 import { keysListedAt, memoryAt } from '../../lab/sim/looks.js'
 
-describe('a bucket kept in memory that is used as a cache', () => {
-  it('the node lists few more keys than it holds, of 20,000 that were mostly evicted', () => {
+describe('a memory-only bucket that is used as a cache', () => {
+  it('tracks at most three times as many keys as it holds, after most of 20,000 were evicted', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
     for (let i = 0; i < 20_000; i++) {
       world.client.put(`some key ${i}`, 'x'.repeat(500), {

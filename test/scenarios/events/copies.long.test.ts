@@ -1,5 +1,5 @@
-// A copy of a bucket that a watch keeps up to date, while threads write and nodes are killed: in the end it equals the bucket, although the
-// reader reads only what it is told to.
+// A watch keeps a copy of a bucket up to date, while writes continue and nodes are killed. The copy ends up
+// equal to the bucket, although the reader rereads keys only in response to events.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
@@ -8,7 +8,7 @@ import { openSmall } from '../../client/helpers.js'
 
 const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
 
-/** Reads until a node can answer. */
+/** Retries the read until it succeeds. */
 async function read(bucket: Bucket<number>, key: string): Promise<number | undefined> {
   for (;;) {
     try {
@@ -19,7 +19,7 @@ async function read(bucket: Bucket<number>, key: string): Promise<number | undef
   }
 }
 
-test('a copy equals its bucket after kills', async () => {
+test('a copy maintained by a watch equals its bucket after nodes were killed', async () => {
   const cluster = await openSmall({ conflicts: 'last-write-wins' })
   const bucket = cluster.bucket<number>('watched')
   const copy = new Map<string, number | undefined>()

@@ -1,4 +1,4 @@
-// Redis clients on two servers of one cluster: channels, and caches in the clients.
+// Redis clients on two servers of one cluster: pub/sub and client-side caching.
 
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
@@ -15,7 +15,7 @@ afterAll(async () => {
   await cluster.close()
 })
 
-test('ioredis: messages go from one server to the other, and from the library', async () => {
+test('ioredis receives messages published on another server and through the library', async () => {
   const subscriber = new Redis(server.port, server.host)
   const publisher = new Redis(other.port, other.host)
   onTestFinished(() => {
@@ -37,7 +37,7 @@ test('ioredis: messages go from one server to the other, and from the library', 
   expect(heard).toEqual(['news a', 'n* news a', 'news b', 'n* news b'])
 })
 
-test('node-redis: its cache serves values until another client, thread or a clear changes them', async () => {
+test('the client-side cache of node-redis is invalidated by writes, expiry and FLUSHDB', async () => {
   const reader = createClient({
     RESP: 3,
     socket: { host: server.host, port: server.port },

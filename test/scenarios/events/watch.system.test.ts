@@ -1,4 +1,5 @@
-// What an application is told of a bucket, on real threads: each write once, whichever thread made it, and where events are missing.
+// Watches on real threads. A watch reports each write once, whichever thread made it, and reports where
+// events may be missing.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -10,7 +11,7 @@ const conflicts = 'last-write-wins'
 const shared = await Cluster.open(small)
 afterAll(() => shared.close())
 
-/** The events of a watch, one after the other, as short texts. */
+/** Starts a watch. `next` returns its events one at a time, as short strings. */
 async function watch(cluster: Cluster, options: object = {}) {
   const events = cluster.bucket('watched', { conflicts }).watch({ keyType: 'text', ...options })
   const next = async () => {
@@ -34,7 +35,7 @@ async function writer(cluster: Cluster) {
   }
 }
 
-test('puts, deletes, expiries and clears of all threads, each once and in order', async () => {
+test('a watch reports the puts, deletes, expiries and clears of all threads, once each and in order', async () => {
   const cluster = shared
   const { next } = await watch(cluster, { prefix: 'a' })
   const bucket = cluster.bucket('watched')
@@ -74,12 +75,12 @@ test('a read after an event sees its write', async () => {
   await written
 })
 
-test('it says where a node has ended, and goes on', async () => {
+test('a watch reports missed events when a node dies, and then continues', async () => {
   const cluster = await openSmall()
   const { next } = await watch(cluster)
   cluster.faults.kill(1)
   expect(await next()).toBe('missed: node-ended')
-  // The next life of the node tells again.
+  // The node's next incarnation reports the gap again.
   expect(await next()).toBe('missed: node-ended')
   const bucket = cluster.bucket('watched')
   for (let i = 0; i < 20; i++) await bucket.put(`k${i}`, i)
@@ -88,7 +89,7 @@ test('it says where a node has ended, and goes on', async () => {
   expect(told).toEqual(new Set(Array.from({ length: 20 }, (_, i) => `put k${i}`)))
 })
 
-test('a watch ends with the loop, its signal, and the cluster', async () => {
+test('a watch ends when its loop exits, its signal aborts, or the cluster closes', async () => {
   const cluster = await openSmall()
   const left = await watch(cluster)
   await cluster.bucket('watched').put('k', 1)
@@ -105,7 +106,7 @@ test('a watch ends with the loop, its signal, and the cluster', async () => {
   expect(() => cluster.bucket('watched').watch()).toThrow('the cluster is closed')
 })
 
-test('messages reach the subscribers of all threads, and their number comes back', async () => {
+test('publish reaches the subscribers in all threads, and returns their number', async () => {
   const cluster = shared
   const write = await writer(cluster)
   expect(await cluster.publish('news', 'too early')).toBe(0)
