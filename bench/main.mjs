@@ -11,9 +11,9 @@ process.env.UV_THREADPOOL_SIZE ??= '16'
 const here = fileURLToPath(new URL('.', import.meta.url))
 /** The file of each benchmark, by name. The folders group them by purpose. */
 const files = new Map(
-  ['compare', 'scale', 'profile'].flatMap((folder) =>
+  ['publish', 'compare', 'scale', 'profile'].flatMap((folder) =>
     readdirSync(`${here}/${folder}`)
-      .filter((file) => !file.endsWith('-worker.mjs'))
+      .filter((file) => !/-(worker|tables)\.mjs$/.test(file))
       .map((file) => [file.slice(0, -'.mjs'.length), `${folder}/${file}`]),
   ),
 )

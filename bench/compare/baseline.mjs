@@ -21,29 +21,34 @@ export async function run({ seconds }) {
   const ours = new Redis({ port: server.port, host: '127.0.0.1', enableAutoPipelining: true })
   const redis = await openRedis(dir)
 
-  const doors = [
+  const setups = [
     ['in-process, dw 0', (i) => bucket.put(keyOf(i), value), (i) => bucket.get(keyOf(i))],
     ['in-process, dw 1', (i) => bucket.put(keyOf(i), value, { dw: 1 })],
     ['in-process, memory', (i) => cache.put(keyOf(i), value), (i) => cache.get(keyOf(i))],
     ['Redis protocol, dw 0', (i) => ours.set(keyOf(i), value), (i) => ours.getBuffer(keyOf(i))],
   ]
   if (redis !== undefined)
-    doors.push(['redis-server', (i) => redis.set(keyOf(i), value), (i) => redis.get(keyOf(i))])
+    setups.push(['redis-server', (i) => redis.set(keyOf(i), value), (i) => redis.get(keyOf(i))])
 
   const results = []
   try {
     await bucket.putMany(Array.from({ length: keys }, (_, i) => [keyOf(i), value]))
     await cache.putMany(Array.from({ length: keys }, (_, i) => [keyOf(i), value]))
-    for (const [, put, get] of doors) {
+    for (const [, put, get] of setups) {
       await measure(put, 64, 1)
       if (get !== undefined) await measure(get, 64, 1)
     }
     for (const inFlight of depths) {
-      for (const [name, put] of doors)
-        results.push({ door: name, operation: 'put', inFlight, ...(await measure(put, inFlight, seconds)) })
-      for (const [name, , get] of doors) {
+      for (const [name, put] of setups)
+        results.push({ setup: name, operation: 'put', inFlight, ...(await measure(put, inFlight, seconds)) })
+      for (const [name, , get] of setups) {
         if (get !== undefined)
-          results.push({ door: name, operation: 'get', inFlight, ...(await measure(get, inFlight, seconds)) })
+          results.push({
+            setup: name,
+            operation: 'get',
+            inFlight,
+            ...(await measure(get, inFlight, seconds)),
+          })
       }
     }
   } finally {
@@ -54,8 +59,8 @@ export async function run({ seconds }) {
     remove()
   }
   table(
-    results.map(({ door, operation, inFlight, perSecond, p50, p99, p999 }) => ({
-      door,
+    results.map(({ setup, operation, inFlight, perSecond, p50, p99, p999 }) => ({
+      setup,
       operation,
       'in flight': String(inFlight),
       'per second': perSecond,

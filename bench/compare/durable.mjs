@@ -1,12 +1,12 @@
 // What does a put cost that is fsynced before it is answered? dw = 1 at level disk of (n, r, w) = (3, 2, 2), next to
-// Redis with appendfsync always, the RocksDB binding alone with sync batches, lmdb with durable commits and etcd, all
+// Redis with appendfsync always, the RocksDB binding alone with sync batches, lmdb and SQLite with durable commits, and etcd, all
 // in one directory on a disk (`--dir`), in turn. `--depths 64`, `--bytes 100` and `--without etcd` for a part of it.
 //
 // Ours answers when two nodes have the write and one of them has fsynced it; etcd when two members have fsynced it; the
 // others have one copy. Three logs of RocksDB, and a cluster of one node, show where the cost arises.
 
 import { Cluster } from '../../dist/index.js'
-import { openLmdb, openRocks } from '../stores/embedded.mjs'
+import { openLmdb, openRocks, openSqlite } from '../stores/embedded.mjs'
 import { openEtcd } from '../stores/etcd.mjs'
 import { openRedisDurable } from '../stores/redis.mjs'
 import {
@@ -62,6 +62,7 @@ async function openAll(dir, value, without) {
     [() => openRocks(dir, 3), '1, fsynced'],
     [() => openAlone(dir, value), '1, fsynced'],
     [() => openLmdb(dir, { durable: true }), '1, fsynced'],
+    [() => openSqlite(dir, { durable: true }), '1, fsynced'],
     [() => openEtcd(dir), '2 of 3, fsynced'],
   ]
   const peers = []

@@ -1,5 +1,5 @@
 // What would a user pick instead? Reads and writes with (n, r, w) = (3, 2, 2) from one thread of Node, next to other
-// key-value stores: Redis through ioredis (one server; a primary and two replicas with WAIT 1), lmdb, lru-cache and a
+// key-value stores: Redis through ioredis (one server; a primary and two replicas with WAIT 1), lmdb, SQLite, lru-cache and a
 // Map; in one process, on the same keys, in turn. After them, and next to ours again, NATS JetStream KV with three
 // replicas and etcd with three members: their servers exchange messages all the time, also while another store is
 // measured. A store that is not installed is left out, and the output says so. `--bytes 100` or `--depths 64,256` for a
@@ -11,7 +11,7 @@
 
 import { seededRandom } from '../../dist/base/random.js'
 import { Cluster } from '../../dist/index.js'
-import { openLmdb, openLru, openMap } from '../stores/embedded.mjs'
+import { openLmdb, openLru, openMap, openSqlite } from '../stores/embedded.mjs'
 import { openEtcd } from '../stores/etcd.mjs'
 import { openNats } from '../stores/nats.mjs'
 import { openRedis, openRedisReplicated } from '../stores/redis.mjs'
@@ -62,7 +62,7 @@ export async function run({ seconds, options }) {
         const found = []
         for (const bytes of sizes) found.push(...(await compare({ cluster, peers }, bytes, depths, seconds)))
         print(found)
-        results.push(...found)
+        results.push(...found.map((one) => ({ ...one, pass: openPeers.name })))
       } finally {
         for (const { close } of peers) await close()
       }
@@ -91,6 +91,7 @@ async function openQuiet(dir, depth) {
     { store: await openRedis(dir), copies: '1, memory' },
     ...(await openRedisReplicated(dir, depth)).map((store) => ({ store, copies: '2 of 3, memory' })),
     { store: await openLmdb(dir, { durable: false }), copies: '1, file' },
+    { store: await openSqlite(dir, { durable: false }), copies: '1, file' },
     { store: await openLru(2 * keys), copies: '1, memory' },
     { store: openMap(), copies: '1, memory' },
   ])
@@ -179,9 +180,9 @@ function reads({ bucket }, peers, bytes, inFlight, seconds) {
     ...peers
       .filter(({ getNow, name }) => getNow === undefined && !name.includes('WAIT'))
       .map(({ name, copies, count, get, pids }) => read(name, copies, (i) => get(keyOf(i, count)), pids)),
-    // It answers synchronously, so no request is in flight; measured in the same rounds as ringspun.
+    // These return synchronously, so no request is in flight. They are measured in the same rounds as ringspun.
     ...peers
-      .filter(({ name }) => name === 'lmdb')
+      .filter(({ name }) => name === 'lmdb' || name === 'sqlite')
       .map(({ name, copies, getNow }) => ({
         ...read(name, copies),
         run: () => priced(() => rateSync((i) => getNow(keyOf(i)), seconds)),

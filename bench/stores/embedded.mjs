@@ -1,4 +1,4 @@
-// Stores within the process, for comparison: lmdb, the binding of RocksDB alone, a Map, lru-cache. None of them has a
+// Stores within the process, for comparison: lmdb, SQLite, the binding of RocksDB alone, a Map, lru-cache. None of them has a
 // second copy, and the last two have no disk.
 
 import { openRocksStore } from '../../dist/storage/rocksdb/rocksdb-store.js'
@@ -23,6 +23,40 @@ export async function openLmdb(dir, { durable }) {
     get: async (key) => store.get(key),
     getNow: (key) => store.get(key),
     close: () => store.close(),
+  }
+}
+
+/**
+ * SQLite in WAL mode, through node:sqlite. As with lmdb, the writes of one event loop iteration share a
+ * transaction. With `durable`, every commit is fsynced.
+ */
+export async function openSqlite(dir, { durable }) {
+  const sqlite = await optional('node:sqlite')
+  if (!sqlite) return undefined
+  const database = new sqlite.DatabaseSync(`${dir}/${durable ? 'sqlite-durable' : 'sqlite'}.db`)
+  database.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = ${durable ? 'FULL' : 'NORMAL'};
+    PRAGMA cache_size = -262144;
+    CREATE TABLE entries (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID`)
+  const insert = database.prepare('INSERT OR REPLACE INTO entries VALUES (?, ?)')
+  const select = database.prepare('SELECT value FROM entries WHERE key = ?')
+  let committed
+  const begin = async () => {
+    database.exec('BEGIN')
+    await new Promise(setImmediate)
+    committed = undefined
+    database.exec('COMMIT')
+  }
+  const getNow = (key) => select.get(key)?.value
+  return {
+    name: durable ? 'sqlite, fsynced' : 'sqlite',
+    set(key, value) {
+      committed ??= begin()
+      insert.run(key, value)
+      return committed
+    },
+    get: async (key) => getNow(key),
+    getNow,
+    close: () => database.close(),
   }
 }
 
