@@ -157,11 +157,10 @@ export class Tracking implements ServerTracking {
   noteRead(session: Session, tracking: SessionTracking, command: Command, args: Arguments): void {
     const { broadcast, opts } = tracking.options
     const { caching } = tracking
-    if (broadcast !== undefined || command.keys === undefined || command.bucketAt !== undefined) return
+    if (broadcast !== undefined || command.bucketAt !== undefined) return
     if (!command.flags.includes('readonly')) return
     if ((opts === 'in' && caching !== true) || (opts === 'out' && caching === false)) return
-    const [first, end, step] = command.keys
-    const last = end < 0 ? args.length + end : end
+    const [first, last, step] = keyRange(command, args)
     for (let at = first; at <= last; at += step) {
       const name = `${session.bucket.name}\0${(args[at] as Buffer).toString('latin1')}`
       const readers = this.readers.get(name)
@@ -356,4 +355,13 @@ async function startWatches(cluster: Cluster, watches: readonly BucketWatch[]): 
     ms: timeoutOf({}),
     late: () => new RingspunError('unavailable', reason),
   })
+}
+
+/** Returns the indexes of a call's first and last key, and the step. The range is empty if it has no keys. */
+function keyRange({ keys, keyCountAt }: Command, args: Arguments): readonly [number, number, number] {
+  if (keys !== undefined) return [keys[0], keys[1] < 0 ? args.length + keys[1] : keys[1], keys[2]]
+  if (keyCountAt === undefined) return [1, 0, 1]
+  // The command has not validated its arguments yet.
+  const count = Number.parseInt((args[keyCountAt] as Buffer).toString('latin1', 0, 20), 10) || 0
+  return [keyCountAt + 1, Math.min(keyCountAt + count, args.length - 1), 1]
 }

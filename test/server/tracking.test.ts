@@ -2,6 +2,7 @@
 
 import { afterEach, expect, test, vi } from 'vitest'
 import type { Command, Session, TrackingOptions } from '../../src/server/commands/command.js'
+import { setCommands } from '../../src/server/commands/sets.js'
 import { Tracking } from '../../src/server/tracking.js'
 import { fakeCluster } from './fake-cluster.js'
 
@@ -45,4 +46,20 @@ test('a node that does not answer makes CLIENT TRACKING fail, and not wait for e
   await failed
   expect(session.tracking).toBeUndefined()
   expect(tracking.counts.clients).toBe(0)
+})
+
+test.each([
+  ['2 a b LIMIT 1', 2],
+  ['9 a b', 2],
+  ['x a', 0],
+  ['-1 a', 0],
+])('SINTERCARD %s tracks %i keys', async (text, keys) => {
+  const sessions = new Map<number, Session>()
+  const tracking = new Tracking(fakeCluster(), sessions)
+  const session = connect(sessions, 1)
+  await tracking.start(session, options)
+  const command = setCommands.find(({ name }) => name === 'sintercard')!
+  const args = `sintercard ${text}`.split(' ').map((word) => Buffer.from(word))
+  tracking.noteRead(session, session.tracking!, command, args)
+  expect(tracking.counts.keys).toBe(keys)
 })

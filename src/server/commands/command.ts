@@ -226,6 +226,8 @@ export interface Command {
    * from the end. Undefined if the command has no keys.
    */
   readonly keys?: readonly [first: number, last: number, step: number]
+  /** The index of the argument that counts the keys after it, for a command without fixed `keys`. */
+  readonly keyCountAt?: number
   /**
    * The index of the argument that names the keys' bucket. If undefined, the keys are in the connection's
    * database.

@@ -133,6 +133,13 @@ export const setCommands: readonly Command[] = [
   { name: 'sscan', arity: -3, ...read, run: scanMembers },
   { name: 'sunion', arity: -2, ...several, run: combine(union) },
   { name: 'sinter', arity: -2, ...several, run: combine(intersection) },
-  { name: 'sintercard', arity: -3, order: 'alone', flags: ['readonly'], run: countIntersection },
+  {
+    name: 'sintercard',
+    arity: -3,
+    order: 'alone',
+    flags: ['readonly'],
+    keyCountAt: 1,
+    run: countIntersection,
+  },
   { name: 'sdiff', arity: -2, ...several, run: combine(difference) },
 ]
