@@ -74,7 +74,11 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
   next(): Promise<IteratorResult<E, undefined>> {
     if (this.first < this.events.length) {
       const value = this.events[this.first++] as E
-      if (this.first === this.events.length) this.empty()
+      // A consumer may never catch up completely, so consumed events are released once they are the majority.
+      if (2 * this.first >= this.events.length) {
+        this.events = this.events.slice(this.first)
+        this.first = 0
+      }
       return Promise.resolve({ done: false, value })
     }
     if (this.failure !== undefined) return Promise.reject(this.takeFailure())

@@ -36,3 +36,13 @@ test('its end releases what it was for, once, and throws a failure once', async 
   expect(await queue.next()).toEqual({ done: true, value: undefined })
   expect(release).toHaveBeenCalledOnce()
 })
+
+test('a consumer that always lags by a few events does not retain the consumed ones', async () => {
+  const queue = new EventQueue<number>(() => {})
+  for (let i = 0; i < 3; i++) queue.push(i)
+  for (let i = 0; i < 1_000; i++) {
+    queue.push(i + 3)
+    expect((await queue.next()).value).toBe(i)
+  }
+  expect(queue['events'].length).toBeLessThan(10)
+})
