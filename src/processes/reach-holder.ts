@@ -324,10 +324,19 @@ function startupHung(folder: string): RingspunError {
 
 function holderUnresponsive(folder: string): RingspunError {
   const dir = directoryOf(folder)
-  const holder = Number(readFileSync(join(folder, 'pid'), 'latin1'))
+  const holder = holderPid(folder)
   const who = holder > 0 ? `process ${holder}` : 'a process'
   const reason = `${who} has ${dir} open, but is unresponsive${causeOf(holder)}`
   return new RingspunError('holder-silent', reason, { dir, holder })
+}
+
+/** Returns 0 if the holder has not written its `pid` file. */
+function holderPid(folder: string): number {
+  try {
+    return Number(readFileSync(join(folder, 'pid'), 'latin1'))
+  } catch {
+    return 0
+  }
 }
 
 /** Explains why a process is unresponsive, based on its state in Linux's /proc. */
