@@ -1,6 +1,6 @@
 // Renders the API reference as Markdown, from the declarations and doc comments of the build.
 
-import type { Node } from '../tidy/sources.js'
+import { type Node, nameOf } from '../tidy/sources.js'
 import { bare, childOf, childrenOf, type Declaration, entryPoints } from './declarations.js'
 
 interface Doc {
@@ -73,4 +73,19 @@ function renderEntry(specifier: string, declarations: readonly Declaration[]): s
 
 export function apiReference(): string {
   return [...entryPoints()].flatMap(([specifier, found]) => renderEntry(specifier, found)).join('\n\n')
+}
+
+/** Renders the options that these interfaces declare, one list item each, without their types. */
+export function optionsList(...interfaces: string[]): string {
+  const declarations = entryPoints().get('ringspun') ?? []
+  const items = new Map<string | undefined, string>()
+  for (const name of interfaces) {
+    const { text, statements } = declarations.find((it) => it.name === name) as Declaration
+    for (const member of childrenOf(bodyOf(statements[0] as Node), 'body')) {
+      const option = nameOf(member['key'])
+      // A later interface may narrow the type of an option that is already listed.
+      if (!items.has(option)) items.set(option, docBefore(text, member.start).paragraphs.join(' '))
+    }
+  }
+  return [...items].map(([option, description]) => `- **\`${option}\`**: ${description}`).join('\n')
 }

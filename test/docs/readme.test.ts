@@ -4,7 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { layers } from '../tidy/rules.js'
-import { apiReference } from './api-page.js'
+import { apiReference, optionsList } from './api-page.js'
 import { unexportedTypes } from './declarations.js'
 import { pages, root, textOf } from './pages.js'
 import { commandReference, errorsTable, limitsTable, metricsTable } from './tables.js'
@@ -44,10 +44,24 @@ describe('the tables', () => {
     { page: 'docs/reference/metrics.md', name: 'metrics', table: metricsTable },
     { page: 'docs/reference/cli.md', name: 'commands', table: commandReference },
     { page: 'docs/reference/api.md', name: 'api', table: apiReference },
+    ...Object.entries({
+      cluster: ['ClusterOptions', 'SharedClusterOptions'],
+      bucket: ['BucketProperties', 'BucketOptions'],
+      request: ['RequestOptions'],
+      read: ['ReadOptions'],
+      write: ['WriteOptions'],
+      put: ['PutOptions'],
+      delete: ['DeleteOptions'],
+      listing: ['PrefixOptions', 'ScanOptions', 'PageOptions'],
+    }).map(([name, interfaces]) => ({
+      page: 'docs/reference/options.md',
+      name,
+      table: () => optionsList(...interfaces),
+    })),
   ]
 
   it.each(tables)(
-    '$page equals the source (UPDATE_README=1 writes it)',
+    '$name in $page equals the source (UPDATE_README=1 writes it)',
     async ({ page, name, table }) => {
       const [open, close] = [`<!-- ${name} -->`, `<!-- /${name} -->`]
       const [before, rest] = textOf(page).split(open)
@@ -75,40 +89,6 @@ describe('the tables', () => {
     ].map(([, code]) => code)
     expect(new Set(rows).size).toBe(rows.length)
     expect(rows.length).toBeGreaterThan(20)
-  })
-
-  it.each([
-    ['Cluster', ['ClusterOptions', 'SharedClusterOptions']],
-    ['Bucket', ['BucketProperties', 'BucketOptions']],
-    [
-      'Request',
-      [
-        'RequestOptions',
-        'ReadOptions',
-        'WriteOptions',
-        'PutOptions',
-        'PrefixOptions',
-        'ScanOptions',
-        'PageOptions',
-      ],
-    ],
-  ])('name every option of the section %s, and no other', (section, interfaces) => {
-    const types = ['client/api', 'client/api-listings', 'client/api-requests', 'processes/api']
-      .map((file) => textOf(`src/${file}.ts`))
-      .join('')
-    const real = interfaces.flatMap((name) => {
-      const body = new RegExp(`^export interface ${name}\\b.+\\n([\\s\\S]+?)^}`, 'm').exec(types)?.[1] ?? ''
-      return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, option]) => option as string)
-    })
-    const text = textOf('docs/reference/options.md').split(`\n## ${section}\n`)[1]?.split('\n## ')[0] ?? ''
-    const cells = [...text.matchAll(/^\| (`[^|]+`) \|/gm)].map(([, cell]) => cell as string)
-    const named = cells.flatMap((cell) =>
-      [...cell.matchAll(/`(\w+)`/g)].map(([, option]) => option as string),
-    )
-    expect(named.length).toBeGreaterThan(5)
-    // Conflicts of a cluster is a property of buckets, with the same default.
-    const own = new Set(real.filter((option) => section !== 'Cluster' || option !== 'conflicts'))
-    expect(new Set(named)).toEqual(own)
   })
 })
 

@@ -143,7 +143,7 @@ describe('the table', () => {
 })
 
 test('a command that is ordered by its keys declares them, so that it cannot overtake an earlier write', () => {
-  const ordered = [...commandTable.values()].filter(({ order }) => order === 'read' || order === 'write')
+  const ordered = [...commandTable().values()].filter(({ order }) => order === 'read' || order === 'write')
   expect(ordered.length).toBeGreaterThan(20)
   expect(ordered.filter(({ keys }) => keys === undefined).map(({ name }) => name)).toEqual([])
 })
