@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { writeBufferBytesFor } from '../../src/base/system/machine-memory.js'
 import { nodeLimits } from '../../src/client/bucket-memory.js'
 import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
 
@@ -31,4 +32,12 @@ test('bucket budgets that do not fit the nodes are scaled down in proportion', (
   const buckets = new Map(Object.entries({ large: { memory: 900 }, small: { memory: 300 }, none: {} }))
   expect(Object.fromEntries(nodeLimits(buckets, 3, 1_000))).toEqual({ large: 300, small: 100 })
   expect(Object.fromEntries(nodeLimits(buckets, 2, 400))).toEqual({ large: 225, small: 75 })
+})
+
+test.each([
+  [3, 512, 5],
+  [16, 1_024, 4],
+  [3, 65_536, 32],
+])('%i nodes in %i MiB get write buffers of %i MiB', (nodes, memory, expected) => {
+  expect(writeBufferBytesFor(nodes, memory * 2 ** 20) / 2 ** 20).toBe(expected)
 })

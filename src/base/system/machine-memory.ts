@@ -8,3 +8,12 @@ export function availableBytes(): number {
   const limit = process.constrainedMemory?.() ?? 0
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem()
 }
+
+/**
+ * Returns the size of one RocksDB write buffer, from 4 to 32 MiB. Larger buffers mean fewer compactions, but a
+ * node fills up to three of them, and the buffers of all nodes should stay under a tenth of the memory.
+ */
+export function writeBufferBytesFor(nodes: number, bytes: number = availableBytes()): number {
+  const MiB = 1024 * 1024
+  return Math.min(32, Math.max(4, Math.floor(bytes / nodes / 32 / MiB))) * MiB
+}

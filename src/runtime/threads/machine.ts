@@ -5,6 +5,7 @@
 // ignore anything that it still sends.
 
 import { RingspunError } from '../../base/errors.js'
+import { writeBufferBytesFor } from '../../base/system/machine-memory.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { ringToJson } from '../../core/ring/ring.js'
@@ -218,6 +219,7 @@ export class Machine {
         (!isEmpty || this.joined.has(node)),
       hasPredecessor: generation > 1 && !isEmpty,
       isLeft: generation === 1 && ownerOf(this.shared.memories[node] as SharedArrayBuffer).node !== 0,
+      writeBufferBytes: writeBufferBytesFor(options.ring().nodes.length),
       messageBytesMax: options.messageBytesMax,
       history: options.history(),
       gossipEveryMs: options.gossipEveryMs,

@@ -106,7 +106,8 @@ export class NodeData {
   }
 
   private get storeOptions(): StoreOptions {
-    return { kind: this.task.store, ...storeOptions(this.task.ring.nodes.length, availableParallelism()) }
+    const { store: kind, ring, writeBufferBytes } = this.task
+    return { kind, writeBufferBytes, ...storeOptions(ring.nodes.length, availableParallelism()) }
   }
 
   get onlyReads(): boolean {

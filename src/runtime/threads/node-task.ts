@@ -37,6 +37,8 @@ export interface NodeTask {
    * still usable.
    */
   readonly isLeft: boolean
+  /** The size of each of RocksDB's write buffers. */
+  readonly writeBufferBytes: number
   readonly messageBytesMax: number
   readonly history: Uint8Array
   readonly gossipEveryMs: Millis
