@@ -1,5 +1,5 @@
-// What clients see of nodes that die: requests in progress end, the next ones are answered, and a node that crashes again and
-// again is given up. Nodes that die under load are a matter of `npm run chaos`.
+// Node deaths as clients see them: in-flight requests settle, later requests succeed, and a node that crashes
+// repeatedly is marked as failed. `npm run chaos` covers nodes that die under load.
 
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
@@ -19,7 +19,7 @@ async function crash(cluster: LocalCluster, node: number): Promise<void> {
   try {
     await cluster.machine.control(node)?.call((control) => control.crash(), 10_000)
   } catch (error) {
-    // The thread may end before it can answer.
+    // The thread may exit before it can respond.
     expect(error).toMatchObject({ code: 'node-failed' })
   }
 }
@@ -34,7 +34,7 @@ const expected = new Set([
   'recovering',
 ])
 
-test('a read through the gateway of a node that dies ends, and the next one is answered', async () => {
+test('reads through the gateway of a dying node succeed or are refused, and later reads succeed', async () => {
   const cluster = await openCluster({ routing: 'server' })
   const bucket = cluster.bucket<number>('reads')
   await bucket.putMany(
@@ -53,7 +53,8 @@ test('a read through the gateway of a node that dies ends, and the next one is a
 
 test('a client that retries refused puts without a pause does not keep the nodes from coming back', async () => {
   const cluster = await openCluster({ dir: temporary(), dw: 0 })
-  // An indeterminate attempt may be stored beside the acknowledged one: the last write is read.
+  // An indeterminate attempt may be stored besides the acknowledged one, so use last-write-wins to read a
+  // single value.
   const bucket = cluster.bucket<number>('again', { conflicts: 'last-write-wins' })
   cluster.machine.kill(1)
   cluster.machine.kill(2)
@@ -71,7 +72,7 @@ test('a client that retries refused puts without a pause does not keep the nodes
   expect((await bucket.get('k')).values).toEqual([1])
 })
 
-test('a node that crashes too often counts as failed while the others serve, and an orderly end saves what it has in memory', async () => {
+test('a node that crashes too often is marked as failed while the others serve, and a graceful shutdown saves its memory', async () => {
   const lines: string[] = []
   const log = (_level: string, text: string) => lines.push(text)
   const dir = temporary()

@@ -1,4 +1,5 @@
-// Nodes are hurt through the public API, and recover by themselves, with and without a directory.
+// Faults are injected through the public API, and the nodes recover automatically, with and without a data
+// directory.
 
 import { describe } from 'vitest'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'

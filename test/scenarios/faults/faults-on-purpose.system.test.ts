@@ -1,20 +1,20 @@
-// Fault injection through the public API: what an application can do to its own cluster, and what it then sees. No
-// acknowledged write is lost, and the cluster recovers by itself when the fault is over. faults-on-purpose.long.test.ts has the stories
-// in which nodes lose more.
+// Fault injection through the public API, and its effects as an application sees them. No acknowledged write
+// is lost, and the cluster recovers automatically once the fault is over. The scenarios in which nodes lose
+// more are in faults-on-purpose.long.test.ts.
 
 import { expect, test } from 'vitest'
 import { now } from '../../../src/runtime/threads/clock.js'
 import { openCluster, statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
 import { count, expectEqual, fill, healed, nodeOf } from './hurt-nodes.js'
 
-test('an isolated node costs the few requests that it coordinates before it is suspected, and then none', async () => {
+test('an isolated node delays only the few requests that it coordinates before it is suspected', async () => {
   const cluster = await openCluster({ routing: 'server' })
   const bucket = cluster.bucket<number>('b', { conflicts: 'last-write-wins' })
   cluster.faults.isolate(2)
   const slow: number[] = []
   for (let i = 0; i < 90; i++) {
     const begun = performance.now()
-    // The outcome of an unanswered put is unknown, and the client does not send it again.
+    // A put that gets no response is indeterminate, and the client does not retry it.
     const end = await bucket.put(`k${i}`, i, { timeout: 2_000 }).then(
       () => 'stored',
       ({ outcome }) => outcome,
@@ -22,7 +22,7 @@ test('an isolated node costs the few requests that it coordinates before it is s
     if (end !== 'stored') expect(end).toBe('indeterminate')
     if (performance.now() - begun > 1_900) slow.push(i)
   }
-  // The client detects it once, and so does each gateway that chooses it as coordinator.
+  // The client detects the failure once, and so does each gateway that chooses the node as coordinator.
   expect(slow.length).toBeGreaterThan(0)
   expect(slow.length).toBeLessThanOrEqual(3)
   expect(Math.max(...slow)).toBeLessThan(30)
@@ -31,13 +31,13 @@ test('an isolated node costs the few requests that it coordinates before it is s
   await fill(cluster, 0, { w: 3 })
 })
 
-test('a cluster in memory closes while a killed node is still ending', async () => {
+test('an in-memory cluster closes while a killed node is still exiting', async () => {
   const cluster = await openCluster()
   cluster.faults.kill(2)
   await cluster.close()
 })
 
-test('a node that is silent for less than a second makes no line in the log', async () => {
+test('a node that is unresponsive for less than a second is not logged as slow', async () => {
   const lines: string[] = []
   const cluster = await openCluster({ log: (_level, text) => lines.push(text) })
   const told = () => lines.filter((line) => line.includes('is slow'))
@@ -50,7 +50,7 @@ test('a node that is silent for less than a second makes no line in the log', as
   expect(told()).toEqual([expect.stringMatching(/^node 2 is slow: .* for 1\d{3} ms$/)])
 })
 
-test('no node counts as slow in the moment in which a request ends the rest', async () => {
+test('no node counts as slow at the moment when a request wakes an idle cluster', async () => {
   const cluster = await openCluster()
   const { status } = cluster.machine
   status.isResting = true
@@ -62,12 +62,12 @@ test('no node counts as slow in the moment in which a request ends the rest', as
   await until('the nodes are awake', () => status.isAwake)
 })
 
-test('a node that hangs while the cluster rests is noticed; a request ends the rest', async () => {
+test('a node that hangs while the cluster is idle is detected, and a request wakes the cluster', async () => {
   const cluster = await openCluster()
   const { status } = cluster.machine
   const seen = (node: number) => cluster.dispatcher.nodesSeen().find((view) => view.node === node)?.state
   const beats = () => status.counter(1, 'beats')
-  // As after a minute without writes.
+  // Enter the idle state, as the cluster would after a minute without writes.
   status.isResting = true
   await cluster.faults.stall(2, 4_000)
   await until('the opener notices it', () => seen(2) === 'slow')
@@ -79,7 +79,7 @@ test('a node that hangs while the cluster rests is noticed; a request ends the r
   await until('node 2 is back', () => seen(2) === 'up')
 })
 
-test('a node that is stalled is slow and comes back', async () => {
+test('a stalled node is reported as slow, and recovers without a restart', async () => {
   const cluster = await openCluster({ nodes: 4 })
   await cluster.faults.stall(2, 1_000)
   await until('node 2 is slow', () => nodeOf(cluster, 2).state === 'slow')

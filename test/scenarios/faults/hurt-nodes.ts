@@ -1,4 +1,5 @@
-// Stories of nodes that an application hurts through the public API, for clusters with and without a directory.
+// Scenarios in which an application injects node faults through the public API. They run on clusters with and
+// without a data directory.
 
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
@@ -17,7 +18,9 @@ export async function fill(cluster: LocalCluster, from: number, options = {}): P
   await cluster.bucket<number>('b', { conflicts: 'last-write-wins' }).putMany(entries, options)
 }
 
-/** Every key has its value on all three nodes: reads of all find nothing to mend. */
+/**
+ * Asserts that every key has its value on all three replicas, so that reads with r = 3 cause no read repair.
+ */
 export async function expectEqual(cluster: LocalCluster, keys: number): Promise<void> {
   const bucket = cluster.bucket<number>('b')
   const before = cluster.status().readRepairs
@@ -33,7 +36,7 @@ export async function healed(cluster: LocalCluster): Promise<void> {
     return cluster.status().nodes.every(({ state, complete }) => state === 'up' && complete)
   })
   const hasNoHint = () => cluster.status().nodes.every(({ hints }) => hints === 0)
-  // A busy node publishes its hints late, so the second look is some time after the first.
+  // A busy node publishes its hint count late, so check again after a delay.
   do {
     await until('no hint is left', hasNoHint)
     await new Promise((resolve) => setTimeout(resolve, 300))
@@ -48,9 +51,9 @@ export function hurtNodes(open: Open): void {
 }
 
 function endNodes(open: Open): void {
-  test('a node that is wiped comes back equal, without any client', async () => {
+  test('a wiped node catches up without a client request', async () => {
     const cluster = await open(4)
-    // By the primaries: a hint that node 2 kept for a slow one would be wiped with it.
+    // Write to the primaries only. A hint that node 2 stored for a slow node would be wiped with it.
     await fill(cluster, 0, { w: 3, pw: 3 })
     await cluster.faults.wipe(2)
     await until('node 2 has a new life', () => nodeOf(cluster, 2).generation === 2)
@@ -59,7 +62,7 @@ function endNodes(open: Open): void {
     await expectEqual(cluster, count)
   })
 
-  test('two nodes that are wiped, and die during their restart, do not answer that keys are absent', async () => {
+  test('two nodes that are wiped and then die while restarting never report keys as absent', async () => {
     const cluster = await open(3)
     await fill(cluster, 0, { w: 3 })
     const wipeTwice = async (node: number) => {
@@ -68,7 +71,7 @@ function endNodes(open: Open): void {
         const { generation, state } = nodeOf(cluster, node)
         return generation === 2 && state === 'starting'
       })
-      // At some moment of its start.
+      // Kill the node at a random point of its startup.
       await new Promise((resolve) => setTimeout(resolve, 40 * Math.random()))
       cluster.faults.kill(node)
       await until(`node ${node} has a new life`, () => nodeOf(cluster, node).generation === 3)
@@ -98,8 +101,8 @@ function isolateNodes(open: Open): void {
     const cluster = await open(5)
     await fill(cluster, 0, { w: 3 })
     cluster.faults.isolate(1)
-    // Puts that are sent before the failure is detected wait for the detection; a coordinator that is cut off answers
-    // none.
+    // Puts that are sent before the failure is detected wait for the detection. An isolated coordinator
+    // responds to none of them.
     await Promise.allSettled(
       Array.from({ length: 50 }, (_, i) => cluster.bucket('b').put(`before ${i}`, i, { timeout: 1_000 })),
     )

@@ -1,5 +1,6 @@
-// Nodes die and links fail during a request. It is answered once: as soon as its outcome is certain, and at its
-// deadline at the latest. An unknown outcome is reported as indeterminate, and no object is half written.
+// Nodes die and links fail during a request. The request gets exactly one response: as soon as its outcome is
+// certain, and at its deadline at the latest. An unknown outcome is reported as indeterminate, and no object
+// is partially written.
 
 import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../../src/base/errors.js'
@@ -31,8 +32,8 @@ function waited(world: World, request: SimRequest): number {
   return (request.answeredAt ?? Number.POSITIVE_INFINITY) - begun
 }
 
-describe('the coordinator dies', () => {
-  it('after its own copy and before the others: another node coordinates the put, and there is one value', () => {
+describe('when the coordinator dies', () => {
+  it('before it has replicated a put, another node coordinates, and the key has one value', () => {
     for (const seed of seeds(1, 30)) {
       const world = startWorld({ seed, nodes: 3 })
       const key = keyLedBy(world, 1)
@@ -51,7 +52,7 @@ describe('the coordinator dies', () => {
     }
   })
 
-  it('before its death is announced: the put goes to the next node of the list, and succeeds', () => {
+  it('and its death is not yet announced, the put succeeds through the next node in the list', () => {
     for (const coordinator of [0, 1]) {
       const world = startWorld({ seed: 39, nodes: 3 })
       const key = keyLedBy(world, 1)
@@ -61,7 +62,7 @@ describe('the coordinator dies', () => {
     }
   })
 
-  it('before the put arrives: another node coordinates it', () => {
+  it('before the put arrives, another node coordinates it', () => {
     const world = startWorld({ seed: 40, nodes: 3 })
     const key = keyLedBy(world, 1)
     const request = world.client.put(key, 'v', { w: 2 })
@@ -72,7 +73,7 @@ describe('the coordinator dies', () => {
     expect(values(world, key, { r: 3 })).toEqual(['v'])
   })
 
-  it('and the put depends on the stored value: indeterminate, without a wait', () => {
+  it('during a conditional put, the put fails immediately as indeterminate', () => {
     const world = startWorld({ seed: 40, nodes: 3 })
     const key = keyLedBy(world, 1)
     for (const other of [2, 3]) world.network.cutLink(1, other)
@@ -87,7 +88,7 @@ describe('the coordinator dies', () => {
     expect([[], ['v']]).toContainEqual(values(world, key, { r: 3 }))
   })
 
-  it('after its answer: the write stays', () => {
+  it('after it has responded, the write survives', () => {
     const world = startWorld({ seed: 41, nodes: 3 })
     const key = keyLedBy(world, 1)
     mustPut(world, key, 'v', { w: 1, dw: 0 })
@@ -97,8 +98,8 @@ describe('the coordinator dies', () => {
   })
 })
 
-describe('a replica dies', () => {
-  it('and a put that needs it is answered at once, not at the deadline', () => {
+describe('when a replica dies', () => {
+  it('a put that needs it fails immediately, not at the deadline', () => {
     const world = startWorld({ seed: 50, nodes: 3 })
     const key = keyLedBy(world, 1)
     separate(world, 1, 3)
@@ -115,7 +116,7 @@ describe('a replica dies', () => {
     expect(errorTable['quorum-lost'].outcome).toBe('indeterminate')
   })
 
-  it('and a put that does not need it succeeds', () => {
+  it('a put keeps waiting until too few replicas are left for its quorum', () => {
     const world = startWorld({ seed: 51, nodes: 3 })
     const key = keyLedBy(world, 1)
     separate(world, 1, 3)
@@ -132,7 +133,7 @@ describe('a replica dies', () => {
     expect(mustPut(world, key, 'w', { w: 3 }).stored).toBe(3)
   })
 
-  it('and a read that needs it is answered at once', () => {
+  it('a read that needs it fails immediately', () => {
     const world = startWorld({ seed: 52, nodes: 3 })
     mustPut(world, 'k', 'v', { w: 3 })
     const [, , third] = preference(world, 'k') as [number, number, number]
@@ -151,7 +152,7 @@ describe('a replica dies', () => {
 })
 
 describe('deadlines', () => {
-  it('a put and a get without an answer end at their deadline', () => {
+  it('a put and a get that receive no response fail at their deadline', () => {
     const world = startWorld({ seed: 60, nodes: 3 })
     for (const node of [1, 2, 3]) world.network.cutLink(0, node)
     for (const timeoutMs of [10, 100, 1_000]) {
@@ -169,7 +170,7 @@ describe('deadlines', () => {
     expectNoTrace(world, 'k')
   })
 
-  it('a put that arrives after its deadline is not begun, and leaves no trace', () => {
+  it('a put that arrives after its deadline is not executed, and leaves no trace', () => {
     const world = startWorld({ seed: 61, nodes: 3 })
     setNetwork(world, { delayMsMin: 50, delayMsMax: 60 })
     const request = world.client.put('k', 'late', { timeoutMs: 20 })
@@ -179,7 +180,7 @@ describe('deadlines', () => {
     expectNoTrace(world, 'k')
   })
 
-  it('every request is answered by its deadline and a margin, whatever links are cut', () => {
+  it('every request gets a response by its deadline plus a margin, whatever links are cut', () => {
     for (const seed of seeds(1, 60)) {
       const world = startWorld({ seed: 700 + seed, nodes: 4 })
       const random = seededRandom(seed, 5)
@@ -211,7 +212,7 @@ describe('deadlines', () => {
 })
 
 describe('messages that are delivered twice', () => {
-  it('count once: two answers of one replica are not two replicas', () => {
+  it('count once toward a quorum', () => {
     const world = startWorld({ seed: 80, nodes: 3, network: { duplication: 1 } })
     const key = keyLedBy(world, 1)
     separate(world, 1, 3)
@@ -226,7 +227,7 @@ describe('messages that are delivered twice', () => {
     expect(answerOf(world, world.client.get(key, { r: 2 }))).toMatchObject({ type: 'get-answered' })
   })
 
-  it('to a replica that merges them change nothing', () => {
+  it('have no further effect on a replica that merges them', () => {
     const world = startWorld({ seed: 81, nodes: 3 })
     mustPut(world, 'k', 'v', { w: 3 })
     const once = valuesAtEach(world, 'k')
@@ -247,8 +248,8 @@ describe('messages that are delivered twice', () => {
   })
 })
 
-describe('a node that dies again and again', () => {
-  it('counts as failed in the end, while the others go on, and is restarted later', () => {
+describe('a node that dies repeatedly', () => {
+  it('is marked as failed while the others keep serving, and is restarted later', () => {
     const world = startWorld({ seed: 90, nodes: 3 })
     const key = keyLedBy(world, 1)
     const hasFailed = () => world.transcript.lines.some((line) => line.includes('3:failed'))

@@ -1,6 +1,6 @@
-// FoundationDB's swizzle-clog: links are clogged one after the other and freed in another order, so that delayed
-// messages arrive all at once. No write is lost, every request is answered, and soon after the last link is free all
-// replicas are equal.
+// FoundationDB's swizzle-clog: links are clogged one after the other and freed in another order, so that
+// delayed messages arrive all at once. No write is lost, every request gets a response, and all replicas are
+// equal soon after the last link is freed.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom, shuffled } from '../../../src/base/random.js'
@@ -9,7 +9,7 @@ import { drainHints, mustGet, startWorld, valuesAtEach } from '../../lab/sim/hel
 import { seeds } from '../../support/runs.js'
 
 describe('links that are clogged one by one and freed in another order', () => {
-  it.each(seeds(1, 15))('cost nothing but time (seed %i)', (seed) => {
+  it.each(seeds(1, 15))('delay requests, but lose no acknowledged write (seed %i)', (seed) => {
     const world = startWorld({ seed, nodes: 5, antiEntropyEveryMs: 300 })
     const random = seededRandom(seed, 9)
     const requests = []

@@ -1,5 +1,6 @@
-// A node takes a position over and dies before the ring says so. The old node serves again, and may lack what the dead one has
-// acknowledged. Exact buckets must not decide on that, and nothing that either has acknowledged is lost.
+// A node takes over a position in a preference list, and dies before the ring records the transfer. The old
+// owner serves again, but may be missing writes that the dead node acknowledged. Exact buckets must not
+// decide from that stale data, and no write that either node acknowledged may be lost.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -28,7 +29,7 @@ interface Moving {
   readonly receiver: NodeId
 }
 
-/** Node 5 has taken over the second position of a key, and the claimant has not heard of it. */
+/** Runs until node 5 has taken over the second position for a key. The claimant is not notified. */
 function untilTakenOver(seed: number): Moving {
   const world = startWorld({ seed, nodes: 4, n: 3, partitions: 8, antiEntropyEveryMs: 200 })
   const receiver = 5
@@ -48,10 +49,10 @@ function untilTakenOver(seed: number): Moving {
   return { world, key, decider, giver, other, receiver }
 }
 
-describe('a receiver that dies after it has taken over', () => {
-  it.each(seeds(1, 20))('a lock that it has acknowledged is not given away again (%i)', (seed) => {
+describe('when a receiver dies after it has taken over', () => {
+  it.each(seeds(1, 20))('a lock that it acknowledged is not granted again (%i)', (seed) => {
     const { world, key, decider, giver, other, receiver } = untilTakenOver(seed)
-    // The giver passes the copy on, and has no room for it itself.
+    // The source node forwards the write, but has no room to store it.
     refuseCopies(world, giver)
     separate(world, decider, other)
     mustPut(world, key, 'first', { ...exact, condition: 'absent' })
@@ -66,14 +67,17 @@ describe('a receiver that dies after it has taken over', () => {
     expect(values(world, key, { r: 3, conflicts: 'last-write-wins' })).toEqual(['first'])
   })
 
-  it.each(seeds(21, 40))('what the old node acknowledges meanwhile is not lost (%i)', (seed) => {
-    const { world, key, receiver } = untilTakenOver(seed)
-    world.kill(receiver)
-    const plain = { conflicts: 'last-write-wins', w: 2, dw: 1 } as const
-    for (let step = 0; step < 20; step++) mustPut(world, key, `${step}`, plain)
-    world.network.healAll()
-    expect(world.runUntil(() => world.ring.change === undefined, 120_000)).toBe(true)
-    settle(world, 20_000)
-    expect(values(world, key, { r: 3, conflicts: 'last-write-wins' })).toEqual(['19'])
-  })
+  it.each(seeds(21, 40))(
+    'the writes that the old owner acknowledges in the meantime are not lost (%i)',
+    (seed) => {
+      const { world, key, receiver } = untilTakenOver(seed)
+      world.kill(receiver)
+      const plain = { conflicts: 'last-write-wins', w: 2, dw: 1 } as const
+      for (let step = 0; step < 20; step++) mustPut(world, key, `${step}`, plain)
+      world.network.healAll()
+      expect(world.runUntil(() => world.ring.change === undefined, 120_000)).toBe(true)
+      settle(world, 20_000)
+      expect(values(world, key, { r: 3, conflicts: 'last-write-wins' })).toEqual(['19'])
+    },
+  )
 })

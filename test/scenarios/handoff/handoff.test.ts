@@ -1,5 +1,5 @@
-// Dynamo 4.9: nodes join and leave while the cluster serves. No request fails, no key is lost, each partition is handed
-// over once, and a node that dies during a transfer leaves nothing half done.
+// Nodes join and leave while the cluster serves requests (Dynamo 4.9). No request fails, no key is lost, each
+// partition is transferred once, and a node that dies during a transfer leaves no partial state.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -91,9 +91,9 @@ function untilMoved(world: World): void {
   ).toBe(true)
 }
 
-describe('a node that joins', () => {
+describe('when a node joins', () => {
   it.each(seeds(1, 5))(
-    'under load: no request fails, no key is lost, each partition moves once (%i)',
+    'under load, no request fails, no key is lost, and each partition moves once (%i)',
     (seed) => {
       const world = filled(seed, 4)
       const before = Array.from({ length: 32 }, (_, partition) =>
@@ -134,7 +134,7 @@ describe('a node that joins', () => {
     },
   )
 
-  it.each(seeds(11, 14))('and dies half-way: it restarts, and nothing is lost (%i)', (seed) => {
+  it.each(seeds(11, 14))('and dies halfway, it restarts, and nothing is lost (%i)', (seed) => {
     const world = filled(seed, 4)
     const running = load(world, 3)
     world.add(5)
@@ -150,13 +150,13 @@ describe('a node that joins', () => {
     expect(audit(world, { repairs: false, deep: true })).toMatchObject({ differing: 0 })
   })
 
-  it('and dies with a put that the old owner has passed on: another coordinator answers it', () => {
+  it('and dies with a put that the old owner forwarded, another coordinator completes the put', () => {
     const world = startWorld({ seed: 1, nodes: 4, partitions: 32 })
     const key = keys.find((each) => partitionOfKey(world, each) % 5 === 0) as string
     const [old, , , via] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
     world.add(5)
     world.pass(1_000)
-    // The put comes to the old owner when the partition has moved.
+    // The put reaches the old owner after the partition has moved.
     world.network.clog(via, old, 200)
     const request = world.client.put(key, 'value', { w: 2, via })
     begin(world, stolenBy(world, 5))
@@ -169,7 +169,7 @@ describe('a node that joins', () => {
     expect(values(world, key, { r: 3 })).toEqual(['value'])
   })
 
-  it.each(seeds(21, 24))('while an old owner dies: the same (%i)', (seed) => {
+  it.each(seeds(21, 24))('and an old owner dies during a transfer, nothing is lost (%i)', (seed) => {
     const world = filled(seed, 4)
     world.add(5)
     begin(world, stolenBy(world, 5))
@@ -187,7 +187,7 @@ describe('a node that joins', () => {
     expect(audit(world, { repairs: false, deep: true })).toMatchObject({ differing: 0 })
   })
 
-  it('and the whole process dies half-way: the handoff goes on where it was', () => {
+  it('and the process crashes halfway, the handoff resumes after the restart', () => {
     const world = filled(31, 4)
     world.add(5)
     begin(world, stolenBy(world, 5))
@@ -201,8 +201,8 @@ describe('a node that joins', () => {
   })
 })
 
-describe('a node that leaves', () => {
-  it.each(seeds(41, 43))('under load: no request fails, no key is lost (%i)', (seed) => {
+describe('when a node leaves', () => {
+  it.each(seeds(41, 43))('under load, no request fails and no key is lost (%i)', (seed) => {
     const world = filled(seed, 5)
     const running = load(world, 3)
     begin(world, placeOwners(32, [1, 2, 4, 5], 3))
@@ -214,8 +214,8 @@ describe('a node that leaves', () => {
   })
 })
 
-describe('a blocked node', () => {
-  it('moves nothing: a ring changes only when an operator requests it', () => {
+describe('an unreachable node', () => {
+  it('does not change the ring, which only an operator can do', () => {
     const world = filled(51, 4)
     const { epoch } = world.ring
     world.network.cutLink(1, 2)
@@ -233,7 +233,7 @@ describe('a blocked node', () => {
   })
 })
 
-describe('a failure in the middle of a transfer', () => {
+describe('in the middle of a transfer', () => {
   /** Runs until the first transfer is complete, but not yet recorded in the ring. */
   function untilTaken(world: World): { key: string; giver: NodeId; receiver: NodeId } {
     const taken = () =>
@@ -249,7 +249,7 @@ describe('a failure in the middle of a transfer', () => {
   }
 
   it.each(seeds(31, 33))(
-    'of power: writes that only the new owner has on disk are there at once after the restart (%i)',
+    'a power failure loses no write that only the new owner has on disk (%i)',
     (seed) => {
       const world = filled(seed, 4)
       world.add(5)
@@ -272,7 +272,7 @@ describe('a failure in the middle of a transfer', () => {
   )
 
   it.each(seeds(41, 43))(
-    'of the old owner: writes that its next life acknowledges are not lost (%i)',
+    'a restart of the old owner loses no write that its next incarnation acknowledges (%i)',
     (seed) => {
       const world = filled(seed, 4)
       world.add(5)

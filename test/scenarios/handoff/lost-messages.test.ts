@@ -1,5 +1,5 @@
-// A handoff (Dynamo 4.9) while messages between the old and the new owner are lost, as between hosts. Each request is
-// repeated, and an old owner that never answers delays no other transfer.
+// A handoff (Dynamo 4.9) while messages between the old and the new owner are lost, as they could be between
+// hosts. Each request is retried, and an old owner that never responds delays no other transfer.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -7,7 +7,7 @@ import type { Message } from '../../../src/core/protocol/envelope.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import { mustPut, preference, startWorld, values } from '../../lab/sim/helpers.js'
 
-/** Loses the first `times` messages of this type from each vnode to each node. */
+/** Drops the first `times` messages of this type from each vnode to each node. */
 function lose(world: World, type: Message['type'], times: number): { lost: number } {
   const count = { lost: 0 }
   const { network } = world
@@ -30,7 +30,7 @@ function filled(seed: number): World {
   return world
 }
 
-/** The duration of a change in which a new node takes over all partitions of another. */
+/** Moves all partitions of `leaver` to `joiner`, and returns how long the change took. */
 function replace(world: World, leaver: NodeId, joiner: NodeId): number {
   world.add(joiner)
   world.change(Uint16Array.from(world.ring.owners, (owner) => (owner === leaver ? joiner : owner)))
@@ -40,9 +40,9 @@ function replace(world: World, leaver: NodeId, joiner: NodeId): number {
   return world.now() - begun
 }
 
-describe('messages of a handoff are lost', () => {
+describe('when handoff messages are lost', () => {
   it.each(['forward-writes', 'forwarding-started', 'take-over', 'taken-over'] as const)(
-    'the first two `%s` of each sender are repeated long before the claimant restarts the transfer',
+    'a `%s` that is lost twice is resent long before the claimant would restart the transfer',
     (type) => {
       const world = filled(1)
       const count = lose(world, type, 2)
@@ -67,7 +67,7 @@ describe('messages of a handoff are lost', () => {
     world.schedule(20_000, () => {
       isDeaf = false
     })
-    // One transfer of the silent node has been started again meanwhile, with a bounded rate of requests.
+    // In the meantime, one transfer from the unresponsive node was restarted, with a bounded request rate.
     expect(replace(world, deaf, 5)).toBeLessThan(25_000)
     expect(ignored).toBeGreaterThan(10)
     expect(ignored).toBeLessThan(200)

@@ -1,5 +1,6 @@
-// Dynamo 4.9 with one copy of each object: no other replica can mend a loss in a handoff. The new owner has on disk
-// what the old owner had there, and an old owner that does not know a node sends it nothing.
+// Handoff (Dynamo 4.9) with n = 1, where no other replica can repair a loss. Everything that the old owner
+// had on disk must be on the new owner's disk, and an old owner sends nothing to a node that it does not know
+// yet.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -29,7 +30,7 @@ function filled(seed: number, wrapStore?: WorldOptions['wrapStore']): World {
   return world
 }
 
-/** The same store, with each method as a function of its own. */
+/** Wraps a store in a plain object, so that its methods can be spread. */
 function lent(store: Store): Store {
   return {
     commit: (writes, level, done) => store.commit(writes, level, done),
@@ -40,7 +41,7 @@ function lent(store: Store): Store {
   }
 }
 
-/** The owners of a ring in which one node has all partitions of another. */
+/** Returns the owners of a ring in which `joiner` has all partitions of `leaver`. */
 function inPlaceOf(world: World, leaver: NodeId, joiner: NodeId): Uint16Array {
   return Uint16Array.from(world.ring.owners, (owner) => (owner === leaver ? joiner : owner))
 }
@@ -50,26 +51,23 @@ function hasMoved(world: World, partition: number): boolean {
   return change === undefined || change.moved[partition] === 1
 }
 
-describe('one copy of each object', () => {
-  it.each(seeds(1, 5))(
-    'the power fails right after a partition has moved: its new owner has it on disk (%i)',
-    (seed) => {
-      const world = filled(seed)
-      world.add(4)
-      const key = keys.find((each) => preference(world, each)[0] === 1) as string
-      const partition = partitionOfKey(world, key)
-      world.change(inPlaceOf(world, 1, 4))
-      world.runUntil(() => world.ring.change !== undefined)
-      expect(world.runUntil(() => hasMoved(world, partition))).toBe(true)
-      world.crashAndRestart('power', 0)
-      world.start()
-      world.runUntil(() => world.whole)
-      expect(preference(world, key)[0]).toBe(4)
-      expect(values(world, key, { r: 1 })).toEqual([`of ${key}`])
-    },
-  )
+describe('a handoff with n = 1', () => {
+  it.each(seeds(1, 5))('survives a power failure right after a partition has moved (%i)', (seed) => {
+    const world = filled(seed)
+    world.add(4)
+    const key = keys.find((each) => preference(world, each)[0] === 1) as string
+    const partition = partitionOfKey(world, key)
+    world.change(inPlaceOf(world, 1, 4))
+    world.runUntil(() => world.ring.change !== undefined)
+    expect(world.runUntil(() => hasMoved(world, partition))).toBe(true)
+    world.crashAndRestart('power', 0)
+    world.start()
+    world.runUntil(() => world.whole)
+    expect(preference(world, key)[0]).toBe(4)
+    expect(values(world, key, { r: 1 })).toEqual([`of ${key}`])
+  })
 
-  it.each(seeds(1, 5))('written during the transfer, and then the power fails: the same (%i)', (seed) => {
+  it.each(seeds(1, 5))('keeps the writes made during the transfer across a power failure (%i)', (seed) => {
     const world = filled(seed)
     world.add(4)
     const key = keys.find((each) => preference(world, each)[0] === 1) as string
@@ -101,10 +99,10 @@ describe('one copy of each object', () => {
   })
 
   it.each(seeds(1, 5))(
-    'a node that gets a partition back right after it has handed it over loses nothing (%i)',
+    'loses nothing when a node gets a partition back right after handing it off (%i)',
     (seed) => {
-      // The node deletes the old rows and receives the new ones at the same time, and a slow disk delays the listing of
-      // the old rows until the new ones are there.
+      // The node deletes the old rows and receives the new ones at the same time, and a slow disk delays the
+      // listing of the old rows until the new ones are there.
       let slow: World | undefined
       const world = filled(seed, (node, store) => ({
         ...lent(store),
@@ -135,44 +133,38 @@ describe('one copy of each object', () => {
     },
   )
 
-  it.each(seeds(1, 5))(
-    'an old owner that does not know the new node yet waits until it does; nothing is lost (%i)',
-    (seed) => {
-      const world = filled(seed)
-      world.network.clog(0, 1, 20_000)
-      world.add(4)
-      world.change(inPlaceOf(world, 1, 4))
-      const key = keys.find((each) => preference(world, each)[0] === 1) as string
-      world.runUntil(() => world.ring.change !== undefined)
-      world.pass(10_000)
-      expect(hasMoved(world, partitionOfKey(world, key))).toBe(false)
-      expect(world.runUntil(() => world.ring.change === undefined, 120_000)).toBe(true)
-      world.pass(60_000)
-      for (const each of keys) expect(values(world, each, { r: 1 })).toEqual([`of ${each}`])
-    },
-  )
+  it.each(seeds(1, 5))('waits until the old owner knows the new node, and loses nothing (%i)', (seed) => {
+    const world = filled(seed)
+    world.network.clog(0, 1, 20_000)
+    world.add(4)
+    world.change(inPlaceOf(world, 1, 4))
+    const key = keys.find((each) => preference(world, each)[0] === 1) as string
+    world.runUntil(() => world.ring.change !== undefined)
+    world.pass(10_000)
+    expect(hasMoved(world, partitionOfKey(world, key))).toBe(false)
+    expect(world.runUntil(() => world.ring.change === undefined, 120_000)).toBe(true)
+    world.pass(60_000)
+    for (const each of keys) expect(values(world, each, { r: 1 })).toEqual([`of ${each}`])
+  })
 
-  it.each(seeds(1, 5))(
-    'an old owner that does not know of the change yet waits until it does; nothing is lost (%i)',
-    (seed) => {
-      const world = filled(seed)
-      world.add(4)
-      world.network.clog(0, 1, 20_000)
-      const key = keys.find((each) => preference(world, each)[0] === 1) as string
-      const partition = partitionOfKey(world, key)
-      world.change(inPlaceOf(world, 1, 4))
-      world.runUntil(() => world.ring.change !== undefined)
-      world.pass(10_000)
-      expect(hasMoved(world, partition)).toBe(false)
-      // Through the gateway of another node, which no replica redirects.
-      mustPut(world, key, 'later', { w: 1, dw: 1, via: 2, conflicts: 'last-write-wins', timeoutMs: 60_000 })
-      expect(world.runUntil(() => world.ring.change === undefined, 120_000)).toBe(true)
-      world.pass(60_000)
-      expect(values(world, key, { r: 1, conflicts: 'last-write-wins' })).toContain('later')
-    },
-  )
+  it.each(seeds(1, 5))('waits until the old owner knows of the change, and loses nothing (%i)', (seed) => {
+    const world = filled(seed)
+    world.add(4)
+    world.network.clog(0, 1, 20_000)
+    const key = keys.find((each) => preference(world, each)[0] === 1) as string
+    const partition = partitionOfKey(world, key)
+    world.change(inPlaceOf(world, 1, 4))
+    world.runUntil(() => world.ring.change !== undefined)
+    world.pass(10_000)
+    expect(hasMoved(world, partition)).toBe(false)
+    // Write through another node's gateway, which no replica redirects.
+    mustPut(world, key, 'later', { w: 1, dw: 1, via: 2, conflicts: 'last-write-wins', timeoutMs: 60_000 })
+    expect(world.runUntil(() => world.ring.change === undefined, 120_000)).toBe(true)
+    world.pass(60_000)
+    expect(values(world, key, { r: 1, conflicts: 'last-write-wins' })).toContain('later')
+  })
 
-  it('more objects than fit a page: all arrive, and the old owner deletes them', () => {
+  it('transfers more objects than fit in a page, and the old owner deletes them', () => {
     const world = startWorld({ seed: 9, nodes: 3, n: 1, partitions: 4, memoryBytes: 4 * 1024 * 1024 })
     const many = Array.from({ length: 3_000 }, (_, index) => `m${index}`)
     for (const key of many) world.client.put(key, key, { w: 1 })
@@ -189,7 +181,7 @@ describe('one copy of each object', () => {
   })
 })
 
-it('a node that has handed a partition over does not tell how many keys it has', () => {
+it('a node reports the key count of a partition as unknown after handing it off', () => {
   const world = filled(1)
   world.add(4)
   const key = keys.find((each) => preference(world, each)[0] === 1) as string

@@ -1,6 +1,6 @@
-// Dynamo 4.5 and 4.9 together: while partitions are handed over and nothing fails, a read of r replicas sees every
-// write that w replicas acknowledged before it began, at each n with r + w > n. Late copies could break this: a replica
-// that leaves the preference list may be one of the w.
+// Quorums during handoff (Dynamo 4.5 and 4.9). While partitions move and nothing fails, a read of r replicas
+// sees every write that w replicas acknowledged before it started, for any n with r + w > n. Delayed
+// replication could break this, because a replica that leaves the preference list may be one of the w.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -34,7 +34,7 @@ interface Seen {
   stopped: boolean
 }
 
-/** Writes a key again and again through varying gateways, and reads it as soon as a write is acknowledged. */
+/** Writes a key repeatedly through varying gateways, and reads it as soon as each write is acknowledged. */
 function writeAndRead(world: World, key: string, index: number, seen: Seen): void {
   const [n, w, r] = quorums[index % quorums.length] as (typeof quorums)[number]
   const random = seededRandom(world.seed, index)
@@ -60,7 +60,8 @@ function writeAndRead(world: World, key: string, index: number, seen: Seen): voi
 }
 
 /**
- * Gives about every third partition another owner, so that replicas enter, leave and change places in preference lists.
+ * Gives about every third partition another owner, so that replicas enter, leave and change places in
+ * preference lists.
  */
 function shuffledRing(world: World, members: readonly NodeId[], round: number): Uint16Array {
   const random = seededRandom(world.seed, 100 + round)
@@ -72,27 +73,30 @@ function shuffledRing(world: World, members: readonly NodeId[], round: number): 
 }
 
 describe('quorums overlap while the ring changes', () => {
-  it.each(seeds(1, 8))('nodes come and go, messages are late (%i)', (seed) => {
-    const world = startWorld({ seed, nodes: 4, n: 3, partitions: 8 })
-    // Messages are late, but not so late that a put uses a fallback.
-    setNetwork(world, { tail: 0.1, tailMsMax: 40 })
-    const seen: Seen = { missed: [], reads: 0, stopped: false }
-    // Each quorum has a key, and two in the long run.
-    const keys = quorums.length * runs(2)
-    for (let index = 0; index < keys; index++) writeAndRead(world, `k${index}`, index, seen)
-    world.add(5)
-    for (const [round, members] of membersOfRounds.entries()) {
-      world.change(shuffledRing(world, members, round))
-      world.runUntil(() => world.ring.change !== undefined, 10_000)
-      expect(
-        world.runUntil(() => world.ring.change === undefined, 60_000),
-        'the change ends',
-      ).toBe(true)
-      world.pass(200)
-    }
-    seen.stopped = true
-    world.pass(10_000)
-    expect(seen.missed).toEqual([])
-    expect(seen.reads).toBeGreaterThan(80 * keys)
-  })
+  it.each(seeds(1, 8))(
+    'reads see every acknowledged write while nodes join and leave and messages are delayed (%i)',
+    (seed) => {
+      const world = startWorld({ seed, nodes: 4, n: 3, partitions: 8 })
+      // Messages are delayed, but not so much that a put uses a fallback.
+      setNetwork(world, { tail: 0.1, tailMsMax: 40 })
+      const seen: Seen = { missed: [], reads: 0, stopped: false }
+      // Each quorum setting has one key, or two in the long test run.
+      const keys = quorums.length * runs(2)
+      for (let index = 0; index < keys; index++) writeAndRead(world, `k${index}`, index, seen)
+      world.add(5)
+      for (const [round, members] of membersOfRounds.entries()) {
+        world.change(shuffledRing(world, members, round))
+        world.runUntil(() => world.ring.change !== undefined, 10_000)
+        expect(
+          world.runUntil(() => world.ring.change === undefined, 60_000),
+          'the change ends',
+        ).toBe(true)
+        world.pass(200)
+      }
+      seen.stopped = true
+      world.pass(10_000)
+      expect(seen.missed).toEqual([])
+      expect(seen.reads).toBeGreaterThan(80 * keys)
+    },
+  )
 })

@@ -19,14 +19,18 @@ import {
 import { holdsHint, refuseCopies, timersOf } from '../../lab/sim/looks.js'
 import { seeds } from '../../support/runs.js'
 
-describe('a hint of a bucket that is kept in memory only', () => {
-  /** `lastAt`: when the last put begins, if there is one. */
+describe('a hint of a memory-only bucket', () => {
+  /**
+   * Runs the scenario. `lastAt` is the start time of a final put. Without it, the scenario runs until the
+   * hint is delivered.
+   */
   function story(seed: number, lastAt?: number) {
     const world = startLedWorld({ seed, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, , fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
     const options = { level: 'memory', coordinator: first, conflicts: 'last-write-wins' } as const
-    // The coordinator does not reach the second node; the fourth keeps a hint for it, and delivers it soon.
+    // The coordinator cannot reach the second node. The fourth node stores a hint for it, and soon delivers
+    // it.
     separate(world, first, second)
     world.client.put(key, 'v0', { ...options, w: 2 })
     world.pass(1_500)
@@ -39,7 +43,7 @@ describe('a hint of a bucket that is kept in memory only', () => {
     return { world, key, keeper: fourth, owner: second }
   }
 
-  it('written again just after its delivery is not forgotten', () => {
+  it('is not lost when it is overwritten just after its delivery', () => {
     const stranded: string[] = []
     for (const seed of seeds(1, 20)) {
       const deliveredAt = story(seed).world.now()
@@ -59,8 +63,8 @@ describe('a hint of a bucket that is kept in memory only', () => {
   })
 })
 
-describe('timers', () => {
-  it('do not multiply with every change of the nodes', () => {
+describe('hint delivery timers', () => {
+  it('do not multiply with every change of node state', () => {
     const world = startWorld({ seed: 2, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [, second, , fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
@@ -86,7 +90,7 @@ describe('timers', () => {
 })
 
 describe('a fallback whose memory is full', () => {
-  it('is not asked again and again until the deadline', () => {
+  it('is not retried over and over until the deadline', () => {
     const world = startWorld({ seed: 3, nodes: 4 })
     const key = keyLedBy(world, 1)
     const [, second, , fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]

@@ -1,4 +1,5 @@
-// A node that has died leaves the cluster. Other nodes keep hints for it, and deliver them to a node that has its keys now.
+// A dead node leaves the cluster. The other nodes hold hints for it, and deliver them to the new owners of
+// its keys.
 
 import { describe, expect, it } from 'vitest'
 import { singleAddress } from '../../../src/core/protocol/address.js'
@@ -28,7 +29,7 @@ function tellKeepers(world: World, message: HintedHandoffMessage): void {
   world.pass(1)
 }
 
-/** Node 5 is down, and misses every key. */
+/** Returns a world in which node 5 is down and has missed every write. */
 function withHintsFor5(seed: number): World {
   const world = startWorld({ seed, nodes: 5, partitions: 32 })
   sendAway(world, [5])
@@ -48,7 +49,7 @@ function leave(world: World): void {
   expect(world.ring.nodes).toEqual(members)
 }
 
-/** No living node keeps hints, nor looks for hints of an earlier life. */
+/** Whether no running node holds hints, or is still searching for the hints of an earlier incarnation. */
 function isDrained(world: World): boolean {
   return members.every((node) => hasNoHints(nodeOf(world, node)))
 }
@@ -66,13 +67,13 @@ describe('hints for a node that has left the cluster', () => {
     expectEqualReplicas(world)
   })
 
-  it('are delivered although their keepers have died meanwhile', () => {
+  it('are delivered even if the nodes that store them have restarted', () => {
     const world = withHintsFor5(2)
     tellKeepers(world, { type: 'pause-hints', owner: 5, paused: true })
     leave(world)
     const kept = hintsFor5(world)
     expect(kept).toBeGreaterThan(0)
-    // A new life knows neither the pause nor the owner.
+    // A new incarnation knows neither about the pause nor about the departed owner.
     for (const node of members) world.kill(node)
     settle(world)
     expect(world.runUntil(() => isDrained(world), 60_000)).toBe(true)

@@ -1,5 +1,6 @@
-// Always writeable, on threads: two of three primaries are blocked or dead, and every write succeeds. Their hints are
-// delivered later, and in the end all replicas are equal. A node fails by a blocked event loop or by `terminate()`.
+// "Always writeable", on real threads. Two of three primaries are blocked or dead, and every write succeeds.
+// Their hints are delivered later, and all replicas end up equal. A node fails through a blocked event loop
+// or `terminate()`.
 
 import { describe, expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
@@ -13,8 +14,8 @@ async function stall(cluster: LocalCluster, nodes: readonly number[], ms: number
   for (const node of nodes) {
     await cluster.machine.control(node)?.call((control) => control.stall(ms), 10_000)
   }
-  // A put that was sent to a coordinator before the failure is detected waits for it: only the coordinator knows the
-  // outcome.
+  // A put that was sent to a coordinator before the failure is detected has to wait for that coordinator,
+  // which alone knows the outcome.
   await until('this thread was told that they are slow', () => {
     return nodes.every((node) => statesSeen(cluster)[node] === 'slow')
   })
@@ -25,7 +26,7 @@ function partitionsThatMiss(cluster: LocalCluster, away: readonly number[]): num
   return preferences.filter((list) => away.every((node) => list.slice(0, 3).includes(node))).length
 }
 
-/** Reads of all three find nothing to mend. */
+/** Asserts that reads of all three replicas cause no read repair. */
 async function expectEqualReplicas(cluster: LocalCluster, keys: readonly string[]): Promise<void> {
   const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
   const before = cluster.status().readRepairs
@@ -39,7 +40,7 @@ async function expectEqualReplicas(cluster: LocalCluster, keys: readonly string[
 describe.each(['in a directory', 'in memory only'])('%s', (where) => {
   const options = () => ({ nodes: 5, ...(where === 'in a directory' ? { dir: temporary() } : {}) })
 
-  test('two of five nodes are blocked for seconds: every put succeeds, and the hints are delivered', async () => {
+  test('every put succeeds while two of five nodes are blocked for seconds, and the hints are delivered', async () => {
     const cluster = await openCluster(options())
     const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
     const away = (cluster.admin.ring().preferences[0] ?? []).slice(0, 2)
@@ -50,12 +51,13 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
       keys.map((key, i) => [key, i] as const),
       { w: 3, dw: 0, timeout: 20_000 },
     )
-    // No write waited for them: they are still blocked. On a busy machine a node may have been slow before, and be noticed anew only now.
+    // The nodes are still blocked, so no write waited for them. Poll, because on a busy machine a node may
+    // have been slow earlier, and only just be detected again.
     await expect
       .poll(() => away.map((node) => cluster.status().nodes[node - 1]?.state))
       .toEqual(['slow', 'slow'])
     await until('a hint is reported', () => hints(cluster) > 0)
-    // Nine of ten keys have one of the two among their three nodes.
+    // Nine in ten keys have one of the two blocked nodes among their primaries.
     const strict = Array.from({ length: 20 }, (_, i) => {
       return bucket.put(`strict ${i}`, i, { w: 3, pw: 3, timeout: 100 })
     })
@@ -67,7 +69,7 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
     await expectEqualReplicas(cluster, keys)
   })
 
-  test('nodes die one after the other while puts go on: in the end all replicas have every acknowledged write', async () => {
+  test('all replicas get every acknowledged write although nodes keep dying during the puts', async () => {
     const cluster = await openCluster(options())
     const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
     const failures = new Map<string, number>()
@@ -93,13 +95,14 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
       cluster.machine.kill(1 + ((death + 1) % 5))
       await Promise.all(begun)
       await until('all live', () => cluster.status().nodes.every(({ state }) => state === 'up'))
-      // The gateway asks no node of whose new life it has not heard.
+      // The gateway does not use a node until it has been notified of the restart.
       await until('this thread was told so', () =>
         Object.values(statesSeen(cluster)).every((state) => state === 'up'),
       )
     }
-    // Only a put whose coordinator died has an unknown outcome. None was refused for lack of replicas.
-    // On a busy machine the surviving nodes may be blocked too, and then a quorum really is missing.
+    // Only a put whose coordinator died is indeterminate, and none is refused for lack of replicas. The
+    // exception is a busy machine, where the surviving nodes may also be blocked, so that a quorum really is
+    // missing.
     const { decisions = [] } = cluster.status({ verbose: true })
     const wasBlocked = decisions.some(({ text }) => / is slow, and was |^suspects /.test(text))
     const allowed = wasBlocked ? ['coordinator-lost', 'quorum-lost'] : ['coordinator-lost']
@@ -110,7 +113,7 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
   })
 })
 
-test('one node of five is left: with w 1 every put succeeds', async () => {
+test('every put with w = 1 succeeds when only one node of five is responsive', async () => {
   const cluster = await openCluster({ nodes: 5 })
   const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
   await stall(cluster, [1, 2, 3, 5], 4_000)

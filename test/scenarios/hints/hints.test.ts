@@ -1,6 +1,6 @@
-// Dynamo 4.6: the first N healthy nodes. Fallbacks keep the writes that a node misses while it is down, apart from
-// their own objects, and deliver them when it is up again. The nodes here die but keep their memory, so only hints can
-// bring them the missed writes.
+// Hinted handoff (Dynamo 4.6): a write goes to the first N healthy nodes. Fallbacks store the writes that a
+// node misses while it is down, separately from their own objects, and deliver them when it is up again. The
+// nodes in these tests die but keep their memory, so only hints can bring them the missed writes.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -36,21 +36,21 @@ it('a primary that is back does not count in reads while a fallback keeps a hint
   const [first, second, third, fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
   mustPut(world, key, 'old', { w: 3, conflicts: 'last-write-wins' })
   sendAway(world, [first])
-  // The copy for the third node and the hint for the first are late. The second and the fourth have the write, which is
-  // enough.
+  // Delay the write to the third node and the hint's delivery to the first. The second and the fourth node
+  // have the write, which makes a quorum.
   world.network.clog(second, third, 500)
   world.network.clog(fourth, first, 500)
   mustPut(world, key, 'new', { w: 2, conflicts: 'last-write-wins', coordinator: second })
   world.start()
   expect(world.runUntil(() => nodeOf(world, first).host !== undefined)).toBe(true)
   world.pass(20)
-  // The replicas with the old value answer first.
+  // The replicas with the old value respond first.
   world.network.clog(second, 0, 20)
   expect(values(world, key, { r: 2, conflicts: 'last-write-wins' })).toEqual(['new'])
 })
 
-describe('two of the three primaries are down', () => {
-  it('every put succeeds, and the right fallbacks keep the hints apart; later all replicas are equal', () => {
+describe('when two of the three primaries are down', () => {
+  it('every put succeeds, each fallback stores the hints for one primary, and the replicas converge later', () => {
     const world = startWorld({ seed: 1, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, third, fourth, fifth] = preference(world, key) as [
@@ -65,7 +65,7 @@ describe('two of the three primaries are down', () => {
     for (let i = 0; i < 20; i++) mustPut(world, key, `v${i}`, { w: 2, conflicts: 'last-write-wins' })
     for (let i = 0; i < 20; i++) mustPut(world, key, `w${i}`, { w: 3, conflicts: 'last-write-wins' })
     expect(hintsOf(world)).toEqual({ [`${fourth}->${first}`]: 1, [`${fifth}->${second}`]: 1 })
-    // A hint is no object of the fallback: it is neither under the key nor in a listing.
+    // A hint is not one of the fallback's objects: it is neither stored under the key nor listed.
     expect(copyAt(world, fourth, key)).toBeUndefined()
     expect(copyAt(world, fifth, key)).toBeUndefined()
     expect(values(world, key, { r: 3, conflicts: 'last-write-wins' })).toEqual(['w19'])
@@ -78,7 +78,7 @@ describe('two of the three primaries are down', () => {
     expect(hasNoHints(nodeOf(world, third))).toBe(true)
   })
 
-  it('with pw 2 the same puts are refused without effect: it is the sloppy quorum that lets them succeed', () => {
+  it('puts with pw 2 are refused without effect, because they rule out a sloppy quorum', () => {
     const world = startWorld({ seed: 2, nodes: 5 })
     const key = keyLedBy(world, 1)
     sendAway(world, preference(world, key).slice(0, 2))
@@ -94,7 +94,7 @@ describe('two of the three primaries are down', () => {
     expect(get(world, key, { r: 2, pr: 2 })).toMatchObject({ type: 'get-failed', code: 'unavailable' })
   })
 
-  it('the next life of a fallback counts its hints again, so that the limits hold', () => {
+  it('a restarted fallback recounts its hints, so that the limits still hold', () => {
     const world = startWorld({ seed: 13, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, , , fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
@@ -133,7 +133,7 @@ describe('two of the three primaries are down', () => {
     expect(Object.keys(hintsOf(world)).length).toBe(2)
   })
 
-  it('reads see hints at once and from every thread', () => {
+  it('reads see hints immediately, from every thread', () => {
     const world = startWorld({ seed: 3, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -145,14 +145,15 @@ describe('two of the three primaries are down', () => {
     for (const via of [third, ...preference(world, key).slice(3)]) {
       expect(values(world, key, { r: 2, via })).toEqual(['a', 'c'])
     }
-    // There is no hint for a key that was not written meanwhile, so a read asks the remaining replicas only.
+    // There is no hint for a key that was not written during the outage, so a read asks only the remaining
+    // replicas.
     const other = keyLedBy(world, 1, 'other')
     expect(values(world, other, { r: 3 })).toEqual([])
   })
 })
 
-describe('one node of five is left', () => {
-  it('with w 1 all puts succeed at any single node, and reach all replicas when the others are back', () => {
+describe('when only one node of five is up', () => {
+  it('all puts with w 1 succeed, and reach all replicas once the others return', () => {
     for (let alive = 1; alive <= 5; alive++) {
       const world = startWorld({ seed: 10 + alive, nodes: 5 })
       sendAway(
@@ -170,7 +171,7 @@ describe('one node of five is left', () => {
 })
 
 describe('a hint', () => {
-  it('stays until the primary has confirmed it: the fallback dies during a delivery, and nothing is lost', () => {
+  it('is kept until the primary confirms it, so nothing is lost if the fallback dies during delivery', () => {
     for (const seed of seeds(20, 39)) {
       const world = startWorld({ seed, nodes: 5 })
       const keys = Array.from({ length: 300 }, (_, i) => `k${i}`).filter(
@@ -180,7 +181,7 @@ describe('a hint', () => {
       sendAway(world, [1])
       for (const key of keys) mustPut(world, key, key, { w: 3 })
       world.start()
-      // Some turns into the delivery, another number with each seed.
+      // Stop a few turns into the delivery, at a different point for each seed.
       world.pass(190 + (seed - 20))
       for (const keeper of keepers) world.kill(keeper)
       world.pass(500)
@@ -191,7 +192,7 @@ describe('a hint', () => {
     }
   })
 
-  it('is as durable as an object: it is delivered after the process has died', () => {
+  it('is as durable as an object, and is delivered after a power failure', () => {
     const world = startWorld({ seed: 41, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second] = preference(world, key) as [NodeId, NodeId]
@@ -204,7 +205,7 @@ describe('a hint', () => {
     expect(valuesAtEach(world, key)).toEqual([['v'], ['v'], ['v']])
   })
 
-  it('merges: siblings and deletions arrive as they were written', () => {
+  it('preserves siblings and deletions', () => {
     const world = startWorld({ seed: 42, nodes: 5 })
     const [kept, gone] = [keyLedBy(world, 1, 'kept'), keyLedBy(world, 1, 'gone')]
     mustPut(world, kept, 'a', { w: 3 })
@@ -221,7 +222,7 @@ describe('a hint', () => {
     expect(copyAt(world, 1, gone)?.siblings).toMatchObject([{ deleted: true }])
   })
 
-  it('of a bucket kept in memory only is never written to a disk, and is delivered', () => {
+  it('of a memory-only bucket is delivered without ever being written to disk', () => {
     const world = startWorld({ seed: 43, nodes: 5 })
     const key = keyLedBy(world, 1)
     const keeper = preference(world, key)[3] as NodeId
@@ -235,7 +236,7 @@ describe('a hint', () => {
     expect(valuesAtEach(world, key)).toEqual([['v'], ['v'], ['v']])
   })
 
-  it('that is damaged on the disk cannot be delivered: it is deleted, and delays no other', () => {
+  it('that is corrupt on disk is deleted, and does not delay other hints', () => {
     const world = startWorld({ seed: 44, nodes: 5 })
     const keys = Array.from({ length: 200 }, (_, i) => `k${i}`).filter(
       (key) => preference(world, key)[0] === 1,
@@ -258,7 +259,7 @@ describe('a hint', () => {
     }
   })
 
-  it('has a key of its own', () => {
+  it('is stored outside the key range of its bucket', () => {
     expect(hintKey(3, internalKey('k')).startsWith(internalKey(''))).toBe(false)
   })
 })
@@ -279,15 +280,15 @@ describe('a fallback without room for more hints', () => {
     expect(values(world, key, { r: 2, conflicts: 'last-write-wins' })).toEqual(['v9'])
   })
 
-  it('keeps it all the same when the write would fail without it', () => {
+  it('still stores the hint if the write would otherwise fail', () => {
     const { world, key } = fullWorld(51)
     const { stored } = mustPut(world, key, 'v1', { w: 3, conflicts: 'last-write-wins' })
     expect(stored).toBe(3)
   })
 })
 
-describe('nodes that come and go at any moment', () => {
-  it('no acknowledged write is lost, and in the end no hint is left', () => {
+describe('when nodes go down and return at any moment', () => {
+  it('no acknowledged write is lost, and all hints are eventually delivered', () => {
     for (const seed of seeds(1, 60)) {
       const world = startWorld({ seed: 6_000 + seed, nodes: 5 })
       const away = new Set<NodeId>()

@@ -1,5 +1,5 @@
-// Operations on hints: an operator can pause their delivery, resume it, or drop them. A
-// dropped hint is missing at its primary only, and anti-entropy brings the object there.
+// An operator can pause and resume the delivery of hints, or drop them. The object of a dropped hint is
+// missing only at its primary, and anti-entropy restores it there.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -29,7 +29,7 @@ function operate(world: World, owner: NodeId, what: 'pause' | 'resume' | 'drop')
   world.pass(1)
 }
 
-/** Node 1 is away while 900 keys are written, more than a page of hints at each keeper. */
+/** Writes 900 keys while node 1 is down, which leaves more than a page of hints at each fallback. */
 function owing(seed: number): { world: World; keys: string[] } {
   const world = startWorld({ seed, nodes: 4 })
   nodeOf(world, 1).die()
@@ -58,7 +58,7 @@ describe('hints whose delivery is paused', () => {
     for (const key of keys) expect(valuesAtEach(world, key)).toEqual([[key], [key], [key]])
   })
 
-  it('also when their delivery had begun', () => {
+  it('also stay if their delivery had already started', () => {
     const { world, keys } = owing(2)
     world.spawn(1)
     world.runUntil(() => owedTo1(world) < keys.length)
@@ -75,7 +75,7 @@ describe('hints whose delivery is paused', () => {
 })
 
 describe('hints that outlive the process', () => {
-  it('are counted again, all pages of them, and delivered', () => {
+  it('are recounted across all pages, and delivered', () => {
     const { world, keys } = owing(6)
     world.crash('process')
     for (const node of [2, 3, 4]) world.spawn(node)
@@ -89,7 +89,7 @@ describe('hints that outlive the process', () => {
 })
 
 describe('hints that are dropped', () => {
-  it('are deleted, all pages of them, and the replicas are compared, also where periodic syncs are off', () => {
+  it('are deleted across all pages, and the replicas are synced even if periodic syncs are off', () => {
     const { world, keys } = owing(3)
     operate(world, 1, 'drop')
     world.pass(10_000)
@@ -100,7 +100,7 @@ describe('hints that are dropped', () => {
     expect(lacking).toEqual([])
   })
 
-  it('also while they are being delivered', () => {
+  it('are also deleted while their delivery is in progress', () => {
     const { world } = owing(5)
     world.spawn(1)
     const before = owedTo1(world)

@@ -1,5 +1,5 @@
-// Rare cases of hints: a disk that returns a damaged hint or fails during a delivery, hints for several owners dropped
-// at once, and no node to take a hint.
+// Rare cases of hinted handoff: a disk that returns a corrupt hint or fails during a delivery, and hints for
+// several owners that are dropped at the same time.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -41,7 +41,7 @@ const damages = [
   },
 ]
 
-/** Of rows of hints. */
+/** Wraps stores so that the faults affect only the rows of hints. */
 function ill(ills: Ills): (node: NodeId, store: Store) => Store {
   const isHint = (row: string) => !row.startsWith('o') && !row.startsWith('m') && !row.startsWith('t')
   return (_node, store) => ({
@@ -76,15 +76,15 @@ function dropAll(world: World, owners: readonly NodeId[]): void {
   }
 }
 
-describe('a hint that its disk gives back damaged', () => {
-  it.each(damages)('as $as does not count as absent', ({ damage, second }) => {
+describe('a hint that is unreadable on disk', () => {
+  it.each(damages)('because of $as does not count as absent', ({ damage, second }) => {
     const ills: Ills = { fails: false }
     const world = startWorld({ seed: 1, nodes: 4, warms: false, wrapStore: ill(ills) })
     const key = keyLedBy(world, 1)
     const home = preference(world, key).slice(0, 3)
     sendAway(world, home.slice(0, 1))
     mustPut(world, key, 'one', { w: 2, dw: 3 })
-    // Until the hint is in its row: a new life would read it from the log.
+    // Wait until the hint is flushed to its row. Otherwise the next incarnation would read it from the log.
     world.pass(30_000)
     const fallback = preference(world, key)[3] as number
     expect(hintsOf(world)).toEqual({ [`${fallback}->${home[0]}`]: 1 })
@@ -92,8 +92,8 @@ describe('a hint that its disk gives back damaged', () => {
     ills.damage = damage
     for (const node of [...home.slice(1), fallback]) world.spawn(node)
     expect(world.runUntil(() => hintsOf(world)[`${fallback}->${home[0]}`] === 1, 60_000)).toBe(true)
-    // No other node has the content of the hint: a read of all n replicas fails, and a read of fewer gets the value of
-    // the others.
+    // The fallback's hint is unreadable, so a read of all n replicas fails. A read of fewer replicas gets the
+    // value from the others.
     expect(get(world, key, { r: 3, timeoutMs: 2_000 })).toMatchObject({
       type: 'get-failed',
       code: 'unavailable',
@@ -108,8 +108,8 @@ describe('a hint that its disk gives back damaged', () => {
   })
 })
 
-describe('a delivery in whose middle the disk fails', () => {
-  it('begins again, and ends', () => {
+describe('a delivery that is interrupted by a disk failure', () => {
+  it('is retried, and completes', () => {
     const ills: Ills = { fails: false }
     const world = startWorld({ seed: 2, nodes: 4, wrapStore: ill(ills) })
     const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)
@@ -127,7 +127,7 @@ describe('a delivery in whose middle the disk fails', () => {
 })
 
 describe('hints for several owners', () => {
-  it('that are dropped at once are all deleted, and their partitions compared', () => {
+  it('that are dropped at the same time are all deleted, and their partitions are synced', () => {
     const world = startWorld({ seed: 3, nodes: 6, antiEntropyEveryMs: 500 })
     const keys = Array.from({ length: 200 }, (_, index) => `k${index}`)
     sendAway(world, [1, 2])

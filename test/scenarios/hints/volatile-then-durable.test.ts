@@ -1,5 +1,5 @@
-// A hint that was first kept in memory only and then became durable is in a page twice: as a row, and as a volatile
-// key.
+// A hint that was first memory-only and then became durable appears twice in a page: as a row, and as a
+// volatile key.
 
 import { expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -43,11 +43,11 @@ function story(seed: number, lastAt?: number) {
   return { world, key, sent: () => sent }
 }
 
-it('it is sent once', () => {
+it('a hint that is both a row and a volatile key is sent once', () => {
   expect(story(1).sent()).toBe(1)
 })
 
-it('it is deleted once, and not when it was written again between two confirmations', () => {
+it('a hint that is both a row and a volatile key is not deleted if it is overwritten between two confirmations', () => {
   const lost: string[] = []
   for (const seed of seeds(1, 40)) {
     const deletedAt = story(seed).world.now()

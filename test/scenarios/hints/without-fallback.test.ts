@@ -1,6 +1,6 @@
-// An owner that is up but does not answer (slow, or suspected), and no fallback for it. The coordinator keeps the hint
-// beside its own copy (docs/internals/hints.md). The hint fills no slot, but the primary gets the write as soon as it
-// is back.
+// A primary is up but unresponsive (slow or suspected), and there is no fallback for it. The coordinator then
+// stores the hint next to its own replica (docs/internals/hints.md). That hint does not count toward the
+// quorum, but the primary gets the write as soon as it is back.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -16,12 +16,12 @@ import {
 } from '../../lab/sim/helpers.js'
 
 describe('a suspected primary without a fallback', () => {
-  it('three nodes, the default: it gets the writes that were acknowledged while it was isolated', () => {
+  it('gets the writes that were acknowledged while it was isolated, in the default cluster of three nodes', () => {
     const world = startWorld({ seed: 1, nodes: 3 })
     const key = keyLedBy(world, 1)
     mustPut(world, key, 'v0', { w: 3, conflicts: 'last-write-wins' })
     for (const other of [0, 2, 3]) separate(world, 1, other)
-    // All nodes detect it.
+    // Send requests until all nodes detect the failure.
     for (let i = 0; i < 20; i++) world.client.get(`x${i}`, { r: 3 })
     for (const via of [2, 3]) for (let i = 0; i < 20; i++) world.client.get(`x${i}`, { r: 3, via })
     world.pass(2_000)
@@ -41,7 +41,7 @@ describe('a suspected primary without a fallback', () => {
     expect(valuesAtEach(world, key)).toEqual([['v5'], ['v5'], ['v5']])
   })
 
-  it('five nodes in two halves: writes of one half reach all three primaries when the halves are connected again', () => {
+  it('gets the writes from the other side of a network partition once it heals, with five nodes', () => {
     const world = startWorld({ seed: 2, nodes: 5 })
     for (const a of [1, 2]) for (const b of [3, 4, 5]) separate(world, a, b)
     for (const via of [1, 2, 3, 4, 5]) for (let i = 0; i < 20; i++) world.client.get(`x${i}`, { r: 3, via })
@@ -55,11 +55,11 @@ describe('a suspected primary without a fallback', () => {
     expect(lacking).toEqual([])
   })
 
-  it('three nodes: one is slow for longer than the timeout of a put, and then its thread is ended', () => {
+  it('gets a put although it is slow for longer than the timeout and is then killed, with three nodes', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
     const key = keyLedBy(world, 1)
     const [, , third] = preference(world, key) as [NodeId, NodeId, NodeId]
-    // Its event loop is blocked: it takes no turn any more.
+    // Block its event loop, so that it takes no more turns.
     world.threads.awake.add(third)
     world.pass(300)
     world.tellSupervisor({ type: 'node-slow', node: third, silentMs: 300 })
@@ -73,7 +73,7 @@ describe('a suspected primary without a fallback', () => {
     expect(valuesAtEach(world, key)).toEqual([['v'], ['v'], ['v']])
   })
 
-  it('five nodes: a put whose timeout is shorter than the detection, then the slow node dies', () => {
+  it('gets a put whose timeout is shorter than failure detection, although it is then killed, with five nodes', () => {
     const world = startWorld({ seed: 4, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [, , third] = preference(world, key) as [NodeId, NodeId, NodeId]

@@ -1,5 +1,6 @@
-// Nodes join and leave while a cluster of threads serves: no request fails, no key is lost, each partition is handed
-// over once, a node that dies during a transfer leaves nothing half done, and the ring survives a restart.
+// Nodes join and leave while a cluster of real threads serves requests. No request fails, no key is lost,
+// each partition is transferred once, a node that dies during a transfer leaves no partial state, and the
+// ring survives a restart.
 
 import { existsSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
@@ -9,12 +10,13 @@ import { singleAddress } from '../../../src/core/protocol/address.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const workers = 16
-/** Each worker has keys of its own: two that write one key would overwrite each other. */
+/** Each worker has its own keys, because two workers on one key would overwrite each other. */
 const keys = Array.from({ length: 100 * workers }, (_, i) => `k${i}`)
 
 /**
- * Writes and reads all the time; each key counts up, and what was acknowledged last is remembered. By strict quorums: on
- * a busy machine a node may count as slow, and not every read sees the hint of its fallback.
+ * Continuously increments keys and reads them back, and remembers the last acknowledged value of each. It
+ * uses strict quorums, because on a busy machine a node may count as slow, and not every read sees its
+ * fallback's hint.
  */
 class Load {
   readonly latest = new Map<string, number>()
@@ -62,7 +64,7 @@ async function untilSettled(cluster: LocalCluster, members?: readonly number[]):
     () => {
       const { isChanging, transfers } = cluster.admin.transfers()
       for (const transfer of transfers) tries = Math.max(tries, transfer.tries)
-      // The committed change may not have begun yet.
+      // The committed change may not have started yet.
       const here = cluster.admin.ring().nodes.map(({ node }) => node)
       return !isChanging && (members === undefined || here.join() === members.join())
     },
@@ -71,8 +73,8 @@ async function untilSettled(cluster: LocalCluster, members?: readonly number[]):
   return tries
 }
 
-describe('members of a cluster of threads', () => {
-  test('a node joins, another leaves, both under load: no request fails and no key is lost', async () => {
+describe('membership changes on real threads', () => {
+  test('no request fails and no key is lost while one node joins and another leaves under load', async () => {
     const dir = temporary()
     const cluster = await openCluster({ dir, nodes: 4, partitions: 32 })
     const load = new Load(cluster)
@@ -102,7 +104,7 @@ describe('members of a cluster of threads', () => {
     await expectNothingLost(again, load)
   }, 120_000)
 
-  test('the joining node dies half-way: it restarts, and nothing is lost', async () => {
+  test('a joining node that dies halfway restarts, and nothing is lost', async () => {
     const cluster = await openCluster({ dir: temporary(), nodes: 4, partitions: 64 })
     const load = new Load(cluster)
     await until('all keys were written', () => load.latest.size === keys.length)
@@ -181,7 +183,7 @@ describe('gossip between nodes', () => {
       undefined,
     )
 
-  test('two nodes each serve a join at the same time: both new nodes are members, and stay so', async () => {
+  test('two joins that are requested at different nodes at the same time both take effect, and survive a restart', async () => {
     const dir = temporary()
     const cluster = await openCluster({ dir, nodes: 3, gossipEveryMs: 100 })
     await Promise.all([wish(cluster, 1, 4), wish(cluster, 3, 5)])
@@ -197,7 +199,7 @@ describe('gossip between nodes', () => {
     expect(again.admin.ring().nodes.map(({ node }) => node)).toEqual([1, 2, 3, 4, 5])
   })
 
-  test('a node that dies right after it has served a join remembers it', async () => {
+  test('a node that dies right after accepting a join remembers it', async () => {
     const cluster = await openCluster({ dir: temporary(), nodes: 3, gossipEveryMs: 100 })
     await wish(cluster, 2, 4)
     await cluster.faults.kill(2)
@@ -205,7 +207,7 @@ describe('gossip between nodes', () => {
     await untilSettled(cluster)
   })
 
-  test('a plan is committed while a node is blocked: the node gets it when it wakes', async () => {
+  test('a node that is blocked while a plan is committed gets the new ring when it resumes', async () => {
     const cluster = await openCluster({ dir: temporary(), nodes: 4, gossipEveryMs: 100 })
     await cluster.faults.stall(3, 2_000)
     cluster.admin.plan({ join: 1 })

@@ -1,6 +1,6 @@
-// Dynamo 4.8.1 in the whole cluster: any node takes a request to join or leave, stores it, and spreads it by gossip.
-// The claimant, which moves partitions, learns of it in the same way. When a message about the ring is lost, another
-// node repeats it.
+// Membership (Dynamo 4.8.1) in a whole cluster. Any node accepts a request to join or leave, stores it, and
+// spreads it by gossip. The claimant, which moves partitions, learns of it in the same way. If a message
+// about the ring is lost, another node repeats it.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -22,7 +22,7 @@ function filled(seed: number, nodes = 4): World {
 
 let requests = 5_000_000
 
-/** Requests a change from one node; the answer comes later. */
+/** Requests a change from one node. The returned object gets its `answer` when the response arrives. */
 function wish(world: World, node: NodeId, ...changes: Change[]): { answer: Message | undefined } {
   const asked: { answer: Message | undefined } = { answer: undefined }
   const request = ++requests
@@ -70,8 +70,8 @@ function expectSettled(world: World, members: readonly NodeId[]): void {
   }
 }
 
-describe('a node that joins', () => {
-  it('by a request to any node: all nodes learn of it, it gets its partitions, nothing is lost', () => {
+describe('a join', () => {
+  it('requested at any node reaches all nodes, and the new node gets its partitions without data loss', () => {
     const world = filled(1)
     const asked = wish(world, 3, join(5))
     expect(world.runUntil(() => asked.answer !== undefined, 5_000)).toBe(true)
@@ -79,7 +79,7 @@ describe('a node that joins', () => {
     expectSettled(world, [1, 2, 3, 4, 5])
   })
 
-  it('while another joins through another node: both are members, and there is one ring', () => {
+  it('concurrent with another join at a different node yields one ring with both new members', () => {
     const world = filled(2)
     const asked = [wish(world, 1, join(5)), wish(world, 4, join(6))]
     world.pass(500)
@@ -87,11 +87,11 @@ describe('a node that joins', () => {
     expectSettled(world, [1, 2, 3, 4, 5, 6])
   })
 
-  it('by a request to a node that is cut off: the others learn of it when the links are repaired', () => {
+  it('requested at an isolated node reaches the others once the links are repaired', () => {
     const world = filled(3)
     for (const other of [0, 1, 2, 3]) separate(world, 4, other)
     wish(world, 4, join(5))
-    // The request itself came from outside of the cluster.
+    // Deliver the request directly, as if it came from outside the cluster.
     world.network.healAll()
     for (const other of [0, 1, 2, 3]) separate(world, 4, other)
     const to = singleAddress('gossip', 4)
@@ -105,7 +105,7 @@ describe('a node that joins', () => {
     expectSettled(world, [1, 2, 3, 4, 5])
   })
 
-  it('twice, through two nodes before they exchange gossip: it is a member once', () => {
+  it('requested at two nodes before they exchange gossip adds the member once', () => {
     const world = filled(4)
     wish(world, 1, join(5))
     wish(world, 2, join(5))
@@ -113,13 +113,13 @@ describe('a node that joins', () => {
   })
 })
 
-describe('an acknowledged change', () => {
-  it('is remembered by a node that dies right afterwards, although no other node has heard of it', () => {
+describe('a membership change', () => {
+  it('is remembered by a node that dies right after storing it, before any other node knows of it', () => {
     const world = filled(5)
     for (const other of [1, 2, 4]) separate(world, 3, other)
     world.network.cutLink(3, supervisorThread)
     const asked = wish(world, 3, join(5))
-    // Its answer cannot leave, but its store has the change.
+    // The node's response cannot get out, but its store has the change.
     world.pass(1_000)
     expect(asked.answer).toBeUndefined()
     world.kill(3)
@@ -128,7 +128,7 @@ describe('an acknowledged change', () => {
     expectSettled(world, [1, 2, 3, 4, 5])
   })
 
-  it('survives a power cut', () => {
+  it('survives a power failure once it is acknowledged', () => {
     const world = filled(6)
     const asked = wish(world, 2, join(5))
     expect(world.runUntil(() => asked.answer !== undefined, 5_000)).toBe(true)
@@ -159,7 +159,7 @@ describe('the ring', () => {
     expectSettled(world, [1, 2, 3, 4, 5])
   })
 
-  it('and membership agree everywhere although a third of all messages is lost', () => {
+  it('and the membership converge although 30% of all messages are lost', () => {
     const world = filled(9)
     setNetwork(world, { loss: 0.3 })
     wish(world, 1, join(5))

@@ -1,11 +1,12 @@
-// Messages from node 1 to node 2 are lost for ever, those from 2 to 1 arrive. A message proves that node 2 has received
-// something from node 1 only if it is an answer: node 2's own requests, probes and gossip do not end the suspicion.
+// All messages from node 1 to node 2 are lost, while those from 2 to 1 arrive. Only a response proves that
+// node 2 has received something from node 1, so node 2's own requests, probes and gossip must not clear the
+// suspicion.
 
 import { expect, it } from 'vitest'
 import type { World } from '../../../src/lab/sim/world.js'
 import { answerOf, keyLedBy, nodeOf, preference, startLedWorld } from '../../lab/sim/helpers.js'
 
-/** A key that `coordinator` is the first replica of, and `replica` another one. */
+/** Returns a key whose first primary is `coordinator`, and whose primaries include `replica`. */
 function keyOf(world: World, coordinator: number, replica: number): string {
   for (let i = 0; ; i++) {
     const key = keyLedBy(world, coordinator, `key-${i}`)
@@ -30,7 +31,7 @@ it.each([
   let stalled = 0
   const writes = { w: 2, dw: 1, timeoutMs: 5_000, conflicts: 'last-write-wins' } as const
   for (let i = 0; i < 300; i++) {
-    // Node 2 sends requests to node 1 too, gets no answer, and probes it.
+    // Node 2 also sends requests to node 1, gets no response, and probes it.
     if (bothWrite) world.client.put(other, `o${i}`, { ...writes, coordinator: 2 })
     const begun = world.now()
     const request = world.client.put(key, `v${i}`, { ...writes, w: nodes === 3 ? 2 : 3, coordinator: 1 })

@@ -1,5 +1,5 @@
-// The report of a plan (how much moves, between which nodes, how even the load gets) predicts what its execution does:
-// with weights, hosts and zones, with nodes that leave, and for a first ring.
+// A plan's report (how much moves, between which nodes, and how even the load becomes) predicts the result of
+// executing it: with weights, hosts and zones, with nodes that leave, and for a first ring.
 
 import { describe, expect, it } from 'vitest'
 import type { Member } from '../../../src/core/ring/planning/members.js'
@@ -54,14 +54,14 @@ function filled(seed: number, nodes: number, partitions: number, n = 3): World {
   return world
 }
 
-describe('a plan', () => {
-  it('for members of unequal weight', () => {
+describe('the report of a plan', () => {
+  it('is accurate for members of unequal weight', () => {
     const world = filled(1, 4, 32)
     const before = [1, 2, 3, 4].map((node) => member(node))
     carryOut(world, before, [member(1, { weight: 3 }), member(2), member(3), member(4, { weight: 0.5 })])
   })
 
-  it('for members on hosts and in zones, one of which leaves', () => {
+  it('is accurate for members on hosts and in zones, one of which leaves', () => {
     const world = filled(2, 6, 36)
     const placed = [1, 2, 3, 4, 5, 6].map((node) =>
       member(node, { host: `h${node % 4}`, zone: `z${node % 3}`, weight: 1 + (node % 2) }),
@@ -74,14 +74,14 @@ describe('a plan', () => {
     carryOut(world, placed, placed.slice(1))
   })
 
-  it('for a node that takes the place of another', () => {
+  it('is accurate when one node replaces another', () => {
     const world = filled(3, 3, 16)
     const before = [1, 2, 3].map((node) => member(node))
     const after = [1, 2, 4].map((node) => member(node))
     carryOut(world, before, after, substitute(world.ring.owners, 3, 4))
   })
 
-  it('that replaces all members, with unequal weights: planned from nothing', () => {
+  it('is accurate when all members are replaced by nodes of unequal weight', () => {
     const world = filled(4, 3, 16)
     const before = [1, 2, 3].map((node) => member(node))
     carryOut(
@@ -91,7 +91,7 @@ describe('a plan', () => {
     )
   })
 
-  it('that replaces all members, in zones', () => {
+  it('is accurate when all members are replaced by nodes in zones', () => {
     const world = filled(5, 3, 24)
     const before = [1, 2, 3].map((node) => member(node))
     const after = [4, 5, 6, 7, 8, 9].map((node) =>
@@ -100,7 +100,7 @@ describe('a plan', () => {
     carryOut(world, before, after)
   })
 
-  it('in which one member has nearly all partitions, planned from nothing', () => {
+  it('is accurate when all members are replaced and one new node has nearly all the weight', () => {
     const world = filled(6, 3, 13, 2)
     const before = [1, 2, 3].map((node) => member(node))
     carryOut(
@@ -110,7 +110,7 @@ describe('a plan', () => {
     )
   })
 
-  it('that leaves everything where it is moves nothing', () => {
+  it('shows no moves for an unchanged ring, and all partitions moving for a first ring', () => {
     const world = filled(7, 3, 16)
     const members = [1, 2, 3].map((node) => member(node))
     const report = describePlan(world.ring.owners, world.ring.owners, members, members, 3)

@@ -1,5 +1,5 @@
-// Invalid or impossible plans: the node that gets one refuses it with the reason, and spreads nothing. Invalid
-// histories of membership on a disk: the node names the fault and does not start.
+// A node that receives an invalid or impossible plan refuses it with a reason, and does not spread it. A node
+// that finds an invalid membership history on its disk reports the fault and does not start.
 
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
@@ -65,7 +65,7 @@ const refused: readonly (readonly [string, unknown])[] = [
   ['the weight that it has', [{ kind: 'weight', node: 1, weight: 1 }]],
 ]
 
-describe('an invalid change of members', () => {
+describe('an invalid membership change', () => {
   it.each(refused)('%s is refused with the reason, and does not spread', (_what, changes) => {
     const world = startWorld({ seed: 1, nodes: 4, partitions: 8, gossipEveryMs: 500 })
     const before = digestOf(world.members.history)
@@ -98,7 +98,7 @@ describe('an invalid change of members', () => {
   })
 })
 
-describe('changes of members of every kind', () => {
+describe('membership changes of every kind', () => {
   it('weights, zones and replacements are carried out one after the other, and nothing is lost', () => {
     const world = startWorld({ seed: 3, nodes: 4, partitions: 16, gossipEveryMs: 500 })
     for (let i = 0; i < 30; i++) mustPut(world, `k${i}`, `of ${i}`, { w: 3, dw: 3 })
@@ -126,7 +126,7 @@ describe('changes of members of every kind', () => {
   })
 })
 
-describe('a history on a disk', () => {
+describe('a stored membership history', () => {
   const damages: readonly (readonly [string, (whole: Uint8Array) => Uint8Array])[] = [
     ['of an unknown format', (whole) => resealed(whole, (bytes) => bytes.writeUInt8(9, 0))],
     ['with changed bytes', (whole) => flipped(whole, whole.length - 8)],
@@ -150,7 +150,10 @@ describe('a history on a disk', () => {
   })
 })
 
-/** Each entry: time, issuer, serial, and the kind of its one change (1: leaves). */
+/**
+ * Encodes a history. Each entry is a time, an issuer, a serial number, and the kind of its only change (1 is
+ * a leave).
+ */
 function entries(...each: readonly (readonly number[])[]): Uint8Array {
   const writer = new Writer(64)
   writer.u8(1)

@@ -1,5 +1,5 @@
-// ring.json, as the process finds it at its start. Any other content than the stored ring is refused with the reason:
-// with another ring, the cluster would look for its data in the wrong places.
+// Validation of ring.json at startup. Invalid content is refused with a reason, because with a wrong ring the
+// cluster would look for its data in the wrong places.
 
 import { describe, expect, it } from 'vitest'
 import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
@@ -9,7 +9,7 @@ import { mustPut, settle, startWorld, values } from '../../lab/sim/helpers.js'
 
 type Stored = Record<string, unknown> & { change: Record<string, unknown> }
 
-/** The process died while node 5 was joining. */
+/** Returns a world in which node 5 is in the middle of joining. */
 function changing(seed: number): World {
   const world = startWorld({ seed, nodes: 4, partitions: 8 })
   for (let i = 0; i < 20; i++) mustPut(world, `k${i}`, `of ${i}`, { w: 3, dw: 3 })
@@ -47,7 +47,7 @@ const damages: readonly (readonly [string, (ring: Stored) => unknown])[] = [
 ]
 
 describe('ring.json', () => {
-  it('that is valid is used, also in the middle of a change', () => {
+  it('that is valid is loaded, even in the middle of a change', () => {
     const world = changing(1)
     world.crashAndRestart('process', 0)
     expect(world.runUntil(() => world.ring.change === undefined, 120_000)).toBe(true)
@@ -63,7 +63,7 @@ describe('ring.json', () => {
     )
   })
 
-  it('cannot be made with invalid nodes or too many copies', () => {
+  it('cannot be created with duplicate nodes, or with more replicas than nodes', () => {
     const { ring } = startWorld({ seed: 3, nodes: 3 })
     expect(() => createRing({ ...ring, nodes: [1, 1, 2] })).toThrow('a node is named twice')
     expect(() => createRing({ ...ring, copies: 4 })).toThrow('more copies than nodes')
