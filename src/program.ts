@@ -68,5 +68,8 @@ export function findProgram(program: () => URL): URL {
   } catch {
     // A CommonJS bundle has no `import.meta.url`.
   }
-  throw new RingspunError('bundled', 'ringspun is in a bundle, and does not find the programs of its threads')
+  throw new RingspunError(
+    'bundled',
+    'ringspun has been bundled, and cannot find the programs for its threads',
+  )
 }

@@ -224,7 +224,7 @@ export class Reader {
 
   private take(count: number): number {
     const at = this.at
-    if (count > this.end - at) throw new Malformed('cut off')
+    if (count > this.end - at) throw new Malformed('truncated')
     this.at = at + count
     return at
   }

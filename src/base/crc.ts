@@ -119,7 +119,7 @@ function shiftOf(power: number): Int32Array {
  * the bytes. CRCs are linear, so the difference between the seeds is advanced over `length` zero bytes, as in
  * zlib's crc32_combine.
  */
-export function crc32Begun(sum: number, begin: number, other: number, length: number): number {
+export function crc32Reseeded(sum: number, begin: number, other: number, length: number): number {
   let difference = begin ^ other
   for (let power = 0, left = length; left > 0; power++, left >>>= 1)
     if ((left & 1) !== 0) difference = shift(shiftOf(power), difference)

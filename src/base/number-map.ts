@@ -47,7 +47,7 @@ export class NumberMap<V> implements Iterable<[number, V]> {
   /** Sets the value for a key, where 1 <= key < 2^32. */
   set(key: number, value: V): void {
     const known = key | 0
-    if (known === 0) throw new Error('invariant broken: 0 is the number of no request')
+    if (known === 0) throw new Error('invariant broken: 0 is not a valid request ID')
     const at = this.place(known)
     if (this.keys[at] === 0) {
       if ((this.count + 1) * 2 > this.keys.length) {

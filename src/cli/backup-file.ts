@@ -11,7 +11,7 @@ import { inflateSync } from 'node:zlib'
 import { onlyMalformed } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import { renamePatiently } from '../base/system/rename.js'
+import { renameWithRetry } from '../base/system/rename.js'
 import { isStoredName } from '../client/keys.js'
 import type { BucketSurvey } from '../client/operator/restore.js'
 import { hashOf } from '../core/ring/ring.js'
@@ -44,7 +44,7 @@ export async function writeAtomically(path: string, pieces: AsyncIterable<Uint8A
     await sync(file)
     // A later backup to the same path may have replaced the temporary file with its own.
     if (!hasName(file, part)) throw notWritten(path, new Error(`${part} was replaced by another process`))
-    renamePatiently(part, path)
+    renameWithRetry(part, path)
     syncDirectory(dirname(path))
   } catch (error) {
     if (hasName(file, part)) rmSync(part, { force: true })

@@ -9,7 +9,7 @@
 import { existsSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
-import { renamePatiently } from '../base/system/rename.js'
+import { renameWithRetry } from '../base/system/rename.js'
 import { makeDirectory, removeDirectory, syncDirectory } from '../storage/directories.js'
 
 const stageName = 'restore.part'
@@ -67,7 +67,7 @@ export function createStage(dir: string): Stage {
   const publish = () => {
     checkDestination(dir, isInside ? stageName : undefined)
     if (isInside) return moveUp(path, dir)
-    renamePatiently(path, dir)
+    renameWithRetry(path, dir)
     syncDirectory(dirname(dir))
   }
   return { path, publish: () => withTypedError(dir, publish), discard: () => removeDirectory(path) }
@@ -76,7 +76,7 @@ export function createStage(dir: string): Stage {
 function moveUp(stage: string, dir: string): void {
   const names = readdirSync(stage)
   for (const group of [names.filter((name) => !isIdentity(name)), names.filter(isIdentity).sort()]) {
-    for (const name of group) renamePatiently(join(stage, name), join(dir, name))
+    for (const name of group) renameWithRetry(join(stage, name), join(dir, name))
     syncDirectory(dir)
   }
   removeDirectory(stage)

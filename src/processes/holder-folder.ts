@@ -5,7 +5,7 @@
 //     begin     locked by the process that is spawning a holder
 //     log       the log of all holders, including the last output of one that crashed
 //     alone/    socket and pid of an application that uses the directory exclusively, while it is open
-//     code-*    V8's code cache, so that the next holder starts faster (src/base/system/kept-code.ts)
+//     code-*    V8's code cache, so that the next holder starts faster (src/base/system/code-cache.ts)
 //
 // Invariant: only the user who owns the folder can access it.
 
@@ -24,7 +24,7 @@ import {
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
-import { renamePatiently } from '../base/system/rename.js'
+import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
 import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
 import { checkDataDirectory, processesDirectory } from '../storage/data-directory.js'
@@ -112,7 +112,7 @@ export function newPipe(): string {
 export function publishPipe(folder: string, pipe: string): void {
   const fresh = join(folder, `socket-${process.pid}`)
   writeFileSync(fresh, pipe.slice(pipePrefix.length))
-  renamePatiently(fresh, join(folder, 'socket'))
+  renameWithRetry(fresh, join(folder, 'socket'))
 }
 
 /** Returns the pipe of the last process that listened for this folder, or undefined if there was none. */

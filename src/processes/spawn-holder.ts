@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError } from '../base/errors.js'
-import { renamePatiently } from '../base/system/rename.js'
+import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
 import { findProgram, holderProgram } from '../program.js'
 import { resolverFlags } from '../runtime/threads/thread-flags.js'
@@ -59,7 +59,7 @@ function logOf(folder: string): string {
 }
 
 function openLog(path: string): number {
-  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > logBytesMax) renamePatiently(path, `${path}.1`)
+  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > logBytesMax) renameWithRetry(path, `${path}.1`)
   return openSync(path, 'a', 0o600)
 }
 

@@ -20,17 +20,17 @@ import type { History } from '../core/membership/history.js'
 import { Suspicion } from '../core/membership/suspicion.js'
 import { singleAddress } from '../core/protocol/address.js'
 import type {
+  Broadcast,
   Envelope,
   HintedHandoffMessage,
   HostMessage,
   Message,
-  News,
   VnodeMessage,
   WatchMessage,
 } from '../core/protocol/envelope.js'
 import type { NodesChanged, RingChanged } from '../core/protocol/nodes.js'
 import type { FetchEntries } from '../core/protocol/range.js'
-import { answers, promptRequests, refusalOf } from '../core/protocol/roles.js'
+import { promptRequests, refusalOf, responseTypes } from '../core/protocol/roles.js'
 import { preferenceList } from '../core/ring/preference.js'
 import { hashOf, partitionOf } from '../core/ring/ring.js'
 import { Accounts, reportAccounts } from './accounts/accounts.js'
@@ -189,7 +189,11 @@ export class Dispatcher {
     const { node } = envelope.from
     // Only a response proves that the link works in both directions. Requests and gossip also arrive from a
     // node that receives nothing.
-    if (this.suspicion.isAwaited(node) && answers.has(envelope.message.type) && this.suspicion.clear(node))
+    if (
+      this.suspicion.isAwaited(node) &&
+      responseTypes.has(envelope.message.type) &&
+      this.suspicion.clear(node)
+    )
       this.noteResponse(node)
     this.inbox.push(envelope)
   }
@@ -444,7 +448,7 @@ export class Dispatcher {
   }
 
   /** Broadcasts a change of the nodes or the ring to all of this thread's actors. */
-  private broadcast(news: Envelope<News>): void {
+  private broadcast(news: Envelope<Broadcast>): void {
     const message = news.message.type === 'nodes-changed' ? this.withSuspicions(news.message) : news.message
     const envelope = { ...news, message }
     this.actors.broadcast(envelope)

@@ -18,11 +18,11 @@ import type { Millis, NodeId, Partition } from '../base/units.js'
 import { encodeHistory, type History } from '../core/membership/history.js'
 import { singleAddress, vnodeAddress } from '../core/protocol/address.js'
 import type {
+  Broadcast,
   Envelope,
   GatewayMessage,
   GossipMessage,
   Message,
-  News,
   VnodeMessage,
 } from '../core/protocol/envelope.js'
 import type { PersistMembership } from '../core/protocol/gossip.js'
@@ -100,7 +100,7 @@ export class NodeActors {
   }
 
   /** Broadcasts a change of the nodes or the ring to all actors. */
-  broadcast(news: Envelope<News>): void {
+  broadcast(news: Envelope<Broadcast>): void {
     for (const state of [this.gateway, this.hintedHandoff, this.antiEntropy, this.reaper, this.claimant]) {
       if (state !== undefined) this.receive({ ...news, to: state.self })
     }
@@ -163,7 +163,7 @@ export class Membership {
   }
 
   /** Delivers a change of the nodes or the ring. */
-  broadcast(news: Envelope<News>): void {
+  broadcast(news: Envelope<Broadcast>): void {
     this.receive({ ...news, to: this.state.self })
   }
 
@@ -187,9 +187,13 @@ export class Vnodes {
   private readonly states: (VnodeState | undefined)[] = []
   private readonly ports: DispatcherPorts
   private readonly turn: DispatcherTurn
-  private readonly latestNews: () => readonly (News | undefined)[]
+  private readonly latestNews: () => readonly (Broadcast | undefined)[]
 
-  constructor(ports: DispatcherPorts, turn: DispatcherTurn, latestNews: () => readonly (News | undefined)[]) {
+  constructor(
+    ports: DispatcherPorts,
+    turn: DispatcherTurn,
+    latestNews: () => readonly (Broadcast | undefined)[],
+  ) {
     this.ports = ports
     this.turn = turn
     this.latestNews = latestNews
@@ -233,7 +237,7 @@ export class Vnodes {
   }
 
   /** Broadcasts a change of the nodes or the ring to all vnodes. */
-  broadcast(news: Envelope<News>): void {
+  broadcast(news: Envelope<Broadcast>): void {
     const { turn, ports } = this
     for (const state of this.states) {
       if (state === undefined) continue

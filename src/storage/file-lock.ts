@@ -65,7 +65,7 @@ function lockByLibc(): TryLock | undefined {
   const wanted = new Int16Array(flockBytes / 2)
   wanted[0] = writeLock
   return (file) => {
-    if (system.controlBy(file, lockOpenFile, wanted) === 0) return true
+    if (system.fcntlPointer(file, lockOpenFile, wanted) === 0) return true
     const error = system.errorName()
     if (error === 'EAGAIN' || error === 'EACCES') return false
     throw new Error(`fcntl: ${error}`)

@@ -15,7 +15,7 @@ import { type FileHandle, open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
-import { renamePatiently } from '../base/system/rename.js'
+import { renameWithRetry } from '../base/system/rename.js'
 import { syncDirectory } from './directories.js'
 
 interface Found {
@@ -80,7 +80,7 @@ function replace(path: string, bytes: Buffer): void {
     } finally {
       closeSync(handle)
     }
-    renamePatiently(fresh, path)
+    renameWithRetry(fresh, path)
     syncDirectory(dirname(path))
   } catch (error) {
     discard(fresh)
@@ -125,7 +125,7 @@ export async function replaceJson(path: string, value: unknown, isWanted: () => 
     await synced(await open(fresh, 'w', 0o600), (file) => file.writeFile(textOf(value)))
     if (!isWanted()) return await rm(fresh, { force: true })
     // Rename synchronously after the check, so that no other write can come in between.
-    renamePatiently(fresh, path)
+    renameWithRetry(fresh, path)
     // Windows cannot fsync a directory. Its file system journal keeps names consistent.
     if (process.platform !== 'win32') await synced(await open(dirname(path), 'r'))
   } catch (error) {

@@ -13,7 +13,7 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { renamePatiently } from '../base/system/rename.js'
+import { renameWithRetry } from '../base/system/rename.js'
 import { syncDirectory } from './directories.js'
 import { sqliteStoreLooksIntact } from './sqlite/sqlite-store.js'
 import type { StoreKind } from './store.js'
@@ -40,7 +40,7 @@ export function setAside(dir: string, kind: StoreKind): string | undefined {
   for (let number = 1; number <= corruptStoresMax; number++) {
     const aside = asidePath(dir, number)
     if (existsSync(aside)) continue
-    renamePatiently(join(dir, objectsFolder), aside)
+    renameWithRetry(join(dir, objectsFolder), aside)
     syncDirectory(dir)
     return aside
   }

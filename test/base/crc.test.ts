@@ -3,7 +3,7 @@
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { crc32, crc32Begun, crc32In } from '../../src/base/crc.js'
+import { crc32, crc32In, crc32Reseeded } from '../../src/base/crc.js'
 import { runs } from '../support/runs.js'
 
 test('it equals the sum of zlib for any bytes, any part of them and any initial value', () => {
@@ -46,9 +46,9 @@ test('another initial value needs no second pass over the bytes', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 5_000 }), number, number, (bytes, begin, other) => {
       const sum = crc32(bytes, begin)
-      expect(crc32Begun(sum, begin, other, bytes.length)).toBe(crc32(bytes, other))
+      expect(crc32Reseeded(sum, begin, other, bytes.length)).toBe(crc32(bytes, other))
     }),
   )
   const large = Buffer.alloc(3_000_001, 'abc')
-  expect(crc32Begun(crc32(large, 1), 1, 2, large.length)).toBe(zlibCrc32(large, 2))
+  expect(crc32Reseeded(crc32(large, 1), 1, 2, large.length)).toBe(zlibCrc32(large, 2))
 })

@@ -16,7 +16,7 @@ import type {
   TransferProgress,
 } from '../../core/protocol/handoff.js'
 import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/nodes.js'
-import { beginChange, type Ring, withMoved } from '../../core/ring/ring.js'
+import { type Ring, startChange, withMoved } from '../../core/ring/ring.js'
 import { type Transfer, transfersOf } from '../../core/ring/transfers.js'
 import { isAlive } from '../active-preference.js'
 import { type Actor, generationOf, type Turn } from '../actor.js'
@@ -164,8 +164,8 @@ const oldRingMsMax: Millis = 10_000
 function changeOwners(state: ClaimantState, message: ChangeOwners, turn: Turn): void {
   const { ring } = state
   if (ring === undefined || ring.change !== undefined || state.persisting !== undefined) return
-  const next = beginChange(ring, Uint16Array.from(message.owners), message.copies)
-  turn.note(`the ring changes from epoch ${ring.epoch} on: its nodes, weights or replica count differ`)
+  const next = startChange(ring, Uint16Array.from(message.owners), message.copies)
+  turn.note(`starts a ring change from epoch ${ring.epoch}: the nodes, weights or replica count have changed`)
   persistRing(state, next, turn)
   arm(state, turn)
 }
@@ -238,7 +238,7 @@ function persistArrived(state: ClaimantState, turn: Turn): void {
 
 function endChange(state: ClaimantState, copies: number, turn: Turn): void {
   if (state.transfers.size > 0)
-    turn.note(`the ring has changed: ${state.transfers.size} copies of partitions have moved`)
+    turn.note(`the ring has changed: ${state.transfers.size} partition replicas have moved`)
   for (const { transfer, giverGeneration: generation } of state.transfers.values()) {
     const { giver: node, partition } = transfer
     state.drops.push({ node, partition, copies, generation, due: turn.now + oldRingMsMax })
@@ -308,7 +308,7 @@ function reasonToWait(
   for (let earlier = 0; earlier < place; earlier++) {
     const other = state.transfers.get(transferKey(partition, earlier))
     if (other?.transfer.receiver === receiver && other.stage !== 'done')
-      return `node ${receiver} receives place ${earlier} of the partition first`
+      return `node ${receiver} must first receive position ${earlier} of the partition`
   }
   if (state.nodes[receiver]?.state !== 'up') return `node ${receiver}, the receiver, is not up`
   if (!isLost(state, giver) && state.nodes[giver]?.state !== 'up')
@@ -318,7 +318,7 @@ function reasonToWait(
   if (isFormerGiver) return `node ${receiver} has not dropped its former copy of the partition yet`
   for (const node of [receiver, giver]) {
     if ((running.get(node) ?? 0) >= transfersPerNodeMax)
-      return `node ${node} takes part in ${transfersPerNodeMax} other transfers`
+      return `node ${node} is busy with ${transfersPerNodeMax} other transfers`
   }
   return ''
 }

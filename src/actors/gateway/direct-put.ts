@@ -18,12 +18,12 @@ import { type Address, singleAddress, vnodeAddress } from '../../core/protocol/a
 import type { Envelope } from '../../core/protocol/envelope.js'
 import {
   Copy,
+  LastWriteWinsResponse,
   type Level,
   mayReadStale,
   type Put,
   type Replicated,
   type ReplicateFailed,
-  StampedAnswer,
 } from '../../core/protocol/write.js'
 import { countBits, noteFailed, noteStored, writeVerdict } from '../../core/quorum/tally.js'
 import { preferenceList } from '../../core/ring/preference.js'
@@ -192,7 +192,7 @@ function acknowledge(state: GatewayState, pending: PendingDirectPut, level: Leve
     state.unseenWrites.note(message.hash, counter, turn.now)
   turn.send(
     envelope.from as Address<'client'>,
-    new StampedAnswer({ actor: state.actor, counter, time: timestampSeconds(stamp) }, stamp, {
+    new LastWriteWinsResponse({ actor: state.actor, counter, time: timestampSeconds(stamp) }, stamp, {
       stored: countBits(tally.stored),
       durable: countBits(tally.durable),
       level,

@@ -7,8 +7,8 @@
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
-import { type Page, unitePages } from '../../core/indexing/pages.js'
-import { addTally, type Tally } from '../../core/indexing/tally.js'
+import { addCounts, type EntryCounts } from '../../core/indexing/counts.js'
+import { mergeEntryPages, type Page } from '../../core/indexing/pages.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { listOf, textsIn } from '../../core/protocol/key-list.js'
@@ -192,7 +192,7 @@ function answerRange({ envelope, answers }: PendingRange, turn: Turn): void {
   let { entries, isCut } = first
   if (!isSame) {
     const pages = fetched.map((each): Page => ({ entries: textsIn(each.entries), isCut: each.isCut }))
-    const united = unitePages(pages, limit, isReverse)
+    const united = mergeEntryPages(pages, limit, isReverse)
     entries = listOf(united.entries)
     isCut = united.isCut
   }
@@ -208,7 +208,10 @@ function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Tu
   const { n, r } = envelope.message
   // If every node holds all keys, each node takes the place of a slot.
   const eachHasAllKeys = ring.nodes.length <= n
-  const sums: (Tally | undefined)[] = Array.from({ length: eachHasAllKeys ? 0 : n }, () => new Int32Array(2))
+  const sums: (EntryCounts | undefined)[] = Array.from(
+    { length: eachHasAllKeys ? 0 : n },
+    () => new Int32Array(2),
+  )
   const invalidate = (slot: number) => {
     sums[slot] = undefined
   }
@@ -220,7 +223,7 @@ function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Tu
     for (let slot = 0; slot < (eachHasAllKeys ? 1 : n); slot++) {
       const sum = sums[eachHasAllKeys ? place : slot]
       if (tally.length === 0) invalidate(eachHasAllKeys ? place : slot)
-      else if (sum !== undefined) addTally(sum, Int32Array.from(tally.slice(2 * slot, 2 * slot + 2)))
+      else if (sum !== undefined) addCounts(sum, Int32Array.from(tally.slice(2 * slot, 2 * slot + 2)))
     }
     for (const partition of isKnown ? answer.lacking : [])
       invalidate(eachHasAllKeys ? place : preferenceList(ring, partition).indexOf(node))

@@ -117,7 +117,7 @@ export function storeHint(
   if (ring === undefined || ((isFull || isOld) && !message.neededForQuorum)) {
     state.refused++
     turn.note(
-      `refuses hints for node ${owner}: ${isFull ? 'they take too much room' : 'they have waited too long'}`,
+      `refuses hints for node ${owner}: ${isFull ? 'the size limit is reached' : 'the age limit is reached'}`,
     )
     reportMissedWrites(state, owner, turn)
     const failed = { type: 'replicate-failed', code: 'overloaded' } as const
@@ -136,9 +136,9 @@ export function storeHint(
   const hints = hintsOf(state, owner, turn.now)
   if (hints.count === 0) {
     hints.since = turn.now
-    const health = state.nodes[owner]?.state ?? 'away'
+    const health = state.nodes[owner]?.state ?? 'unreachable'
     turn.note(
-      `keeps hints for node ${owner}, which ${health === 'up' ? 'has not taken a write' : `is ${health}`}`,
+      `keeps hints for node ${owner}, which ${health === 'up' ? 'has missed a write' : `is ${health}`}`,
     )
   }
   if (earlier === undefined) hints.count++

@@ -84,7 +84,7 @@ function nodeExited(state: SupervisorState, message: NodeExited, turn: Turn): vo
   record.generation = Math.max(record.generation, message.generation)
   if (!message.failure) {
     record.state = 'draining'
-    turn.note(`node ${message.node} ends: ${message.reason}`)
+    turn.note(`node ${message.node} shuts down: ${message.reason}`)
     publishNodes(state, turn)
     return
   }
@@ -133,7 +133,7 @@ function nodeFull(state: SupervisorState, node: NodeId, turn: Turn): void {
 
 const reasonOf: Partial<Record<NodeState, string>> = {
   slow: ': its event loop is blocked',
-  full: ': its disk has no room',
+  full: ': its disk is out of space',
 }
 
 function changeState(state: SupervisorState, node: NodeId, from: NodeState, to: NodeState, turn: Turn): void {

@@ -40,8 +40,8 @@ export function startCatchUp(state: VnodeState, turn: Turn): void {
   const hasLostAll = turn.catchUp?.since === 0
   turn.note(
     hasLostAll
-      ? 'begins without data, and copies that of the others'
-      : 'may lack the last writes, and asks for them',
+      ? 'starts without data, and copies it from its peers'
+      : 'may be missing recent writes, and fetches them',
     `, partition ${self.partition} from nodes ${peers.map(({ node }) => node).join(' ')}`,
   )
   state.catchingUp = startWalk(

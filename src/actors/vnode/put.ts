@@ -202,13 +202,13 @@ function refusalBeforeWrite(
   if (turn.overloaded || turn.rarely('put-overloaded'))
     return { code: 'overloaded', details: { node: state.self.node } }
   if (crc32(message.value, message.hash) !== message.checksum) {
-    return { code: 'value-invalid', details: { reason: 'damaged on its way' } }
+    return { code: 'value-invalid', details: { reason: 'corrupted in transit' } }
   }
   const last = state.lastDots.get(message.key)
   for (const { actor, counter } of message.context?.clock ?? []) {
     const issued = actor === state.actor ? state.counter : actor === last?.actor ? last.counter : counter
     if (counter > issued) {
-      return { code: 'context-invalid', details: { reason: 'names a write that was never made' } }
+      return { code: 'context-invalid', details: { reason: 'refers to a write that never happened' } }
     }
   }
   // This replica has seen a later attempt at the same put from another coordinator.
@@ -394,7 +394,7 @@ function mergedVersion(
     incoming = decodeObject(value, hash)
   } catch (error) {
     onlyMalformed(error)
-    return { code: 'value-invalid', details: { reason: 'no object of this key' } }
+    return { code: 'value-invalid', details: { reason: 'not a valid object for this key' } }
   }
   const object = mergeWith(state, local, incoming)
   const bytes = encodeObject(object, hash).length

@@ -72,8 +72,8 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
   state.lastStamp = stamp
   if (!isFree && holder !== self.node)
     turn.note(
-      `decides in place of node ${holder}, which is not healthy`,
-      `, from partition ${self.partition} on`,
+      `takes over as decider from node ${holder}, which is not healthy`,
+      `, starting with partition ${self.partition}`,
     )
   term.word = taken
   term.since = stamp

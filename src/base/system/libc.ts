@@ -14,11 +14,11 @@ export interface Libc {
   mmap(at: bigint, bytes: number, protection: number, flags: number, file: number, from: number): bigint
   memfdCreate(name: string, flags: number): number
   /** `fcntl` with an integer argument. */
-  control(file: number, command: number, value: number): number
+  fcntl(file: number, command: number, value: number): number
   /** `fcntl` with a pointer argument. */
-  controlBy(file: number, command: number, value: Int16Array): number
+  fcntlPointer(file: number, command: number, value: Int16Array): number
   /** `posix_fallocate`. Returns an error number, or 0 on success. */
-  allocate(file: number, from: number, bytes: number): number
+  posixFallocate(file: number, from: number, bytes: number): number
   /**
    * Returns a descriptor that Node.js does not track. Node.js closes its own descriptors when a worker thread
    * exits.
@@ -61,9 +61,9 @@ function load(): Libc {
     madvise: library.func('int madvise(uintptr_t from, size_t bytes, int advice)'),
     mmap: (...given) => BigInt(mmap(...given) as number | bigint),
     memfdCreate: library.func('int memfd_create(const char *name, unsigned int flags)'),
-    control: (file, command, value) => fcntl(file, command, 'int', value) as number,
-    controlBy: (file, command, value) => fcntl(file, command, 'void *', value) as number,
-    allocate: library.func('int posix_fallocate(int file, int64_t from, int64_t bytes)'),
+    fcntl: (file, command, value) => fcntl(file, command, 'int', value) as number,
+    fcntlPointer: (file, command, value) => fcntl(file, command, 'void *', value) as number,
+    posixFallocate: library.func('int posix_fallocate(int file, int64_t from, int64_t bytes)'),
     open: library.func('int open(const char *path, int flags)'),
     close: library.func('int close(int file)'),
     pipe: library.func('int pipe2(_Out_ int *ends, int flags)'),

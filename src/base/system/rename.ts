@@ -13,7 +13,7 @@ const pausesMs = [1, 4, 15, 30, 50, 100, 200, 400, 400, 400, 400]
 let sleeper: Int32Array | undefined
 
 /** Like `renameSync`. On Windows it may block this thread for up to two seconds. */
-export function renamePatiently(from: string, to: string): void {
+export function renameWithRetry(from: string, to: string): void {
   for (const pauseMs of process.platform === 'win32' ? pausesMs : []) {
     try {
       return renameSync(from, to)

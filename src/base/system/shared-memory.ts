@@ -20,9 +20,9 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { version } from '../../version.js'
-import { createLivesFile, type LivesFile, removeLivesFile } from './lives-file.js'
 import { nodeProcess, runtime } from './node-process.js'
 import { MemoryFile, type MemoryName, nameOf, replacePages, tryPages } from './shared-pages.js'
+import { createStatusFile, removeStatusFile, type StatusFile } from './status-file.js'
 
 /** The purpose of a shared memory region. */
 export type SharedMemoryName =
@@ -47,7 +47,7 @@ export type SharedMemoryName =
   | 'word of one thread'
 
 /** The regions that are never offered to other processes, because only their creator uses them. */
-const ownNames: ReadonlySet<SharedMemoryName> = new Set([
+const privateNames: ReadonlySet<SharedMemoryName> = new Set([
   'native gate',
   'put times',
   'acknowledged writes',
@@ -58,7 +58,7 @@ const ownNames: ReadonlySet<SharedMemoryName> = new Set([
 export function createSharedMemory(name: SharedMemoryName, bytes: number): SharedArrayBuffer {
   try {
     const memory = allocate(bytes)
-    if (offer !== undefined && !ownNames.has(name)) names.set(memory, share(name, memory, offer))
+    if (offer !== undefined && !privateNames.has(name)) names.set(memory, share(name, memory, offer))
     return memory
   } catch (cause) {
     throw new RangeError(`cannot allocate ${bytes} bytes of shared memory for the ${name}`, { cause })
@@ -76,7 +76,7 @@ interface Offer {
    */
   readonly common: MemoryFile
   /** The file for the status table, until that table is created and takes it over. */
-  lives: LivesFile | undefined
+  statusFile: StatusFile | undefined
   readonly directory: string
   readonly since: number
   /** The memory that the previous holder process left behind. */
@@ -87,7 +87,7 @@ let offer: Offer | undefined
 
 /** Returns the reason why this process cannot share memory with others, or undefined if it can. */
 export function canMapMemory(): string | undefined {
-  if (process.platform !== 'linux') return 'only Linux can put shared pages under the memory of V8'
+  if (process.platform !== 'linux') return 'only Linux can map shared pages into the memory of V8'
   if (runtime !== 'node') return 'only Node.js can share memory between processes'
   try {
     const file = new MemoryFile()
@@ -112,21 +112,21 @@ export function canMapMemory(): string | undefined {
 export function offerMemory(directory: string, statusBytes: number): () => void {
   const obstacle = canMapMemory()
   if (obstacle !== undefined) throw new Error(obstacle)
-  const lives = createLivesFile(directory, statusBytes)
+  const statusFile = createStatusFile(directory, statusBytes)
   try {
-    tryPages(() => allocate(8), lives.descriptor)
-    writeSync(lives.descriptor, new Uint8Array(8), 0, 8, 0)
+    tryPages(() => allocate(8), statusFile.descriptor)
+    writeSync(statusFile.descriptor, new Uint8Array(8), 0, 8, 0)
   } catch (error) {
-    removeLivesFile(lives)
+    removeStatusFile(statusFile)
     throw error
   }
   const kept = findKeptMemory(directory)
-  const made: Offer = { common: new MemoryFile(), lives, directory, since: Date.now(), kept }
+  const made: Offer = { common: new MemoryFile(), statusFile, directory, since: Date.now(), kept }
   offer = made
   return () => {
     if (offer === made) offer = undefined
     made.common.close()
-    if (made.lives !== undefined) removeLivesFile(made.lives)
+    if (made.statusFile !== undefined) removeStatusFile(made.statusFile)
   }
 }
 
@@ -141,8 +141,8 @@ function share(name: SharedMemoryName, memory: SharedArrayBuffer, made: Offer): 
   const { common, directory, since } = made
   const bytes = memory.byteLength
   if (name === 'status table') {
-    const { descriptor } = made.lives ?? createLivesFile(directory, bytes)
-    made.lives = undefined
+    const { descriptor } = made.statusFile ?? createStatusFile(directory, bytes)
+    made.statusFile = undefined
     dropped.register(memory, () => closeSync(descriptor))
     replacePages(memory, descriptor, 0)
     return nameOf(descriptor, 0, bytes)
@@ -233,7 +233,7 @@ export function openMemory(name: MemoryName): SharedArrayBuffer {
 
 /** Maps the pages of a file that another process has open. */
 function mapFile({ path, file, from, bytes }: MemoryName): { memory: SharedArrayBuffer; descriptor: number } {
-  const gone = `the process that made ${path} has ended, or is not visible from here`
+  const gone = `the process that created ${path} has exited, or is not visible from here`
   // Check the inode before opening, because opening an unrelated device or pipe could have side effects.
   if (statSync(path, { throwIfNoEntry: false })?.ino !== file) throw new Error(gone)
   const descriptor = openSync(path, 'r+')
@@ -294,7 +294,7 @@ export const loadWord: (words: Int32Array, at: number) => number = ordersLoads
 // usable is decided elsewhere (src/storage/buffer/layout.ts).
 
 /** A holder process's description of a region that its successor may want. */
-export interface Keeping {
+export interface RetentionInfo {
   /** The purpose of the region. */
   readonly kind: string
   readonly directory: string
@@ -303,7 +303,7 @@ export interface Keeping {
 }
 
 export interface KeptMemory extends MemoryName {
-  readonly keeping: Keeping
+  readonly keeping: RetentionInfo
   readonly version: string
 }
 
@@ -313,7 +313,7 @@ const prefix = 'kept-'
 const own = new Set<string>()
 
 /** Writes a note that this process has the file open, and returns a function that removes the note. */
-function noteMemory(descriptor: number, { from, bytes }: MemoryName, keeping: Keeping): () => void {
+function noteMemory(descriptor: number, { from, bytes }: MemoryName, keeping: RetentionInfo): () => void {
   const { directory } = keeping
   const path = join(directory, `${prefix}${process.pid}-${descriptor}`)
   const note: KeptMemory = { ...nameOf(descriptor, from, bytes), keeping, version }

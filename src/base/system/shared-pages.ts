@@ -12,13 +12,16 @@ import { fstatSync, ftruncateSync, readFileSync, readSync, writeSync } from 'nod
 import { type Libc, libc } from './libc.js'
 
 // Constants from <sys/mman.h> and <fcntl.h>.
-const readAndWrite = 0x3
-const sharedAndFixed = 0x11
-const closeOnExec = 0x1
-const allowSealing = 0x2
-const noExecution = 0x8
-const addSeals = 1033
-const noSealsAndNoShrinking = 0x1 | 0x2
+const PROT_READ = 0x1
+const PROT_WRITE = 0x2
+const MAP_SHARED = 0x1
+const MAP_FIXED = 0x10
+const MFD_CLOEXEC = 0x1
+const MFD_ALLOW_SEALING = 0x2
+const MFD_NOEXEC_SEAL = 0x8
+const F_ADD_SEALS = 1033
+const F_SEAL_SEAL = 0x1
+const F_SEAL_SHRINK = 0x2
 
 /** The location at which another process of the same user can find a memory region. It is plain data. */
 export interface MemoryName {
@@ -54,10 +57,13 @@ const lost: SharedArrayBuffer[] = []
 export function replacePages(memory: SharedArrayBuffer, file: number, from: number): void {
   const { pageBytes, addressOf, mmap, errorName } = system()
   const at = addressOf(memory)
-  if (at % BigInt(pageBytes) !== 0n) throw new Error('the memory does not begin at a page')
-  if (mmap(at, wholePages(memory.byteLength), readAndWrite, sharedAndFixed, file, from) === at) return
+  if (at % BigInt(pageBytes) !== 0n) throw new Error('the memory is not page-aligned')
+  if (
+    mmap(at, wholePages(memory.byteLength), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, file, from) === at
+  )
+    return
   lost.push(memory)
-  throw new Error(`the pages of a file cannot be used as memory (mmap: ${errorName()})`)
+  throw new Error(`cannot map the file into memory (mmap: ${errorName()})`)
 }
 
 /** A sealed anonymous file, which grows one region at a time. */
@@ -66,14 +72,14 @@ export class MemoryFile {
   private bytes = 0
 
   constructor() {
-    const { memfdCreate, control, errorName } = system()
-    const flags = closeOnExec | allowSealing
-    let file = memfdCreate('ringspun', flags | noExecution)
+    const { memfdCreate, fcntl: control, errorName } = system()
+    const flags = MFD_CLOEXEC | MFD_ALLOW_SEALING
+    let file = memfdCreate('ringspun', flags | MFD_NOEXEC_SEAL)
     // Linux before 6.3 does not support MFD_NOEXEC_SEAL.
     if (file < 0) file = memfdCreate('ringspun', flags)
-    if (file < 0) throw new Error(`no file can be made in memory (memfd_create: ${errorName()})`)
+    if (file < 0) throw new Error(`cannot create an in-memory file (memfd_create: ${errorName()})`)
     this.descriptor = file
-    control(file, addSeals, noSealsAndNoShrinking)
+    control(file, F_ADD_SEALS, F_SEAL_SEAL | F_SEAL_SHRINK)
   }
 
   /** Appends a zero-filled region, and returns its offset. */
@@ -82,7 +88,7 @@ export class MemoryFile {
     const more = wholePages(bytes)
     ftruncateSync(this.descriptor, from + more)
     this.bytes = from + more
-    if (isStrict()) this.allocate(from, more)
+    if (isOvercommitDisabled()) this.allocate(from, more)
     return from
   }
 
@@ -91,7 +97,7 @@ export class MemoryFile {
    * later.
    */
   private allocate(from: number, bytes: number): void {
-    if (system().allocate(this.descriptor, from, bytes) !== 0)
+    if (system().posixFallocate(this.descriptor, from, bytes) !== 0)
       throw new Error(`the system cannot allocate ${bytes} bytes of memory`)
   }
 
@@ -104,7 +110,7 @@ export class MemoryFile {
  * Whether the kernel never overcommits memory (vm.overcommit_memory = 2). Otherwise pages are allocated on
  * first use, and the OOM killer deals with a shortage, as it does for all other memory.
  */
-function isStrict(): boolean {
+function isOvercommitDisabled(): boolean {
   try {
     return readFileSync('/proc/sys/vm/overcommit_memory', 'latin1').startsWith('2')
   } catch {
@@ -133,7 +139,7 @@ export function tryPages(make: () => SharedArrayBuffer, file: number): void {
   readSync(file, seen, 0, 4, 0)
   writeSync(file, seen, 0, 4, 4)
   if (seen.readInt32LE() !== mark || Atomics.load(words, 1) !== mark)
-    throw new Error('the file system does not keep files and memory the same')
+    throw new Error('the file system does not keep mapped memory coherent with the file')
 }
 
 /** Allocates a buffer, and checks that V8 has mapped exactly its pages. */
@@ -148,7 +154,7 @@ function ownPages(make: () => SharedArrayBuffer): SharedArrayBuffer {
     const isNew = (at: bigint) => !isMapped(before, at) && isMapped(after, at)
     if (isNew(begin) && isNew(end - 1n) && !isNew(begin - 1n) && !isNew(end)) return memory
   }
-  throw new Error('this version of Node.js keeps shared memory among other memory')
+  throw new Error('this version of Node.js does not give shared memory its own mapping')
 }
 
 type Mapping = readonly [begin: bigint, end: bigint]

@@ -15,11 +15,11 @@ import { listenForWakes, PipeWriters, pipeWords } from './wake-pipe.js'
 import { wakeWaiters, whenWoken } from './waking.js'
 
 const headerWords = 1
-const rowWords = 1 + pipeWords
+const entryWords = 1 + pipeWords
 
 /** Returns the size in words of the table for this many threads. */
 export function waitWords(threads: number): number {
-  return headerWords + threads * (1 + rowWords)
+  return headerWords + threads * (1 + entryWords)
 }
 
 /** Initializes the table at `at`. Call it once for a new region. */
@@ -36,7 +36,7 @@ interface Wait {
 export class SharedWaits {
   private readonly words: Int32Array
   private readonly marksAt: number
-  private readonly rowsAt: number
+  private readonly entriesAt: number
   private readonly threads: number
   private readonly thread: number
   /** Undefined while only this process uses the memory. */
@@ -53,7 +53,7 @@ export class SharedWaits {
   constructor(words: Int32Array, at: number, threads: number, thread: number) {
     this.words = words
     this.marksAt = at + headerWords
-    this.rowsAt = this.marksAt + threads
+    this.entriesAt = this.marksAt + threads
     this.threads = threads
     this.thread = thread
     this.pipes = words[at] === 1 ? new PipeWriters(words) : undefined
@@ -68,8 +68,8 @@ export class SharedWaits {
     const mark = markOf(at)
     for (let thread = 0; thread < this.threads; thread++) {
       if ((Atomics.load(words, marksAt + thread) & mark) === 0 || thread === this.thread) continue
-      const row = this.rowsAt + thread * rowWords
-      if (this.isRemote || words[row] === 1) pipes.wake(row + 1)
+      const entry = this.entriesAt + thread * entryWords
+      if (this.isRemote || words[entry] === 1) pipes.wake(entry + 1)
     }
   }
 
@@ -99,10 +99,10 @@ export class SharedWaits {
 
   private listen(mark: number): void {
     const { words, thread } = this
-    const row = this.rowsAt + thread * rowWords
+    const entry = this.entriesAt + thread * entryWords
     if (this.stopListening === undefined) {
-      words[row] = this.isRemote ? 1 : 0
-      this.stopListening = listenForWakes(words, row + 1, () => this.look())
+      words[entry] = this.isRemote ? 1 : 0
+      this.stopListening = listenForWakes(words, entry + 1, () => this.checkWaits())
     }
     this.setMark((words[this.marksAt + thread] as number) | mark)
   }
@@ -114,7 +114,7 @@ export class SharedWaits {
   /**
    * Checks the pending waits after another process has woken this thread, possibly for an unrelated reason.
    */
-  private look(): void {
+  private checkWaits(): void {
     for (const { at, seen, end } of [...this.open]) {
       if (Atomics.load(this.words, at) === seen) continue
       end()

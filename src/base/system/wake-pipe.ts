@@ -19,7 +19,7 @@ const descriptorWord = 1
 const fileWord = 2
 
 /** From <fcntl.h>. */
-const closeOnExec = 0x8_0000
+const O_CLOEXEC = 0x8_0000
 
 interface OwnPipe {
   readonly descriptor: number
@@ -33,16 +33,16 @@ let own: OwnPipe | undefined
 function openOwn(): OwnPipe {
   const system = libc()
   const ends = new Int32Array(2)
-  if (system === undefined || system.pipe(ends, closeOnExec) !== 0)
+  if (system === undefined || system.pipe(ends, O_CLOEXEC) !== 0)
     throw new Error('a pipe could not be created')
   const [reading, writing] = ends as unknown as [number, number]
   // Use one descriptor for both ends. Without a write end, the socket would reach EOF when the last other
   // process left.
-  const flags = constants.O_RDWR | constants.O_NONBLOCK | closeOnExec
+  const flags = constants.O_RDWR | constants.O_NONBLOCK | O_CLOEXEC
   const descriptor = system.open(`/proc/self/fd/${reading}`, flags)
   system.close(reading)
   system.close(writing)
-  if (descriptor < 0) throw new Error('no pipe can be opened')
+  if (descriptor < 0) throw new Error('the pipe could not be opened')
   const file = fstatSync(descriptor).ino
   const listeners = new Set<() => void>()
   const callback = () => {

@@ -5,7 +5,7 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import { type Bounds, end } from '../../core/indexing/pages.js'
-import { beginningOf, type Field, fieldOf, firstOrdered, termsOf } from '../../core/indexing/terms.js'
+import { type Field, fieldOf, firstOrdered, prefixTermOf, termsOf } from '../../core/indexing/terms.js'
 import type { KeyInput, KeyTypes, RequestOptions } from '../api.js'
 import type { RangeBounds, RangeOptions } from '../api-listings.js'
 import { isBytes } from '../call-arguments.js'
@@ -150,7 +150,7 @@ function prefixTerm(prefix: unknown): string {
   if (typeof prefix !== 'string' && !isBytes(prefix))
     throw invalid('prefix', `prefix of an index must be a string or bytes, got ${describe(prefix)}`)
   termOf('prefix', prefix)
-  return beginningOf(prefix)
+  return prefixTermOf(prefix)
 }
 
 // The cursor is the last entry that the nodes proposed. It stays valid if the bucket is cleared.

@@ -6,7 +6,7 @@
 // next incarnation starts reporting.
 
 import type { Key, Millis, NodeId } from '../../base/units.js'
-import type { ChangeKind, ToldChange } from '../../core/protocol/changes-codec.js'
+import type { ChangeKind, ReportedChange } from '../../core/protocol/changes-codec.js'
 import type { NodeState, NodesChanged, NodeView } from '../../core/protocol/nodes.js'
 import type { Follow, SubscriberCount } from '../../core/protocol/watch.js'
 import type { Timestamp } from '../../core/versions/object.js'
@@ -235,7 +235,7 @@ export class ChangeCoalescer {
   }
 
   /** Adds one replica's report. `r` is the bucket's read quorum. */
-  add(report: ToldChange, r: number, now: Millis): void {
+  add(report: ReportedChange, r: number, now: Millis): void {
     const record = this.recordOf(report.key, now)
     if (isSuperseded(record, report)) return
     const { kind, key, stamp, high, low, copies, replica } = report

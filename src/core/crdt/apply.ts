@@ -34,7 +34,7 @@ import {
 } from './typed-value.js'
 
 /** The latest version of a key. */
-export interface Present {
+export interface CurrentValue {
   /** Undefined for a plain value written by a put, and for a tombstone. */
   readonly type: DataType | undefined
   readonly codec: number
@@ -46,7 +46,7 @@ export interface Present {
 }
 
 /** The event of an operation, plus the other inputs that the coordinator supplies. */
-export interface Writing {
+export interface WriteParams {
   readonly node: NodeId
   readonly stamp: Timestamp
   /** When a value created by this operation expires, or 0 for never. */
@@ -62,7 +62,7 @@ export interface Refused {
 }
 
 /** The new value of the key. */
-export interface Made {
+export interface NewValue {
   readonly type: DataType | undefined
   readonly codec: number
   readonly value: Uint8Array
@@ -85,7 +85,11 @@ const typeOf: Readonly<Partial<Record<Action, DataType>>> = {
   'take-members': dataTypes.set,
 }
 
-export function apply(present: Present | undefined, operation: Operation, writing: Writing): Made | Refused {
+export function apply(
+  present: CurrentValue | undefined,
+  operation: Operation,
+  writing: WriteParams,
+): NewValue | Refused {
   const replacing = replacementType(operation.action)
   if (replacing !== undefined) return replace(replacing, operation, writing)
   const type = typeOf[operation.action]
@@ -93,19 +97,19 @@ export function apply(present: Present | undefined, operation: Operation, writin
   const before = begin(present, type, writing.isExact)
   if ('refused' in before) return before
   const event = { node: writing.node, stamp: writing.stamp }
-  const { bytes, ...begun } = before
-  const isNew = present?.state !== 'live' && (writing.expires !== 0 || begun.expirySet !== 0)
+  const { bytes, ...base } = before
+  const isNew = present?.state !== 'live' && (writing.expires !== 0 || base.expirySet !== 0)
   const expiry = isNew ? { expires: writing.expires, expirySet: event.stamp } : {}
-  const head = { ...begun, seen: withEvent(begun.seen, event), ...expiry }
+  const head = { ...base, seen: withEvent(base.seen, event), ...expiry }
   const { expires } = head
   if (type === dataTypes.counter) {
-    const added = add(bytes === undefined ? begun.items : decodeTyped(bytes).items, '', operation, event)
+    const added = add(bytes === undefined ? base.items : decodeTyped(bytes).items, '', operation, event)
     if ('refused' in added) return { refused: added.refused, count: added.number }
     const result = encodeResult({ count: added.number, parts: [] })
     return { type, codec: codecs.bytes, value: encodeTyped({ ...head, items: added.items }), expires, result }
   }
-  const cut = cutAt(bytes, namesChanged(operation, bytes))
-  const { draft } = cut
+  const splice = extractItems(bytes, namesChanged(operation, bytes))
+  const { draft } = splice
   const isMap = type === dataTypes.map
   // Changing a number adds at most a few bytes, so it is exempt from the size limit.
   const mayGrow = draft.size > 0 && numberActions.includes(operation.action)
@@ -114,13 +118,13 @@ export function apply(present: Present | undefined, operation: Operation, writin
     : changeSet(draft, operation, event, writing.random)
   const { refused, count, parts = [] } = change
   if (refused !== undefined) return { refused, count }
-  const value = joined(head, cut)
+  const value = encodeSplice(head, splice)
   if (value.length > operation.valueBytesMax && !mayGrow && itemBytes(value) > itemBytes(bytes))
     return { refused: 'too-long', count: BigInt(value.length) }
   return { type, codec: codecs.bytes, value, expires, result: encodeResult({ count, parts }) }
 }
 
-function replace(type: DataType, operation: Operation, writing: Writing): Made {
+function replace(type: DataType, operation: Operation, writing: WriteParams): NewValue {
   const result = encodeResult({ count: 0n, parts: [] })
   const value = replacedValue(operation, writing)
   return { type, codec: codecs.bytes, value, expires: writing.expires, result }
@@ -145,12 +149,12 @@ function namesChanged({ action, parts }: Operation, bytes: Uint8Array | undefine
 }
 
 /** A value whose items are either still encoded in `bytes`, or few enough to be in `items`. */
-interface Begun extends TypedValue {
+interface BaseValue extends TypedValue {
   readonly bytes?: Uint8Array
 }
 
 /** Returns the value that the operation starts from: the key's current value, or a new one. */
-function begin(present: Present | undefined, type: DataType, isExact: boolean): Begun | Refused {
+function begin(present: CurrentValue | undefined, type: DataType, isExact: boolean): BaseValue | Refused {
   const empty = { origin: noOrigin, isExact, expires: 0, expirySet: 0, seen: [], items: [] }
   if (present === undefined) return empty
   const { state, origin, codec, value, expires } = present
@@ -178,7 +182,11 @@ function begin(present: Present | undefined, type: DataType, isExact: boolean): 
 }
 
 /** Applies a string operation. `expires` is used only if the operation creates the value. */
-function applyToText(present: Present | undefined, operation: Operation, expires: Millis): Made | Refused {
+function applyToText(
+  present: CurrentValue | undefined,
+  operation: Operation,
+  expires: Millis,
+): NewValue | Refused {
   const before = present?.state === 'live' ? textIn(present) : { codec: codecs.bytes, value: undefined }
   if (before === undefined) return { refused: 'wrong-type', count: 0n }
   const { refused, count, parts = [], after } = changeText(before.value, operation)
@@ -191,7 +199,7 @@ function applyToText(present: Present | undefined, operation: Operation, expires
 /**
  * Returns the value as the string that Redis clients see, or undefined for a map, a set or structured data.
  */
-function textIn({ type, codec, value }: Present): { codec: number; value: Uint8Array } | undefined {
+function textIn({ type, codec, value }: CurrentValue): { codec: number; value: Uint8Array } | undefined {
   const number =
     type === dataTypes.counter
       ? numberIn(decodeTyped(value).items)
@@ -206,7 +214,7 @@ function textIn({ type, codec, value }: Present): { codec: number; value: Uint8A
 export function withExpiry(
   bytes: Uint8Array,
   expires: Millis,
-  { node, stamp }: Pick<Writing, 'node' | 'stamp'>,
+  { node, stamp }: Pick<WriteParams, 'node' | 'stamp'>,
 ): Uint8Array {
   const value = decodeTyped(bytes)
   const seen = withEvent(value.seen, { node, stamp })
@@ -226,11 +234,11 @@ export function changeText(
   const part = parts[0] as Uint8Array
   const before = present ?? nothing
   const tooLong = (length: number) => ({ refused: 'too-long', count: BigInt(length), after: before }) as const
-  const mayHave = (length: number) => length <= Math.max(before.length, valueBytesMax)
+  const isAllowedLength = (length: number) => length <= Math.max(before.length, valueBytesMax)
   if (action === 'add-decimal') {
     const sum = addDecimals(present === undefined ? '0' : textOfPart(present), textOfPart(part))
     if (sum === undefined) return { refused: 'not-a-decimal', count: 0n, after: before }
-    if (!mayHave(sum.length)) return tooLong(sum.length)
+    if (!isAllowedLength(sum.length)) return tooLong(sum.length)
     const after = Buffer.from(sum)
     return { count: 0n, parts: [after], after }
   }
@@ -239,7 +247,7 @@ export function changeText(
   }
   const at = action === 'append' ? before.length : Number(amount)
   const length = Math.max(before.length, at + part.length)
-  if (!mayHave(length)) return tooLong(length)
+  if (!isAllowedLength(length)) return tooLong(length)
   const after = Buffer.alloc(length)
   after.set(before, 0)
   after.set(part, at)
@@ -251,7 +259,7 @@ export function changeText(
 //
 // Invariant: the result is byte-identical to what `encodeTyped` produces for the whole value.
 
-export interface Cut {
+export interface Splice {
   /** The extracted names, in item order. */
   readonly names: readonly string[]
   /** The untouched bytes before each name, and after the last one. */
@@ -263,7 +271,7 @@ export interface Cut {
 const emptyRun: Run = { bytes: new Uint8Array(0), count: 0 }
 
 /** Extracts the items of the wanted names. `bytes` is undefined for a value without items. */
-function cutAt(bytes: Uint8Array | undefined, wanted: readonly string[]): Cut {
+function extractItems(bytes: Uint8Array | undefined, wanted: readonly string[]): Splice {
   const names = [...new Set(wanted)].sort()
   const draft: Draft = new Map()
   if (bytes === undefined) return { names, runs: [emptyRun, ...names.map(() => emptyRun)], draft }
@@ -307,7 +315,7 @@ function compareNext(reader: Reader, name: string): number {
 }
 
 /** Encodes the value with the draft's current items spliced in. */
-function joined(head: Head, { names, runs, draft }: Cut): Uint8Array {
+function encodeSplice(head: Head, { names, runs, draft }: Splice): Uint8Array {
   const all: (Run | readonly Item[])[] = []
   for (let at = 0; at < runs.length; at++) {
     all.push(runs[at] as Run)

@@ -95,7 +95,7 @@ export function add(
     return { items: all.length === 1 ? all : all.sort(compareItems), number: next }
   }
   if (id !== '') all.push({ ...fresh, kind: kinds.once, part: id, amount })
-  const folded = foldNamed(all, event, sum)
+  const folded = foldIdempotent(all, event, sum)
   if (own !== undefined || folded.sum !== 0n || id === '') {
     folded.items.push({ ...fresh, kind: kinds.sum, part: '', amount: BigInt.asIntN(64, folded.sum) })
   }
@@ -106,7 +106,7 @@ export function add(
  * Folds this node's old idempotent additions into its sum. If another node holds the same addition, the node
  * with the lower ID counts it: that node keeps its item, and the other drops its item without adding it.
  */
-function foldNamed(
+function foldIdempotent(
   items: readonly Item[],
   { node, stamp }: Seen,
   before: bigint,

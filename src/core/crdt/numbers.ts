@@ -68,7 +68,7 @@ function ofFloat(value: number): bigint | undefined {
 // digits.
 
 /** The number `mantissa * 2^exponent`, where |mantissa| < 2^64. */
-interface Binary {
+interface ExtendedFloat {
   readonly mantissa: bigint
   readonly exponent: number
 }
@@ -81,7 +81,7 @@ const exponentMax = 4932
 const form = /^([+-]?)([0-9]*)(?:\.([0-9]*))?(?:[eE]([+-]?[0-9]{1,5}))?$/
 
 /** Returns undefined if the string is not a decimal number. */
-function parse(text: string): Binary | undefined {
+function parse(text: string): ExtendedFloat | undefined {
   const found = text.length > textMax ? null : form.exec(text)
   if (found === null) return undefined
   const [, sign, whole = '', fraction = '', power = '0'] = found
@@ -93,7 +93,7 @@ function parse(text: string): Binary | undefined {
   return scale >= 0 ? rounded(value * 10n ** BigInt(scale), 0) : quotient(value, 10n ** BigInt(-scale))
 }
 
-function quotient(value: bigint, divisor: bigint): Binary {
+function quotient(value: bigint, divisor: bigint): ExtendedFloat {
   // Compute two guard bits, plus a sticky bit that records whether there is a remainder.
   const shift = Math.max(0, bitsOf(divisor) - bitsOf(value) + bitsMax + 2)
   const scaled = value << BigInt(shift)
@@ -108,7 +108,7 @@ function bitsOf(value: bigint): number {
 }
 
 /** Rounds to a 64-bit mantissa, with ties to even. */
-function rounded(value: bigint, exponent: number): Binary {
+function rounded(value: bigint, exponent: number): ExtendedFloat {
   const excess = bitsOf(value) - bitsMax
   if (excess <= 0) return { mantissa: value, exponent }
   return { mantissa: shiftedRight(value, excess), exponent: exponent + excess }
@@ -125,14 +125,14 @@ function shiftedRight(value: bigint, bits: number): bigint {
   return value < 0n ? -result : result
 }
 
-function sum(a: Binary, b: Binary): Binary {
+function sum(a: ExtendedFloat, b: ExtendedFloat): ExtendedFloat {
   const exponent = Math.min(a.exponent, b.exponent)
   const [left, right] = [a, b].map((each) => each.mantissa << BigInt(each.exponent - exponent))
   return rounded((left as bigint) + (right as bigint), exponent)
 }
 
 /** Formats a number with at most 17 decimal places and no trailing zeros. */
-function format({ mantissa, exponent }: Binary): string {
+function format({ mantissa, exponent }: ExtendedFloat): string {
   const scaled = mantissa * 10n ** BigInt(decimals)
   const units = exponent >= 0 ? scaled << BigInt(exponent) : shiftedRight(scaled, -exponent)
   const digits = (units < 0n ? -units : units).toString().padStart(decimals + 1, '0')

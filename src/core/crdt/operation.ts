@@ -99,11 +99,11 @@ export function encodeOperation(operation: Operation): Uint8Array {
     scratch.latin1(id)
   }
   scratch.varint(valueBytesMax)
-  return written(parts)
+  return finishWithParts(parts)
 }
 
 /** Appends the parts to `scratch`, and returns a copy of its contents. */
-function written(parts: readonly Uint8Array[]): Uint8Array {
+function finishWithParts(parts: readonly Uint8Array[]): Uint8Array {
   scratch.varint(parts.length)
   for (const part of parts) {
     scratch.varint(part.length)
@@ -131,7 +131,7 @@ export function decodeOperation(bytes: Uint8Array): Operation {
 
 function partsOf(reader: Reader): Uint8Array[] {
   const count = reader.varint()
-  if (count > reader.rest) throw new Malformed('cut off')
+  if (count > reader.rest) throw new Malformed('truncated')
   return Array.from({ length: count }, () => reader.raw(reader.varint()))
 }
 
@@ -147,7 +147,7 @@ export interface Result {
 export function encodeResult({ count, parts }: Result): Uint8Array {
   scratch.reset()
   writeInteger(scratch, count)
-  return written(parts)
+  return finishWithParts(parts)
 }
 
 /** Decodes a result. Its parts are views of `bytes`. */

@@ -27,13 +27,13 @@ export function changeSet(
 
 function takeMembers(draft: Draft, count: number, random: () => number): Change {
   const members = [...draft.keys()]
-  const taken = membersByChance(members, count, random)
+  const taken = sampleMembers(members, count, random)
   for (const member of taken) draft.delete(member)
   return { ...counted(taken.length), parts: taken.map((member) => Buffer.from(member, 'latin1')) }
 }
 
 /** Samples up to `count` distinct members uniformly at random. */
-export function membersByChance(members: readonly string[], count: number, random: () => number): string[] {
+export function sampleMembers(members: readonly string[], count: number, random: () => number): string[] {
   const left = [...members]
   const chosen: string[] = []
   while (chosen.length < count && left.length > 0) {

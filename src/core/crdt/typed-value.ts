@@ -231,13 +231,13 @@ export function skipRest(reader: Reader): void {
 
 function stampOf(reader: Reader): number {
   const stamp = reader.f64()
-  if (!(stamp >= 0 && stamp <= Number.MAX_SAFE_INTEGER)) throw new Malformed('a stamp out of range')
+  if (!(stamp >= 0 && stamp <= Number.MAX_SAFE_INTEGER)) throw new Malformed('a timestamp out of range')
   return stamp
 }
 
 function countOf(reader: Reader, bytesMin: number): number {
   const count = reader.varint()
-  if (count * bytesMin > reader.rest) throw new Malformed('cut off')
+  if (count * bytesMin > reader.rest) throw new Malformed('truncated')
   return count
 }
 

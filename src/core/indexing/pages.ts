@@ -19,7 +19,7 @@ export const end = '\u0100'
  * Merges pages with the same bounds. The result ends where the first of them is truncated, because nothing is
  * known beyond that point.
  */
-export function unitePages(pages: readonly Page[], countMax: number, isReverse: boolean): Page {
+export function mergeEntryPages(pages: readonly Page[], countMax: number, isReverse: boolean): Page {
   const isBefore = isReverse ? (a: string, b: string) => a > b : (a: string, b: string) => a < b
   let bound: string | undefined
   for (const { entries, isCut } of pages) {

@@ -11,8 +11,8 @@
 // entries, whether or not they are in memory.
 
 import type { Millis } from '../../base/units.js'
+import { addCounts, countEntry, type EntryCounts, emptyCounts, type Slots, totalOf } from './counts.js'
 import { type Bounds, end, type Page } from './pages.js'
-import { addTally, countEntry, emptyTally, type Slots, type Tally, totalOf } from './tally.js'
 
 const pieceMax = 512
 const never = Number.POSITIVE_INFINITY
@@ -31,7 +31,7 @@ export interface Gap {
   readonly gap: Bounds
 }
 
-export interface PageWanted extends Bounds {
+export interface PageRequest extends Bounds {
   readonly limit: number
   readonly isReverse: boolean
 }
@@ -45,12 +45,12 @@ export interface Piece {
   /** No entry of the piece expires later than this. */
   lastEnd: Millis
   /** The counts of the piece's entries. Undefined until a count needs them. */
-  tally: Tally | undefined
+  tally: EntryCounts | undefined
   /** The last read that needed the entries of this piece. */
   usedBy: number
 }
 
-export interface Unloading {
+export interface UnloadOptions {
   /** True for an entry that has no row yet, and so must stay in memory. */
   readonly isPinned: (entry: string) => boolean
   /** Pieces used by the read with this number, or by a later one, stay loaded. */
@@ -84,7 +84,7 @@ export class SortedList {
     const at = this.pieceOf(entry)
     const piece = this.pieces[at] as Piece
     const { entries, tally } = piece
-    const place = placeOf(entries, entry)
+    const place = lowerBound(entries, entry)
     if (entries[place] === entry) return
     entries.splice(place, 0, entry)
     piece.ends.splice(place, 0, ends)
@@ -104,7 +104,7 @@ export class SortedList {
     const piece = pieces[at] as Piece
     const { entries, tally } = piece
     if (tally !== undefined) countEntry(tally, this.slots as Slots, entry, ends, -1)
-    const place = placeOf(entries, entry)
+    const place = lowerBound(entries, entry)
     if (entries[place] !== entry) return
     entries.splice(place, 1)
     piece.ends.splice(place, 1)
@@ -142,7 +142,7 @@ export class SortedList {
     if (from === piece.from) return at
     if (from === end) return at + 1
     const { entries, ends, isLoaded, lastEnd, usedBy } = piece
-    const place = placeOf(entries, from)
+    const place = lowerBound(entries, from)
     const upper = newPiece(from, entries.splice(place), ends.splice(place), isLoaded, lastEnd)
     upper.usedBy = usedBy
     piece.tally = undefined
@@ -153,7 +153,7 @@ export class SortedList {
   // -- reads ----------------------------------------------------------------------------------------------
 
   /** Returns the first unexpired entries within the bounds, or the last ones if `isReverse` is set. */
-  page({ from, to, limit, isReverse }: PageWanted, lengthMax: number, wall: Millis): Page | Gap {
+  page({ from, to, limit, isReverse }: PageRequest, lengthMax: number, wall: Millis): Page | Gap {
     const found: string[] = []
     const step = isReverse ? -1 : 1
     let length = 0
@@ -165,8 +165,8 @@ export class SortedList {
       if (!piece.isLoaded) return this.gapIn(at, isReverse ? '' : from, isReverse ? to : end)
       piece.usedBy = this.reads
       const { entries, ends } = piece
-      const first = placeOf(entries, from)
-      const last = placeOf(entries, to) - 1
+      const first = lowerBound(entries, from)
+      const last = lowerBound(entries, to) - 1
       const foundBefore = found.length
       for (let place = isReverse ? last : first; place >= first && place <= last; place += step) {
         if ((ends[place] as Millis) <= wall) continue
@@ -195,12 +195,12 @@ export class SortedList {
    * Counts the entries within the bounds. Returns undefined after computing the counts of `piecesMax` pieces,
    * and the next call continues from there.
    */
-  tally({ from, to }: Bounds, slots: Slots, piecesMax: number): Tally | Gap | undefined {
+  tally({ from, to }: Bounds, slots: Slots, piecesMax: number): EntryCounts | Gap | undefined {
     const { pieces } = this
     if (this.slots?.name !== slots.name) for (const piece of pieces) piece.tally = undefined
     this.slots = slots
     this.reads++
-    const sum = emptyTally(slots)
+    const sum = emptyCounts(slots)
     let computed = 0
     for (let at = this.pieceOf(from); from < to && at < pieces.length; at++) {
       const piece = pieces[at] as Piece
@@ -209,11 +209,11 @@ export class SortedList {
       if (!piece.isLoaded && !(isWithin && piece.tally !== undefined)) return this.gapIn(at, from, end)
       if (isWithin) {
         if (piece.tally === undefined && computed++ === piecesMax) return undefined
-        piece.tally ??= tallyOf(piece, slots)
-        addTally(sum, piece.tally)
+        piece.tally ??= countsOf(piece, slots)
+        addCounts(sum, piece.tally)
       } else {
         piece.usedBy = this.reads
-        addTally(sum, tallyOf(piece, slots, placeOf(piece.entries, from), placeOf(piece.entries, to)))
+        addCounts(sum, countsOf(piece, slots, lowerBound(piece.entries, from), lowerBound(piece.entries, to)))
       }
     }
     return sum
@@ -260,7 +260,7 @@ export class SortedList {
    * Frees the memory of the pieces from position `first` on, until about `entriesMax` entries were visited.
    * Returns the position at which to continue, or 0 at the end of the list.
    */
-  unload(first: number, entriesMax: number, how: Unloading): number {
+  unload(first: number, entriesMax: number, how: UnloadOptions): number {
     const { pieces } = this
     let at = first
     for (let visited = 0; at < pieces.length && visited < entriesMax; at++) {
@@ -274,12 +274,12 @@ export class SortedList {
     return at < pieces.length ? at : 0
   }
 
-  private unloadPiece(piece: Piece, { isPinned }: Unloading): void {
+  private unloadPiece(piece: Piece, { isPinned }: UnloadOptions): void {
     const pinned = piece.entries.map(isPinned)
     if (pinned.length > 0 && !pinned.includes(false)) return
     if (piece.isLoaded) {
       piece.lastEnd = Math.max(...piece.ends)
-      if (this.slots !== undefined) piece.tally ??= tallyOf(piece, this.slots)
+      if (this.slots !== undefined) piece.tally ??= countsOf(piece, this.slots)
       piece.isLoaded = false
     }
     for (const [place, entry] of piece.entries.entries()) {
@@ -302,31 +302,31 @@ function newPiece(
   return { from, entries, ends, isLoaded, lastEnd, tally: undefined, usedBy: 0 }
 }
 
-function tallyOf({ entries, ends }: Piece, slots: Slots, first = 0, last = entries.length): Tally {
-  const sum = emptyTally(slots)
+function countsOf({ entries, ends }: Piece, slots: Slots, first = 0, last = entries.length): EntryCounts {
+  const sum = emptyCounts(slots)
   for (let at = first; at < last; at++) countEntry(sum, slots, entries[at] as string, ends[at] as Millis, 1)
   return sum
 }
 
 /** Appends one unloaded piece to another, unless a later read would then have to load more than before. */
-function merge(lower: Piece, upper: Piece, { isForced, wall }: Unloading): boolean {
+function merge(lower: Piece, upper: Piece, { isForced, wall }: UnloadOptions): boolean {
   if (lower.isLoaded || upper.isLoaded || lower.entries.length + upper.entries.length > pieceMax) return false
   const lastEnd = Math.max(lower.lastEnd, upper.lastEnd)
   const isSameEnd = lastEnd <= wall || lower.lastEnd === upper.lastEnd
-  const isSameTally =
+  const canMergeCounts =
     lower.tally === undefined || upper.tally === undefined
       ? lower.tally === upper.tally
       : isForced || totalOf(lower.tally) + totalOf(upper.tally) <= pieceMax
-  if (!isSameTally || !(isSameEnd || isForced)) return false
+  if (!canMergeCounts || !(isSameEnd || isForced)) return false
   lower.entries.push(...upper.entries)
   lower.ends.push(...upper.ends)
   lower.lastEnd = lastEnd
-  if (lower.tally !== undefined) addTally(lower.tally, upper.tally as Tally)
+  if (lower.tally !== undefined) addCounts(lower.tally, upper.tally as EntryCounts)
   return true
 }
 
 /** The position of the first entry that is not less than `entry`. */
-function placeOf(entries: readonly string[], entry: string): number {
+function lowerBound(entries: readonly string[], entry: string): number {
   let low = 0
   let high = entries.length
   while (low < high) {

@@ -47,10 +47,10 @@ const textBytesKept = limits.indexedTextBytesMax + 1
  * The scratch buffer in which entries are built. A concatenated string would retain its parts, which triples
  * its size in V8.
  */
-const room = Buffer.allocUnsafeSlow(
+const scratch = Buffer.allocUnsafeSlow(
   limits.keyBytesMax + limits.indexFieldsMax * (2 * textBytesKept + 3 + doubleBytes),
 )
-const roomView = new DataView(room.buffer)
+const scratchView = new DataView(scratch.buffer)
 let used = 0
 
 /** Parses the name of a field, such as `address.city`. */
@@ -69,8 +69,8 @@ export function keyEntry(key: string, start = 0): string {
 
 function withKey(key: string, start: number): string {
   const end = used + key.length - start
-  latin1Write(room, start === 0 ? key : key.slice(start), used)
-  return latin1Slice(room, 0, end)
+  latin1Write(scratch, start === 0 ? key : key.slice(start), used)
+  return latin1Slice(scratch, 0, end)
 }
 
 const place = new ValuePlace()
@@ -143,11 +143,11 @@ export function valueEntry(
 export function termsOf(values: readonly unknown[]): string | undefined {
   used = 0
   for (const value of values) if (!writeGiven(value)) return undefined
-  return latin1Slice(room, 0, used)
+  return latin1Slice(scratch, 0, used)
 }
 
 /** The common prefix of the terms of all strings that start with `text`. */
-export function beginningOf(text: string | Uint8Array): string {
+export function prefixTermOf(text: string | Uint8Array): string {
   return (termsOf([text]) as string).slice(0, -2)
 }
 
@@ -208,7 +208,7 @@ function writeGiven(value: unknown): boolean {
 }
 
 function writeType(type: number): true {
-  room[used++] = type
+  scratch[used++] = type
   return true
 }
 
@@ -218,17 +218,17 @@ function writeType(type: number): true {
  */
 function writeDouble(type: number, value: number, distance = 0): true {
   if (Number.isNaN(value)) return writeType(types.unordered)
-  room[used++] = type
+  scratch[used++] = type
   // -0 equals 0.
-  roomView.setFloat64(used, value === 0 ? 0 : value)
+  scratchView.setFloat64(used, value === 0 ? 0 : value)
   const isNegative = value < 0
   for (let i = 0; i < doubleBytes; i++) {
-    const byte = room[used + i] as number
-    room[used + i] = isNegative ? ~byte : i === 0 ? byte | 0x80 : byte
+    const byte = scratch[used + i] as number
+    scratch[used + i] = isNegative ? ~byte : i === 0 ? byte | 0x80 : byte
   }
   used += doubleBytes
   if (Math.abs(value) < inexactMin) return true
-  roomView.setUint16(used, distance)
+  scratchView.setUint16(used, distance)
   used += distanceBytes
   return true
 }
@@ -240,9 +240,9 @@ function writeInteger(value: bigint): true {
   let floor = Number(value)
   if (floor > value) {
     // Neighboring doubles have neighboring bit patterns.
-    roomView.setFloat64(used, floor)
-    roomView.setBigUint64(used, roomView.getBigUint64(used) + (floor > 0 ? -1n : 1n))
-    floor = roomView.getFloat64(used)
+    scratchView.setFloat64(used, floor)
+    scratchView.setBigUint64(used, scratchView.getBigUint64(used) + (floor > 0 ? -1n : 1n))
+    floor = scratchView.getFloat64(used)
   }
   // Stored bigints have 64 bits, so their distance is below 2,048. Only a bound can be farther away.
   const distance = Number.isFinite(floor) ? value - BigInt(floor) : distanceMax
@@ -250,15 +250,15 @@ function writeInteger(value: bigint): true {
 }
 
 function writeText(bytes: Uint8Array, start: number, end: number): true {
-  room[used++] = types.text
+  scratch[used++] = types.text
   const stop = Math.min(end, start + textBytesKept)
   for (let at = start; at < stop; at++) {
     const byte = bytes[at] as number
-    room[used++] = byte
-    if (byte === 0) room[used++] = escaped
+    scratch[used++] = byte
+    if (byte === 0) scratch[used++] = escaped
   }
-  room[used++] = 0
-  room[used++] = 0
+  scratch[used++] = 0
+  scratch[used++] = 0
   return true
 }
 
@@ -292,20 +292,20 @@ const undefinedMark = 0xd4
 const timestamp = 0xff
 
 function writeStored(bytes: Uint8Array, at: number, end: number): boolean {
-  const behind = skip(bytes, at, end)
-  if (behind < 0) return false
+  const valueEnd = skip(bytes, at, end)
+  if (valueEnd < 0) return false
   const type = bytes[at] as number
   if (type < 0x80) return writeDouble(types.number, type)
   if (type >= 0xe0) return writeDouble(types.number, type - 0x100)
   const head = textHead(type)
-  if (head > 0) return writeText(bytes, at + head, behind)
-  if (type >= 0xc4 && type <= 0xc6) return writeText(bytes, at + 1 + (1 << (type - 0xc4)), behind)
+  if (head > 0) return writeText(bytes, at + head, valueEnd)
+  if (type >= 0xc4 && type <= 0xc6) return writeText(bytes, at + 1 + (1 << (type - 0xc4)), valueEnd)
   if (type === nil || (type === undefinedMark && bytes[at + 1] === 0)) return false
   if (type === 0xc2 || type === 0xc3) return writeType(type === 0xc3 ? types.yes : types.no)
   if (type === 0xcb) return writeDouble(types.number, doubleAt(bytes, at + 1))
   if (type >= 0xcc && type <= 0xce)
     return writeDouble(types.number, uintAt(bytes, at + 1, 1 << (type - 0xcc), end))
-  const view = () => new DataView(bytes.buffer, bytes.byteOffset + at, behind - at)
+  const view = () => new DataView(bytes.buffer, bytes.byteOffset + at, valueEnd - at)
   if (type === 0xca) return writeDouble(types.number, view().getFloat32(1))
   if (type === 0xd0) return writeDouble(types.number, view().getInt8(1))
   if (type === 0xd1) return writeDouble(types.number, view().getInt16(1))
@@ -315,12 +315,12 @@ function writeStored(bytes: Uint8Array, at: number, end: number): boolean {
   return writeDate(view()) || writeType(types.unordered)
 }
 
-const turned = new Uint8Array(doubleBytes)
+const swapped = new Uint8Array(doubleBytes)
 
 /** Reads a big-endian double from memory that need not be aligned. */
 function doubleAt(bytes: Uint8Array, at: number): number {
-  for (let i = 0; i < doubleBytes; i++) turned[i] = bytes[at + doubleBytes - 1 - i] as number
-  return float64At(turned, 0)
+  for (let i = 0; i < doubleBytes; i++) swapped[i] = bytes[at + doubleBytes - 1 - i] as number
+  return float64At(swapped, 0)
 }
 
 /** Writes the term of a MessagePack timestamp, which has one of three forms (client/values/pack.ts). */

@@ -115,7 +115,7 @@ function problemInWeight(weight: unknown): string | undefined {
 function problemInNames({ host, zone }: Join | Replace): string | undefined {
   return isName(host) && isName(zone)
     ? undefined
-    : `host and zone are at most ${limits.hostNameBytesMax} printable ASCII characters, without blanks`
+    : `host and zone are at most ${limits.hostNameBytesMax} printable ASCII characters, without spaces`
 }
 
 function isName(text: unknown): boolean {

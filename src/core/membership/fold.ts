@@ -84,13 +84,13 @@ export function nextOwners(
     owners = ringOf(history, { ...ring, copies }, rebalance, now)?.owners ?? owners
   } else {
     const known = new Set(now.history.entries.map(nameOf))
-    const members_ = new Set(members.map(({ node }) => node))
+    const memberIds = new Set(members.map(({ node }) => node))
     const successors = new Map<NodeId, NodeId>()
     for (const entry of history.entries) {
       if (known.has(nameOf(entry))) continue
       for (const change of entry.changes) {
-        const isNews = change.kind === 'replace' && !ring.nodes.includes(change.successor)
-        if (isNews && members_.has(change.successor)) successors.set(change.node, change.successor)
+        const isNewSuccessor = change.kind === 'replace' && !ring.nodes.includes(change.successor)
+        if (isNewSuccessor && memberIds.has(change.successor)) successors.set(change.node, change.successor)
       }
     }
     owners = rebalance(withSuccessors(owners, successors), members, Math.min(copies, members.length))
@@ -102,8 +102,8 @@ function nameOf(entry: History['entries'][number]): string {
   return JSON.stringify(entry)
 }
 
-function isPrefixOf(history: History, beginning: History): boolean {
-  const { entries } = beginning
+function isPrefixOf(history: History, prefix: History): boolean {
+  const { entries } = prefix
   return entries.every((entry, i) => {
     const other = history.entries[i]
     return other !== undefined && compareEntries(entry, other) === 0

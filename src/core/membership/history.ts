@@ -38,16 +38,16 @@ export interface Outcome {
 export function applyPlan(
   roster: Roster,
   plan: readonly Change[],
-  object: (change: Change, reason: string) => void = () => {},
+  reject: (change: Change, reason: string) => void = () => {},
 ): Outcome {
   const successors = new Map<NodeId, NodeId>()
   let isReshaped = false
   const apply = (change: Change) => {
-    const reason = objection(roster, change)
-    if (reason !== undefined) return object(change, reason)
+    const reason = reasonToReject(roster, change)
+    if (reason !== undefined) return reject(change, reason)
     if (reshapes(roster, change)) isReshaped = true
     if (change.kind === 'replace') successors.set(change.node, change.successor)
-    enter(roster, change)
+    applyChange(roster, change)
   }
   for (const change of plan) if (change.kind !== 'leave') apply(change)
   for (const change of plan) if (change.kind === 'leave') apply(change)
@@ -55,7 +55,7 @@ export function applyPlan(
 }
 
 /** Returns why these members do not allow the change, or undefined if they do. */
-function objection(roster: Roster, change: Change): string | undefined {
+function reasonToReject(roster: Roster, change: Change): string | undefined {
   const member = roster.get(change.node)
   switch (change.kind) {
     case 'join':
@@ -78,7 +78,7 @@ function reshapes(roster: Roster, change: Change): boolean {
   return member?.weight !== change.weight || member.zone !== change.zone
 }
 
-function enter(roster: Roster, change: Change): void {
+function applyChange(roster: Roster, change: Change): void {
   const { node } = change
   switch (change.kind) {
     case 'join':
@@ -193,12 +193,12 @@ export function appendChange(
   wall: Millis,
   changes: readonly Change[],
 ): History {
-  const mistake = problemIn(changes)
-  if (mistake !== undefined) throw refusal(mistake)
+  const problem = problemIn(changes)
+  if (problem !== undefined) throw refusal(problem)
   let count = changes.length
   for (const entry of history.entries) count += entry.changes.length
   if (count > limits.membershipChangesMax) {
-    throw refusal('the history of membership is full', { limit: limits.membershipChangesMax })
+    throw refusal('the membership history is full', { limit: limits.membershipChangesMax })
   }
   applyPlan(rosterOf(history), changes, ({ node }, reason) => {
     throw refusal(reason, { node })
@@ -259,7 +259,7 @@ export function decodeHistory(bytes: Uint8Array): History {
     entries.push(entry)
   }
   const body = bytes.subarray(0, reader.at)
-  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('damaged history')
+  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('corrupt history')
   return { entries }
 }
 
@@ -271,8 +271,8 @@ function readEntry(reader: Reader): Entry {
   const count = reader.varint()
   const changes: Change[] = []
   for (let i = 0; i < count; i++) changes.push(readChange(reader))
-  const mistake = problemIn(changes)
-  if (mistake !== undefined) throw new Malformed(mistake)
+  const problem = problemIn(changes)
+  if (problem !== undefined) throw new Malformed(problem)
   return { at, issuer, serial, changes }
 }
 

@@ -128,31 +128,31 @@ export function differing(mine: Uint32Array, theirs: Uint32Array, parent: number
 
 export class Forest {
   private readonly leaves: number
-  private readonly rows: (VersionTree | undefined)[][] = []
+  private readonly groups: (VersionTree | undefined)[][] = []
 
   constructor(leaves: number) {
     this.leaves = leaves
   }
 
   at(slot: number): VersionTree {
-    const known = this.row(slot >>> 16)?.[slot & 0xffff]
+    const known = this.group(slot >>> 16)?.[slot & 0xffff]
     if (known !== undefined) return known
     const tree = new VersionTree(this.leaves)
-    this.rows[slot >>> 16] ??= []
-    const row = this.rows[slot >>> 16] as (VersionTree | undefined)[]
-    row[slot & 0xffff] = tree
+    this.groups[slot >>> 16] ??= []
+    const group = this.groups[slot >>> 16] as (VersionTree | undefined)[]
+    group[slot & 0xffff] = tree
     return tree
   }
 
   /** Returns the trees of a group, indexed by partition. */
-  row(row: number): readonly (VersionTree | undefined)[] | undefined {
-    return this.rows[row]
+  group(group: number): readonly (VersionTree | undefined)[] | undefined {
+    return this.groups[group]
   }
 
   each(visit: (tree: VersionTree, slot: number) => void): void {
-    this.rows.forEach((trees, row) => {
+    this.groups.forEach((trees, group) => {
       trees.forEach((tree, partition) => {
-        if (tree !== undefined) visit(tree, row * 0x1_0000 + partition)
+        if (tree !== undefined) visit(tree, group * 0x1_0000 + partition)
       })
     })
   }

@@ -13,7 +13,7 @@ export type ChangeKind = 'put' | 'delete' | 'expire'
 /**
  * A change reported by one replica: it has stored this version of the key, or the version has expired there.
  */
-export interface ToldChange {
+export interface ReportedChange {
   readonly kind: ChangeKind
   readonly key: Key
   /** The replica's node or, for a hint, its owner. */
@@ -34,7 +34,7 @@ const kindBits = 3
 const oldFlag = 4
 const copyFlags = 8
 
-export function writeChange(writer: Writer, change: ToldChange): void {
+export function writeChange(writer: Writer, change: ReportedChange): void {
   const { kind, key, replica, copies, isOld, stamp, high, low } = change
   writer.u8(kinds.indexOf(kind) | (isOld ? oldFlag : 0))
   writer.u8(replica)
@@ -56,7 +56,7 @@ export function writeCopy(writer: Writer, key: Key, stamp: Timestamp): void {
 /** Decodes the changes. Throws `Malformed` for bytes that `writeChange` and `writeCopy` did not produce. */
 export function readChanges(
   bytes: Uint8Array,
-  visit: (change: ToldChange) => void,
+  visit: (change: ReportedChange) => void,
   visitCopy: (key: Key, stamp: Timestamp) => void,
 ): void {
   const reader = new Reader(bytes)

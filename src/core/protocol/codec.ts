@@ -23,7 +23,7 @@ import {
   replicatedOf,
   writeReplicated,
 } from './replicated-codec.js'
-import { type MessageType, travellingTypes } from './roles.js'
+import { crossThreadTypes, type MessageType } from './roles.js'
 import {
   type Attempt,
   Copy,
@@ -64,7 +64,7 @@ const fetchedCode = 6
  * The message types that the decoder accepts as MessagePack: all that cross threads, except those with a
  * custom encoding.
  */
-const packedTypes = new Set<unknown>(travellingTypes)
+const packedTypes = new Set<unknown>(crossThreadTypes)
 const hotTypes: readonly MessageType[] = [
   'put',
   'put-answered',
@@ -247,7 +247,7 @@ function writeContext(writer: Writer, context: Context): void {
 function readContext(reader: Reader): Context {
   const stamp = reader.f64()
   const count = reader.varint()
-  if (count * entryBytesMin > reader.rest) throw new Malformed('clock cut off')
+  if (count * entryBytesMin > reader.rest) throw new Malformed('truncated clock')
   return { stamp, clock: readClock(reader, count, true) }
 }
 

@@ -120,7 +120,7 @@ import type {
 } from './write.js'
 
 /** The messages that every dispatcher broadcasts to all its actors. */
-export type News = NodesChanged | RingChanged
+export type Broadcast = NodesChanged | RingChanged
 
 /** The requests from a client to a node's dispatcher for watching changes and channel messages. */
 export type WatchMessage =
@@ -132,7 +132,7 @@ export type WatchMessage =
   | CountSubscribers
 
 export type HostMessage =
-  | News
+  | Broadcast
   | Probe
   | Probed
   | PersistMembership
@@ -184,7 +184,7 @@ export type VnodeMessage =
   | Reap
   | ReturnLeftovers
   | RaiseCopies
-  | News
+  | Broadcast
 
 export type GatewayMessage =
   | Put
@@ -208,7 +208,7 @@ export type GatewayMessage =
   | Audit
   | Synced
   | RequestSweepDue
-  | News
+  | Broadcast
 
 export type HintedHandoffMessage =
   | StoreHint
@@ -220,7 +220,7 @@ export type HintedHandoffMessage =
   | PauseHints
   | DropHints
   | CheckHints
-  | News
+  | Broadcast
 
 export type AntiEntropyMessage =
   | AntiEntropyDue
@@ -229,9 +229,15 @@ export type AntiEntropyMessage =
   | CopiesChanged
   | RaiseCopiesDue
   | RowsRead
-  | News
-export type ReaperMessage = ReapDue | ReapVoted | HintsChecked | RowsRead | News
-export type GossipMessage = Gossip | GossipHistory | GossipDue | ChangeMembership | MembershipPersisted | News
+  | Broadcast
+export type ReaperMessage = ReapDue | ReapVoted | HintsChecked | RowsRead | Broadcast
+export type GossipMessage =
+  | Gossip
+  | GossipHistory
+  | GossipDue
+  | ChangeMembership
+  | MembershipPersisted
+  | Broadcast
 
 export type ClientMessage =
   | PutAnswered
@@ -275,7 +281,7 @@ export type ClaimantMessage =
   | TransferFailed
   | TransferProgress
   | ClaimDue
-  | News
+  | Broadcast
 
 export interface Protocol {
   readonly vnode: VnodeMessage

@@ -55,7 +55,7 @@ export interface EntriesFetched {
   readonly entries: Uint8Array
   readonly isCut: boolean
   /**
-   * For a `limit` of 0, two numbers per slot (core/indexing/tally.ts), which cover the entries whose keys
+   * For a `limit` of 0, two numbers per slot (core/indexing/counts.ts), which cover the entries whose keys
    * have this node in that slot. If every node holds every key, there is a single slot. It is empty if the
    * list cannot count because some of its keys expire.
    */

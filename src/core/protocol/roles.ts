@@ -191,10 +191,10 @@ export const promptRequests = typesWith(({ isPrompt }) => isPrompt === true)
  * Only a response proves that its sender's node has received a message. Any other message could arrive over a
  * link that has failed in the opposite direction.
  */
-export const answers = typesWith(({ kind }) => kind === 'answer')
+export const responseTypes = typesWith(({ kind }) => kind === 'answer')
 
 /** The message types that may arrive from another thread. */
-export const travellingTypes = typesWith(({ kind }) => kind !== 'local')
+export const crossThreadTypes = typesWith(({ kind }) => kind !== 'local')
 
 /**
  * Returns the response to send on behalf of a recipient that will not handle the request, or undefined if the

@@ -283,7 +283,7 @@ export interface PutAnswered {
  * The response to a last-write-wins put. It is a class for the same reason as `PlainEnvelope`, and builds its
  * context on demand.
  */
-export class StampedAnswer implements PutAnswered {
+export class LastWriteWinsResponse implements PutAnswered {
   readonly type = 'put-answered'
   readonly stored: number
   readonly durable: number

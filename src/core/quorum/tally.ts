@@ -30,9 +30,9 @@ export class WriteTally {
 export type WriteVerdict = 'waiting' | 'ok' | 'lost'
 
 /** Records a stored copy. `durable` means that it has reached the level that `dw` counts. */
-export function noteStored(tally: WriteTally, index: number, durable: boolean, atHome = true): void {
+export function noteStored(tally: WriteTally, index: number, durable: boolean, isPrimary = true): void {
   tally.stored |= 1 << index
-  if (atHome) tally.primariesStored |= 1 << index
+  if (isPrimary) tally.primariesStored |= 1 << index
   if (durable) tally.durable |= 1 << index
 }
 
@@ -55,9 +55,9 @@ export function notePrimaryLost(tally: WriteTally, index: number): void {
 export function writeVerdict(tally: WriteTally): WriteVerdict {
   const { n, w, dw, pw, stored, durable, primariesStored, primariesLost, failed } = tally
   if (countBits(stored) >= w && countBits(durable) >= dw && countBits(primariesStored) >= pw) return 'ok'
-  const hopeful = ((1 << n) - 1) & ~failed
-  if (pw > 0 && countBits(primariesStored | (hopeful & ~primariesLost)) < pw) return 'lost'
-  if (countBits(stored | hopeful) < w || countBits(durable | hopeful) < dw) return 'lost'
+  const possible = ((1 << n) - 1) & ~failed
+  if (pw > 0 && countBits(primariesStored | (possible & ~primariesLost)) < pw) return 'lost'
+  if (countBits(stored | possible) < w || countBits(durable | possible) < dw) return 'lost'
   return 'waiting'
 }
 
@@ -112,11 +112,11 @@ export function readTally(n: number, r: number, pr = 0, mayLackHints = 0): ReadT
   }
 }
 
-export function noteRead(tally: ReadTally, index: number, complete: boolean, atHome = true): void {
+export function noteRead(tally: ReadTally, index: number, complete: boolean, isPrimary = true): void {
   const bit = 1 << index
   if (complete) tally.complete |= bit
   else tally.incomplete |= bit
-  if (!atHome) return
+  if (!isPrimary) return
   tally.primariesAnswered |= bit
   if (complete) tally.primariesComplete |= bit
 }
@@ -152,15 +152,16 @@ export function readVerdict(tally: ReadTally): ReadVerdict {
   const { n, r, pr, complete, incomplete, failed, primariesAnswered, primariesLost } = tally
   const all = (1 << n) - 1
   const sure = complete & ~tally.mayLackHints
-  const homeSure = tally.primariesComplete & ~tally.mayLackHints
-  const isStrictEnough = pr === 0 || countBits(homeSure) >= pr || primariesAnswered === all
+  const surePrimaries = tally.primariesComplete & ~tally.mayLackHints
+  const isStrictEnough = pr === 0 || countBits(surePrimaries) >= pr || primariesAnswered === all
   const answered = complete | incomplete
   // Without a primary's response or a hint, nothing is known about the key.
-  const isHeard = primariesAnswered !== 0 || tally.hintsFound !== 0
-  if (isStrictEnough && (countBits(sure) >= r || (answered === all && isHeard))) return 'enough'
+  const isKnown = primariesAnswered !== 0 || tally.hintsFound !== 0
+  if (isStrictEnough && (countBits(sure) >= r || (answered === all && isKnown))) return 'enough'
   if (!isStrictEnough) {
-    const openHome = all & ~primariesAnswered & ~primariesLost
-    if (countBits(homeSure | openHome) < pr && (primariesAnswered | openHome) !== all) return 'lost'
+    const openPrimaries = all & ~primariesAnswered & ~primariesLost
+    if (countBits(surePrimaries | openPrimaries) < pr && (primariesAnswered | openPrimaries) !== all)
+      return 'lost'
   }
   const open = all & ~answered & ~failed
   // Hints hold only the writes since their primary failed, so they count only once no slot can give a

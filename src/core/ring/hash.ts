@@ -41,7 +41,7 @@ export class KeyWords {
   constructor(head = '', placed?: KeyWords) {
     this.head = head
     this.placed = placed
-    this.makeRoom(head.length)
+    this.reserve(head.length)
     for (let at = 0; at < head.length; at++) {
       this.words[at >>> 2] = (this.words[at >>> 2] as number) | (head.charCodeAt(at) << (8 * (at & 3)))
     }
@@ -56,7 +56,7 @@ export class KeyWords {
     const count = key.length
     const headLength = this.head.length
     this.length = headLength + count
-    if (this.length >= this.words.length * 4) this.makeRoom(this.length)
+    if (this.length >= this.words.length * 4) this.reserve(this.length)
     const { words } = this
     let index = headLength >>> 2
     let all = 0
@@ -101,7 +101,7 @@ export class KeyWords {
    */
   copyFrom(other: KeyWords): void {
     const { length } = other
-    if (length >= this.words.length * 4) this.makeRoom(length)
+    if (length >= this.words.length * 4) this.reserve(length)
     const { words } = this
     const last = length >>> 2
     for (let at = 0; at <= last; at++) words[at] = other.words[at] as number
@@ -110,7 +110,7 @@ export class KeyWords {
   }
 
   /** Ensures capacity for the bytes plus one extra word. */
-  private makeRoom(bytes: number): void {
+  private reserve(bytes: number): void {
     const words = (bytes >>> 2) + 1
     if (words <= this.words.length) return
     const before = this.words

@@ -12,7 +12,14 @@ import { assert } from '../../base/assert.js'
 import { seededRandom } from '../../base/random.js'
 import type { NodeId } from '../../base/units.js'
 import { Arrangement } from './planning/arrangement.js'
-import { type Crew, chooseShares, crewOf, noMember, totalsOf, violatingRows } from './planning/members.js'
+import {
+  chooseShares,
+  type MemberSet,
+  memberSetOf,
+  noMember,
+  totalsOf,
+  violatingGroups,
+} from './planning/members.js'
 
 /**
  * The number of rounds in the block that a large ring repeats. It is large enough to spread the load of
@@ -24,24 +31,24 @@ const blockRounds = 64
 /** Returns the owner of each partition. `nodes` must be distinct, and all get the same weight. */
 export function placeOwners(partitions: number, nodes: readonly NodeId[], copies: number): Uint16Array {
   const members = nodes.map((node) => ({ node, weight: 1, host: '', zone: '' }))
-  const crew = crewOf(members, copies, partitions)
-  return placeMembers(crew, partitions).map((member) => crew.nodes[member] as NodeId)
+  const memberSet = memberSetOf(members, copies, partitions)
+  return placeMembers(memberSet, partitions).map((member) => memberSet.nodes[member] as NodeId)
 }
 
 /** Returns the index of the member that owns each partition. */
-export function placeMembers(crew: Crew, partitions: number): Uint16Array {
-  const isPlain = crew.labels.length === 1 && new Set(crew.weights).size === 1
+export function placeMembers(memberSet: MemberSet, partitions: number): Uint16Array {
+  const isPlain = memberSet.labels.length === 1 && new Set(memberSet.weights).size === 1
   // All rings of the same equally weighted nodes start with the same owners, so they can be concatenated as
   // safely as one of them wraps around.
-  const blocks = Math.floor(partitions / crew.count / blockRounds) - 1
-  const repeats = isPlain && crew.count > crew.span ? Math.max(0, blocks) : 0
-  const blockLength = blockRounds * crew.count
+  const blocks = Math.floor(partitions / memberSet.count / blockRounds) - 1
+  const repeats = isPlain && memberSet.count > memberSet.span ? Math.max(0, blocks) : 0
+  const blockLength = blockRounds * memberSet.count
   const owners = new Uint16Array(partitions)
   if (repeats > 0) {
-    const block = placeRing(crew, blockLength)
+    const block = placeRing(memberSet, blockLength)
     for (let i = 0; i < repeats; i++) owners.set(block, i * blockLength)
   }
-  owners.set(placeRing(crew, partitions - repeats * blockLength), repeats * blockLength)
+  owners.set(placeRing(memberSet, partitions - repeats * blockLength), repeats * blockLength)
   return owners
 }
 
@@ -49,22 +56,26 @@ export function placeMembers(crew: Crew, partitions: number): Uint16Array {
  * Builds one draft for each kind of failure domain, improves it by local search, and returns the draft with
  * the fewest violating groups.
  */
-function placeRing(crew: Crew, partitions: number): Uint16Array {
-  const shares = chooseShares(crew, partitions, new Int32Array(crew.count))
+function placeRing(memberSet: MemberSet, partitions: number): Uint16Array {
+  const shares = chooseShares(memberSet, partitions, new Int32Array(memberSet.count))
   const nobody = new Uint16Array(partitions).fill(noMember)
-  const random = seededRandom(partitions, crew.count)
-  const free = Array.from({ length: partitions - crew.span }, (_, i) => crew.span + i)
+  const random = seededRandom(partitions, memberSet.count)
+  const free = Array.from({ length: partitions - memberSet.span }, (_, i) => memberSet.span + i)
   const drafts: Arrangement[] = []
   // Try zones first, because separating zones also separates the hosts in them.
-  for (const groups of crew.labels.toReversed()) {
-    const draft = fillGroups(groupSequence(totalsOf(groups, shares), partitions, crew.span), groups, shares)
-    if (crew.count > crew.span) {
-      const improved = new Arrangement(crew, draft.slice(), nobody)
+  for (const domains of memberSet.labels.toReversed()) {
+    const draft = fillDomains(
+      domainSequence(totalsOf(domains, shares), partitions, memberSet.span),
+      domains,
+      shares,
+    )
+    if (memberSet.count > memberSet.span) {
+      const improved = new Arrangement(memberSet, draft.slice(), nobody)
       improved.improve(free, random)
       drafts.push(improved)
-      if (violatingRows(crew, improved.owners).every((rows) => rows === 0)) break
+      if (violatingGroups(memberSet, improved.owners).every((violations) => violations === 0)) break
     }
-    drafts.push(new Arrangement(crew, draft, nobody))
+    drafts.push(new Arrangement(memberSet, draft, nobody))
   }
   return bestOf(drafts).owners
 }
@@ -76,7 +87,7 @@ function placeRing(crew: Crew, partitions: number): Uint16Array {
 export function bestOf(drafts: readonly Arrangement[]): Arrangement {
   const ranked = drafts.map((draft) => ({
     draft,
-    rank: rankOf(violatingRows(draft.crew, draft.owners), draft.moved().length),
+    rank: rankOf(violatingGroups(draft.memberSet, draft.owners), draft.moved().length),
   }))
   ranked.sort((a, b) => {
     const at = a.rank.findIndex((value, i) => value !== b.rank[i])
@@ -87,9 +98,9 @@ export function bestOf(drafts: readonly Arrangement[]): Arrangement {
   return best.draft
 }
 
-function rankOf([ofNodes = 0, ...ofGroups]: readonly number[], moves: number): readonly number[] {
-  const rows = ofGroups.reduce((sum, each) => sum + each, 0)
-  return [ofNodes, ...ofGroups.map((each) => Math.min(each, 1)), rows + moves]
+function rankOf([ofNodes = 0, ...ofDomains]: readonly number[], moves: number): readonly number[] {
+  const violations = ofDomains.reduce((sum, each) => sum + each, 0)
+  return [ofNodes, ...ofDomains.map((each) => Math.min(each, 1)), violations + moves]
 }
 
 /**
@@ -102,7 +113,7 @@ function rankOf([ofNodes = 0, ...ofGroups]: readonly number[], moves: number): r
  * spills over into the next position. Its partitions are therefore at least a group's length apart wherever
  * the rounds are that long.
  */
-function groupSequence(totals: Int32Array, partitions: number, span: number): Int32Array {
+function domainSequence(totals: Int32Array, partitions: number, span: number): Int32Array {
   const order = [...totals.keys()].sort((a, b) => (totals[b] as number) - (totals[a] as number) || a - b)
   const largest = Math.max(...totals)
   const fits = largest * span <= partitions
@@ -132,18 +143,18 @@ function groupSequence(totals: Int32Array, partitions: number, span: number): In
  * Assigns each domain's partitions to its members, always choosing the member that is furthest behind its
  * share.
  */
-function fillGroups(sequence: Int32Array, groups: Int32Array, shares: Int32Array): Uint16Array {
-  const totals = totalsOf(groups, shares)
+function fillDomains(sequence: Int32Array, domains: Int32Array, shares: Int32Array): Uint16Array {
+  const totals = totalsOf(domains, shares)
   const placed = new Int32Array(totals.length)
   const given = new Int32Array(shares.length)
-  return Uint16Array.from(sequence, (group) => {
-    placed[group] = (placed[group] as number) + 1
-    const part = (placed[group] as number) / (totals[group] as number)
+  return Uint16Array.from(sequence, (domain) => {
+    placed[domain] = (placed[domain] as number) + 1
+    const part = (placed[domain] as number) / (totals[domain] as number)
     let chosen = -1
     let furthest = Number.NEGATIVE_INFINITY
     for (let member = 0; member < shares.length; member++) {
       const share = shares[member] as number
-      if (groups[member] !== group || given[member] === share) continue
+      if (domains[member] !== domain || given[member] === share) continue
       const behind = part * share - (given[member] as number)
       if (behind <= furthest) continue
       furthest = behind

@@ -164,7 +164,7 @@ function checkOwners(ring: RingJson, owners: unknown): void {
 }
 
 /** Returns the first ring of a change to new owners. `copies` is the largest n of any bucket. */
-export function beginChange(ring: Ring, owners: Uint16Array, copies: number): Ring {
+export function startChange(ring: Ring, owners: Uint16Array, copies: number): Ring {
   const nodes = [...new Set([...ring.nodes, ...owners])].sort((a, b) => a - b)
   const moved = new Uint8Array(ring.partitions)
   return freeze({ ...ring, epoch: ring.epoch + 1 }, nodes, ring.owners, { owners, moved, copies })

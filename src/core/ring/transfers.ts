@@ -32,15 +32,15 @@ export function transfersOf(ring: Ring, partition: Partition): Transfer[] {
   /** Each source's transfer for the replica count considered so far. */
   const pairs = new Map<NodeId, Transfer>()
   for (let place = 0; place < Math.min(change.copies, after.length); place++) {
-    const olds = before.slice(0, place + 1)
-    const news = after.slice(0, place + 1)
-    const gone = olds.filter((node) => !news.includes(node))
+    const oldReplicas = before.slice(0, place + 1)
+    const newReplicas = after.slice(0, place + 1)
+    const gone = oldReplicas.filter((node) => !newReplicas.includes(node))
     for (const giver of pairs.keys()) if (!gone.includes(giver)) pairs.delete(giver)
     for (const [giver, { receiver }] of pairs) {
-      if (olds.includes(receiver) || !news.includes(receiver)) pairs.delete(giver)
+      if (oldReplicas.includes(receiver) || !newReplicas.includes(receiver)) pairs.delete(giver)
     }
-    const free = news.filter(
-      (node) => !olds.includes(node) && ![...pairs.values()].some(({ receiver }) => receiver === node),
+    const free = newReplicas.filter(
+      (node) => !oldReplicas.includes(node) && ![...pairs.values()].some(({ receiver }) => receiver === node),
     )
     // Raising the replica count by one adds at most one departing and one entering node.
     const giver = gone.find((node) => !pairs.has(node))

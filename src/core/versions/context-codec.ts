@@ -81,13 +81,19 @@ export function decodeContext(token: string, keyHash: number, secret: readonly [
   const last = issued[keyHash & (issued.length - 1)]
   if (last?.token === token && last.keyHash === keyHash && last.secret === secret) return last.context
   if (token.length > Math.ceil((limits.contextBytesMax * 4) / 3)) {
-    throw new RingspunError('context-too-large', `a context has at most ${limits.contextBytesMax} bytes`)
+    throw new RingspunError(
+      'context-too-large',
+      `a context must have at most ${limits.contextBytesMax} bytes`,
+    )
   }
   const bytes = Buffer.from(token, 'base64url')
   const body = bytes.subarray(0, Math.max(0, bytes.length - signatureBytes))
   // Several base64 strings decode to the same bytes, but only the canonical one is valid.
   if (bytes.toString('base64url') !== token || !sign(body, secret).equals(bytes.subarray(body.length))) {
-    throw new RingspunError('context-invalid', 'this is not a context of this cluster, or it was changed')
+    throw new RingspunError(
+      'context-invalid',
+      'the context was not issued by this cluster, or has been modified',
+    )
   }
   try {
     return read(new Reader(body), keyHash)
@@ -99,14 +105,15 @@ export function decodeContext(token: string, keyHash: number, secret: readonly [
 }
 
 function read(reader: Reader, keyHash: number): Context {
-  const made = reader.u8()
-  const hasLines = made === version || made === versionOfHomes
-  if (!hasLines && made !== versionWithoutLines) throw new Malformed(`version ${made} is not known here`)
+  const encodedVersion = reader.u8()
+  const hasLines = encodedVersion === version || encodedVersion === versionOfHomes
+  if (!hasLines && encodedVersion !== versionWithoutLines)
+    throw new Malformed(`version ${encodedVersion} is not supported`)
   if (reader.u32() !== keyHash) {
     throw new RingspunError('context-mismatch', 'the context was read from another key or bucket')
   }
   const stamp = reader.f64()
-  if (!Number.isSafeInteger(stamp) || stamp < 0) throw new Malformed('a stamp out of range')
+  if (!Number.isSafeInteger(stamp) || stamp < 0) throw new Malformed('a timestamp out of range')
   const count = reader.varint()
   if (count > (hasLines ? entriesMax : entriesMaxWithoutLines)) throw new Malformed('too many entries')
   const clock = readClock(reader, count, hasLines)

@@ -186,11 +186,11 @@ export function modeAt(whole: Uint8Array, start: number, end: number): Mode {
   if (findOnly(whole, start, end)) return modes[found.encoding] as Mode
   let volatile = true
   let copies = 1
-  const isWhole = eachSibling(whole, start, end, (_flags, encoding) => {
+  const isIntact = eachSibling(whole, start, end, (_flags, encoding) => {
     if (!isVolatileEncoding(encoding)) volatile = false
     copies = Math.max(copies, copiesOfEncoding(encoding))
   })
-  return { volatile: volatile && isWhole, copies }
+  return { volatile: volatile && isIntact, copies }
 }
 
 /** Whether any of the object's values is deleted or has an expiry. */

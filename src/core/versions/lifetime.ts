@@ -23,20 +23,21 @@ const never = Number.POSITIVE_INFINITY
  * tombstone lasts for `tombstoneGraceMs` after its delete, so that it can block older values that arrive
  * late.
  */
-export function endOf(bytes: Uint8Array, start: number, end: number, mourningMs: Millis): Millis {
+export function endOf(bytes: Uint8Array, start: number, end: number, tombstoneGraceMs: Millis): Millis {
   const kind = bytes[start + 1]
-  if (kind === latestKind) return endOfLatest(bytes, start, mourningMs)
+  if (kind === latestKind) return endOfLatest(bytes, start, tombstoneGraceMs)
   if (kind !== anyKind && kind !== linesKind) return never
   // The fast path, which nearly every object takes.
   if (findOnly(bytes, start, end)) return never
-  return endOfAny(bytes, start, end, mourningMs)
+  return endOfAny(bytes, start, end, tombstoneGraceMs)
 }
 
 /** Handles the common last-write-wins case without allocating a reader. */
-function endOfLatest(bytes: Uint8Array, start: number, mourningMs: Millis): Millis {
+function endOfLatest(bytes: Uint8Array, start: number, tombstoneGraceMs: Millis): Millis {
   const flags = bytes[start + 2] as number
   if ((flags & mortalFlags) === 0) return never
-  if ((flags & deletedFlag) !== 0) return timestampMillis(float64At(bytes, start + stampAt)) + mourningMs
+  if ((flags & deletedFlag) !== 0)
+    return timestampMillis(float64At(bytes, start + stampAt)) + tombstoneGraceMs
   let at = start + dotCounterAt
   while ((bytes[at] as number) >= 0x80) at++
   // Skip the counter's last byte and the time.
@@ -44,12 +45,12 @@ function endOfLatest(bytes: Uint8Array, start: number, mourningMs: Millis): Mill
   return Number.isNaN(ends) ? never : ends
 }
 
-function endOfAny(bytes: Uint8Array, start: number, end: number, mourningMs: Millis): Millis {
+function endOfAny(bytes: Uint8Array, start: number, end: number, tombstoneGraceMs: Millis): Millis {
   let last = 0
-  const isWhole = eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
+  const isIntact = eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
     let ends = (flags & expiresFlag) === 0 ? never : float64At(bytes, expires)
-    if ((flags & deletedFlag) !== 0) ends = timestampMillis(float64At(bytes, stamp)) + mourningMs
+    if ((flags & deletedFlag) !== 0) ends = timestampMillis(float64At(bytes, stamp)) + tombstoneGraceMs
     last = Math.max(last, ends)
   })
-  return isWhole && !Number.isNaN(last) ? last : never
+  return isIntact && !Number.isNaN(last) ? last : never
 }

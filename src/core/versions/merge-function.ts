@@ -45,23 +45,24 @@ export function checkMerge<T>(
   options: { readonly equal?: (a: T, b: T) => boolean } = {},
 ): void {
   const equal = options.equal ?? isDeepStrictEqual
-  const demand = (law: string, left: T, right: T, of: readonly T[]) => {
+  const checkLaw = (law: string, left: T, right: T, of: readonly T[]) => {
     if (equal(left, right)) return
-    const shown = of.map((value) => cut(textOf(value))).join(', ')
+    const shown = of.map((value) => truncate(textOf(value))).join(', ')
     throw new RingspunError('merge-invalid', `the merge function is not ${law} on ${shown}`, { law })
   }
   const merge: Merge<T> = (a, b) => {
     const before = textOf([a, b])
     const merged = checkMerged(given(a, b), '')
     if (textOf([a, b]) === before) return merged
-    throw new RingspunError('merge-invalid', `the merge function modifies its arguments: ${cut(before)}`)
+    throw new RingspunError('merge-invalid', `the merge function modifies its arguments: ${truncate(before)}`)
   }
   for (const a of samples) {
-    demand('idempotent', merge(a, a), a, [a])
+    checkLaw('idempotent', merge(a, a), a, [a])
     for (const b of samples) {
-      demand('commutative', merge(a, b), merge(b, a), [a, b])
-      demand('idempotent', merge(merge(a, b), b), merge(a, b), [a, b])
-      for (const c of samples) demand('associative', merge(merge(a, b), c), merge(a, merge(b, c)), [a, b, c])
+      checkLaw('commutative', merge(a, b), merge(b, a), [a, b])
+      checkLaw('idempotent', merge(merge(a, b), b), merge(a, b), [a, b])
+      for (const c of samples)
+        checkLaw('associative', merge(merge(a, b), c), merge(a, merge(b, c)), [a, b, c])
     }
   }
 }
@@ -69,7 +70,7 @@ export function checkMerge<T>(
 /** The maximum number of characters of a sample in an error message. */
 const shownMax = 200
 
-const cut = (text: string) => (text.length > shownMax ? `${text.slice(0, shownMax)}…` : text)
+const truncate = (text: string) => (text.length > shownMax ? `${text.slice(0, shownMax)}…` : text)
 
 function textOf(value: unknown): string {
   try {

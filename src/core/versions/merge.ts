@@ -62,8 +62,8 @@ function mergeLatest(local: StoredObject | undefined, incoming: StoredObject): S
   const latest = latestOf(incoming)
   if (local === undefined) return withOnly(incoming, latest)
   const mine = latestOf(local)
-  const isNews = isLater(latest, mine) || (latest.encoding > mine.encoding && !isLater(mine, latest))
-  return isNews ? withOnly(incoming, latest) : withOnly(local, mine)
+  const isNewer = isLater(latest, mine) || (latest.encoding > mine.encoding && !isLater(mine, latest))
+  return isNewer ? withOnly(incoming, latest) : withOnly(local, mine)
 }
 
 /**

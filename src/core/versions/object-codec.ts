@@ -3,7 +3,7 @@
 // Decoding verifies it, so neither corrupt bytes nor another key's bytes are mistaken for the object.
 
 import { Malformed, Reader, Writer } from '../../base/bytes.js'
-import { crc32, crc32Begun, crc32In } from '../../base/crc.js'
+import { crc32, crc32In, crc32Reseeded } from '../../base/crc.js'
 import { type DataType, dataTypes } from '../crdt/typed-value.js'
 import { actorOf, counterOf, readClock, writeEntry } from './clock-codec.js'
 import { byDot } from './merge.js'
@@ -58,7 +58,7 @@ export function encodeFresh(latest: Sibling, time: number, keyHash: number, valu
   if (valueSum === undefined) return withChecksum(keyHash)
   const { length } = latest.value
   const begin = crc32(scratch.bytes, keyHash, 0, scratch.length - length)
-  return withChecksum(keyHash, crc32Begun(valueSum, keyHash, begin, length))
+  return withChecksum(keyHash, crc32Reseeded(valueSum, keyHash, begin, length))
 }
 
 /** Appends the checksum to `scratch`, and returns a copy of its contents. */
@@ -141,18 +141,18 @@ function encodeSibling(sibling: Sibling, clock: StoredObject['clock']): void {
 }
 
 /** The minimum size of an object: the format, the kind, one byte of body, and the checksum. */
-const wholeBytesMin = 7
+const objectBytesMin = 7
 /** The CRC-32 of any bytes followed by their own CRC-32. */
 const residue = 0x2144df1c
 
 /** Whether the object's checksum is correct. */
 export function hasValidChecksum(bytes: Uint8Array, keyHash: number): boolean {
-  return bytes.length >= wholeBytesMin && crc32(bytes, keyHash) === residue
+  return bytes.length >= objectBytesMin && crc32(bytes, keyHash) === residue
 }
 
 /** Like `hasValidChecksum`, for a range of a DataView. */
 export function hasValidChecksumIn(view: DataView, keyHash: number, start: number, end: number): boolean {
-  return end - start >= wholeBytesMin && crc32In(view, keyHash, start, end) === residue
+  return end - start >= objectBytesMin && crc32In(view, keyHash, start, end) === residue
 }
 
 /**
@@ -181,7 +181,7 @@ export function decodeVerified(bytes: Uint8Array): StoredObject {
   for (let i = 0; i < count; i++) {
     const sibling = decodeSibling(reader, clock)
     if (i > 0 && byDot(siblings[i - 1] as Sibling, sibling) >= 0) throw new Malformed('siblings out of order')
-    if (count > 1 && sibling.type !== undefined) throw new Malformed('a value of a data type beside others')
+    if (count > 1 && sibling.type !== undefined) throw new Malformed('a counter, map or set with siblings')
     siblings.push(sibling)
   }
   if (reader.rest !== 0) throw new Malformed('trailing bytes')
@@ -234,7 +234,7 @@ function dotOf(reader: Reader, actor: number, counter: number, flags: number): D
 
 function stampOf(reader: Reader): number {
   const stamp = reader.f64()
-  if (!Number.isSafeInteger(stamp) || stamp < 0) throw new Malformed('a stamp out of range')
+  if (!Number.isSafeInteger(stamp) || stamp < 0) throw new Malformed('a timestamp out of range')
   return stamp
 }
 

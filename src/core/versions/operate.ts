@@ -4,7 +4,7 @@
 // Invariant: a CRDT version is its object's only sibling, in every bucket.
 
 import type { Millis, NodeId } from '../../base/units.js'
-import { apply, type Made, type Present, type Refused, withExpiry } from '../crdt/apply.js'
+import { apply, type CurrentValue, type NewValue, type Refused, withExpiry } from '../crdt/apply.js'
 import { encodeResult, type Operation } from '../crdt/operation.js'
 import { encodeOutcomes, type StepOutcome, stepsOf } from '../crdt/sequence.js'
 import { isEmptied } from '../crdt/typed-value.js'
@@ -51,7 +51,7 @@ export function operate(
   const { dot, stamp, wall, conflicts } = options
   const present = local && presentOf(local, wall)
   const made =
-    operation === 'expire' ? expired(present as Present, options) : apply(present, operation, options)
+    operation === 'expire' ? expired(present as CurrentValue, options) : apply(present, operation, options)
   if ('refused' in made) {
     const { refused, count } = made
     // The response depends on this object, so it is replicated unchanged.
@@ -97,13 +97,13 @@ function operateAll(
   return refusals.find(({ refused }) => refused !== 'unchanged') ?? { refused: 'unchanged', count: 0n }
 }
 
-function expired(present: Present, options: OperateOptions): Made {
+function expired(present: CurrentValue, options: OperateOptions): NewValue {
   const { type, codec, value } = present
   const { expires } = options
   return { type, codec, value: withExpiry(value, expires, options), expires, result: undefined }
 }
 
-function presentOf(local: StoredObject, wall: Millis): Present {
+function presentOf(local: StoredObject, wall: Millis): CurrentValue {
   const [live] = liveSiblings(local, wall)
   const { type, encoding, value, expires, deleted, stamp, dot } = live ?? latestOf(local)
   const state = live !== undefined ? 'live' : deleted ? 'deleted' : 'expired'

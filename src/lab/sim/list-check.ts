@@ -2,9 +2,9 @@
 // must match the object rows on disk, and the entries that the list would return must match the current
 // objects.
 
+import { countEntry, emptyCounts } from '../../core/indexing/counts.js'
 import { end } from '../../core/indexing/pages.js'
 import type { Entry, Piece } from '../../core/indexing/sorted-list.js'
-import { countEntry, emptyTally } from '../../core/indexing/tally.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
@@ -63,7 +63,7 @@ function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects)
 function wrongSummary({ sorted: { slots } }: List, { tally, lastEnd }: Piece, own: readonly Entry[]) {
   if (own.some(({ ends }) => ends > lastEnd)) return 'an entry outlives its piece'
   if (tally === undefined || slots === undefined) return undefined
-  const counted = emptyTally(slots)
+  const counted = emptyCounts(slots)
   for (const { entry, ends } of own) countEntry(counted, slots, entry, ends, 1)
   return counted.join() === tally.join() ? undefined : `the counts are ${tally.join()}, not ${counted.join()}`
 }

@@ -99,7 +99,7 @@ export class Trees {
     for (let copies = copiesMin; copies <= copiesMax; copies++) {
       const slot = slotOf(partition, copies, false)
       for (const row of [slot >>> 16, (slot | volatileBit) >>> 16]) {
-        const tree = this.trees.row(row)?.[partition]
+        const tree = this.trees.group(row)?.[partition]
         if (tree !== undefined) found.push(tree)
       }
     }
@@ -139,7 +139,7 @@ export class Trees {
   /** True if the partition has objects that exist only in memory. */
   hasVolatile(partition: Partition): boolean {
     for (let copies = 1; copies <= limits.copiesMax; copies++) {
-      const tree = this.trees.row((slotOf(partition, copies, false) | volatileBit) >>> 16)?.[partition]
+      const tree = this.trees.group((slotOf(partition, copies, false) | volatileBit) >>> 16)?.[partition]
       if (tree?.isEmpty() === false) return true
     }
     return false
@@ -200,7 +200,7 @@ export class Trees {
    * volatility as the last change.
    */
   touch(hashes: Uint32Array, count: number): void {
-    const trees = this.trees.row(this.lastRow)
+    const trees = this.trees.group(this.lastRow)
     if (trees === undefined) return
     let seen = 0
     for (let i = 0; i < count; i++) {
@@ -239,8 +239,8 @@ export class Trees {
     let corrected = 0
     for (let copies = copiesMin; copies <= limits.copiesMax; copies++) {
       const slot = slotOf(partition, copies, false)
-      const inMemory = this.trees.row((slot | volatileBit) >>> 16)?.[partition]
-      const stored = this.trees.row(slot >>> 16)?.[partition]
+      const inMemory = this.trees.group((slot | volatileBit) >>> 16)?.[partition]
+      const stored = this.trees.group(slot >>> 16)?.[partition]
       if ((inMemory?.changedAt ?? -1) >= since || (stored?.changedAt ?? -1) >= since) continue
       const words = stored?.toWords()
       const others = inMemory?.toWords()
@@ -322,7 +322,7 @@ export class Trees {
     if (this.unsound.has(partition)) return undefined
     const root = { high: 0, low: 0 }
     for (let row = 0; row < limits.copiesMax; row++) {
-      const [high = 0, low = 0] = this.stored.row(row)?.[partition]?.hashes(0, 0) ?? []
+      const [high = 0, low = 0] = this.stored.group(row)?.[partition]?.hashes(0, 0) ?? []
       root.high ^= high
       root.low ^= low
     }
@@ -378,7 +378,7 @@ export class Trees {
     const partition = this.partitionOf(hash)
     const leaf = this.leafOf(hash)
     for (let copies = 1; copies <= limits.copiesMax; copies++) {
-      const tree = this.stored.row(slotOf(partition, copies, false) >>> 16)?.[partition]
+      const tree = this.stored.group(slotOf(partition, copies, false) >>> 16)?.[partition]
       if (tree?.isLeafEmpty(leaf) === false) return true
     }
     return false

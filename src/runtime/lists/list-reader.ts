@@ -5,9 +5,9 @@
 
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
+import type { Slots } from '../../core/indexing/counts.js'
 import type { Bounds } from '../../core/indexing/pages.js'
 import type { Gap } from '../../core/indexing/sorted-list.js'
-import type { Slots } from '../../core/indexing/tally.js'
 import { listOf } from '../../core/protocol/key-list.js'
 import type { EntriesFailed, EntriesFetched, EntriesWanted } from '../../core/protocol/range.js'
 import { preferenceList } from '../../core/ring/preference.js'

@@ -7,7 +7,7 @@
 // is accepted.
 //
 // When the nodes' process has exited, the next process fills the table with the highest numbers
-// (lives-file.ts), so that no thread counts as alive.
+// (status-file.ts), so that no thread counts as alive.
 
 import { limits } from '../../base/limits.js'
 import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'

@@ -2,7 +2,7 @@
 // there is one.
 
 import { fileURLToPath } from 'node:url'
-import { loadProgram } from '../../base/system/kept-code.js'
+import { loadProgram } from '../../base/system/code-cache.js'
 import { nodeRest } from '../../program.js'
 import { codeFolder } from './ready-threads.js'
 

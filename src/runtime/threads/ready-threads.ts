@@ -88,7 +88,7 @@ export async function endReadyThreads(): Promise<void> {
 }
 
 // The folder in which this process's threads find V8's code cache from earlier processes
-// (src/base/system/kept-code.ts). Node passes the path to each new thread.
+// (src/base/system/code-cache.ts). Node passes the path to each new thread.
 
 const name = 'ringspun code'
 

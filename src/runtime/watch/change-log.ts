@@ -9,7 +9,7 @@ import { latin1Slice, Writer } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import { type Signature, signAt } from '../../core/merkle/tree.js'
-import { type ToldChange, writeChange, writeCopy } from '../../core/protocol/changes-codec.js'
+import { type ReportedChange, writeChange, writeCopy } from '../../core/protocol/changes-codec.js'
 import { isHintKey, keyOfHint, ownerOfHint } from '../../core/protocol/hint.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'
 import { latestStamp, modeOf } from '../../core/versions/encoded-object.js'
@@ -162,7 +162,7 @@ export class ChangeLog {
     return !watcher.areSomeLost && prefixes.some((prefix) => key.startsWith(prefix, start))
   }
 
-  private note(matches: readonly Match[], change: ToldChange): void {
+  private note(matches: readonly Match[], change: ReportedChange): void {
     for (const match of matches)
       if (this.isWanted(match, change.key)) writeChange(match.watcher.writer, change)
   }

@@ -8,7 +8,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Held, TypedKeys } from '../../client/types/typed-keys.js'
 import { isDecimal } from '../../core/crdt/numbers.js'
 import type { Operation, Result } from '../../core/crdt/operation.js'
-import { membersByChance } from '../../core/crdt/set.js'
+import { sampleMembers } from '../../core/crdt/set.js'
 import { type DataType, dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
 import { integer, word } from './arguments.js'
@@ -142,7 +142,7 @@ export function randomCount(argument: Buffer | undefined): number {
  * Picks `count` names at random. `valueBytes` is the total size of all values, if the reply includes them.
  */
 export function pickRandom(names: readonly string[], count: number, valueBytes = 0): string[] {
-  if (count >= 0) return membersByChance(names, count, Math.random)
+  if (count >= 0) return sampleMembers(names, count, Math.random)
   if (names.length === 0) return []
   const bytes = names.reduce((sum, { length }) => sum + length, valueBytes)
   if ((bytes / names.length) * -count > repeatedBytesMax) {

@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { fenceLastHolder } from '../../../dist/base/system/lives-file.js'
 import {
   canMapMemory,
   createSharedMemory,
@@ -17,6 +16,7 @@ import {
   takeOverMemory,
 } from '../../../dist/base/system/shared-memory.js'
 import type { MemoryName } from '../../../dist/base/system/shared-pages.js'
+import { fenceLastHolder } from '../../../dist/base/system/status-file.js'
 import { createCounters } from '../../../dist/runtime/shared/counters.js'
 import {
   createStatusTable,

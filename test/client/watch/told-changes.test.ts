@@ -4,12 +4,12 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
 import { type Change, ChangeCoalescer } from '../../../src/client/watch/follower.js'
-import type { ToldChange } from '../../../src/core/protocol/changes-codec.js'
+import type { ReportedChange } from '../../../src/core/protocol/changes-codec.js'
 import { runs } from '../../support/runs.js'
 
 const key = 'b\0k' as Key
 
-function told(stamp: number, replica: number, more: Partial<ToldChange> = {}): ToldChange {
+function told(stamp: number, replica: number, more: Partial<ReportedChange> = {}): ReportedChange {
   const version = { stamp, high: stamp, low: 1 }
   return { kind: 'put', key, replica, copies: 3, isOld: false, ...version, ...more }
 }

@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { end, unitePages } from '../../../src/core/indexing/pages.js'
+import { countEntry, emptyCounts, type Slots } from '../../../src/core/indexing/counts.js'
+import { end, mergeEntryPages } from '../../../src/core/indexing/pages.js'
 import { type Gap, SortedList } from '../../../src/core/indexing/sorted-list.js'
-import { countEntry, emptyTally, type Slots } from '../../../src/core/indexing/tally.js'
 import { seeds } from '../../support/runs.js'
 
 const slots: Slots = { name: 'two', slots: 2, slotOf: (entry) => Number(entry) % 2 }
@@ -51,7 +51,7 @@ describe('a sorted list', () => {
           entries: (wanted.isReverse ? live.toReversed() : live).slice(0, wanted.limit),
           isCut: live.length > wanted.limit,
         })
-        const tally = emptyTally(slots)
+        const tally = emptyCounts(slots)
         for (const entry of within(from, to)) countEntry(tally, slots, entry, model.get(entry) as number, 1)
         if (random() < 0.5) expect(loading(() => list.tally(wanted, slots, 2))).toEqual(tally)
         expect(list.count).toBe(list.pieces.flatMap(({ entries }) => entries).length)
@@ -64,8 +64,8 @@ describe('a sorted list', () => {
       { entries: ['a', 'c'], isCut: true },
       { entries: ['a', 'b', 'd'], isCut: false },
     ]
-    expect(unitePages(pages, 9, false)).toEqual({ entries: ['a', 'b', 'c'], isCut: true })
-    expect(unitePages(pages, 2, false)).toEqual({ entries: ['a', 'b'], isCut: true })
-    expect(unitePages([pages[1] as never], 9, false)).toEqual({ entries: ['a', 'b', 'd'], isCut: false })
+    expect(mergeEntryPages(pages, 9, false)).toEqual({ entries: ['a', 'b', 'c'], isCut: true })
+    expect(mergeEntryPages(pages, 2, false)).toEqual({ entries: ['a', 'b'], isCut: true })
+    expect(mergeEntryPages([pages[1] as never], 9, false)).toEqual({ entries: ['a', 'b', 'd'], isCut: false })
   })
 })

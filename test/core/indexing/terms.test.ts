@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { pack } from '../../../src/client/values/pack.js'
-import { beginningOf, fieldOf, keyAt, termsOf, valueEntry } from '../../../src/core/indexing/terms.js'
+import { fieldOf, keyAt, prefixTermOf, termsOf, valueEntry } from '../../../src/core/indexing/terms.js'
 
 const messagePack = 2
 const entryOf = (value: unknown, fields: readonly string[], key = 'k') => {
@@ -110,6 +110,6 @@ describe('an entry', () => {
     const entry = entryOf({ x: long }, ['x']) as string
     expect(entry.length).toBeLessThan(1_100)
     expect(entry > (termsOf(['x'.repeat(1_024)]) as string)).toBe(true)
-    expect(entry.startsWith(beginningOf('xxx'))).toBe(true)
+    expect(entry.startsWith(prefixTermOf('xxx'))).toBe(true)
   })
 })

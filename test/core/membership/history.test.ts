@@ -206,14 +206,14 @@ describe('a plan is issued', () => {
     [[joining(4, 0)], 'a weight is a number from 0.001 to 1000'],
     [[joining(4, Number.NaN)], 'a weight is a number from 0.001 to 1000'],
     [[joining(4, '1' as never)], 'a weight is a number from 0.001 to 1000'],
-    [[joining(4, 1, 'ü')], 'host and zone are at most 64 printable ASCII characters, without blanks'],
+    [[joining(4, 1, 'ü')], 'host and zone are at most 64 printable ASCII characters, without spaces'],
     [
       [joining(4, 1, '', 'z'.repeat(65))],
-      'host and zone are at most 64 printable ASCII characters, without blanks',
+      'host and zone are at most 64 printable ASCII characters, without spaces',
     ],
     [
       [{ kind: 'join', node: 4, weight: 1 }],
-      'host and zone are at most 64 printable ASCII characters, without blanks',
+      'host and zone are at most 64 printable ASCII characters, without spaces',
     ],
   ])('and refused when not: %j', (changes, reason) => {
     expect(code(changes)).toBe(`membership-invalid: ${reason}`)
@@ -229,7 +229,7 @@ describe('a plan is issued', () => {
       })),
     }
     const merged = mergeHistories(begun, full)
-    expect(code([leaving(3)], merged)).toBe('membership-invalid: the history of membership is full')
+    expect(code([leaving(3)], merged)).toBe('membership-invalid: the membership history is full')
     expect(mergeHistories(merged, founded([5], 9_999_999)).entries.length).toBe(merged.entries.length + 1)
   })
 

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { Malformed, Writer } from '../../../src/base/bytes.js'
 import { decodeEnvelope, encodeEnvelope } from '../../../src/core/protocol/codec.js'
 import type { Envelope } from '../../../src/core/protocol/envelope.js'
-import { travellingTypes } from '../../../src/core/protocol/roles.js'
+import { crossThreadTypes } from '../../../src/core/protocol/roles.js'
 import { runs } from '../../support/runs.js'
 import { anyEnvelope, envelopeOf, messageTypes } from './arbitrary.js'
 
@@ -36,7 +36,7 @@ function comparable(value: unknown): unknown {
 }
 
 it('every message that travels between threads has a generator in arbitrary.ts', () => {
-  expect([...messageTypes].sort()).toEqual([...travellingTypes].sort())
+  expect([...messageTypes].sort()).toEqual([...crossThreadTypes].sort())
 })
 
 describe('a message is the same after encoding and decoding', () => {

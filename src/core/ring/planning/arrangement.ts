@@ -14,7 +14,7 @@
 
 import { type Random, randomBelow, shuffled } from '../../../base/random.js'
 import type { Partition } from '../../../base/units.js'
-import { type Crew, countsOf, noMember } from './members.js'
+import { countsOf, type MemberSet, noMember } from './members.js'
 
 /** The cost of a clash of nodes, of hosts and of zones. */
 const clashPrices = [2 ** 44, 2 ** 34, 2 ** 24] as const
@@ -23,7 +23,7 @@ const movePrice = 2 ** 14
  * The cost of the first adjacency of two members that are expected to be adjacent once. Pairs expected to be
  * adjacent more often cost less.
  */
-const meetingPrice = 16
+const adjacencyPrice = 16
 
 /**
  * The number of swaps to try for removing clashes, per partition and in total. Each takes a quarter of a
@@ -36,13 +36,13 @@ const partnersMax = 128
 /**
  * The tabu tenure: the number of steps for which a partition swapped because of a clash cannot be a partner.
  */
-const restSteps = 4
+const tabuSteps = 4
 /** The number of swaps to try for reducing moves and uneven adjacencies, per free partition and in total. */
 const evenTries = 100
 const evenTriesMax = 400_000
 
 export class Arrangement {
-  readonly crew: Crew
+  readonly memberSet: MemberSet
   /** The member index of each partition's owner, or `noMember`. */
   readonly owners: Uint16Array
   /** The owners that currently hold the data. */
@@ -57,18 +57,18 @@ export class Arrangement {
    * For each pair, how often `other` follows `one` within `span`. The second half counts how often it follows
    * directly, which makes it the next coordinator.
    */
-  readonly #meetings: Int32Array
+  readonly #adjacencies: Int32Array
 
-  constructor(crew: Crew, owners: Uint16Array, before: Uint16Array) {
-    this.crew = crew
+  constructor(memberSet: MemberSet, owners: Uint16Array, before: Uint16Array) {
+    this.memberSet = memberSet
     this.owners = owners
     this.before = before
-    const { count, labels, span } = crew
+    const { count, labels, span } = memberSet
     const pairs = count * count
-    const shares = countsOf(owners, crew)
+    const shares = countsOf(owners, memberSet)
     this.#clash = new Float64Array(pairs)
     this.#price = new Float64Array(pairs)
-    this.#meetings = new Int32Array(2 * pairs)
+    this.#adjacencies = new Int32Array(2 * pairs)
     for (let pair = 0; pair < pairs; pair++) {
       const [one, other] = [Math.floor(pair / count), pair % count]
       for (const [level, label] of labels.entries()) {
@@ -76,32 +76,37 @@ export class Arrangement {
         this.#clash[pair] = (this.#clash[pair] as number) + (clashPrices[level] as number)
       }
       const expected = ((shares[one] as number) * (shares[other] as number) * span) / owners.length
-      this.#price[pair] = Math.ceil(meetingPrice / Math.max(1 / 4, expected))
+      this.#price[pair] = Math.ceil(adjacencyPrice / Math.max(1 / 4, expected))
       // A node cannot take over from itself, so its recurrence after `span` positions costs as much as many
       // adjacencies.
       if (one === other && count > span + 1)
-        this.#meetings[pair] = 2 + Math.ceil((2 * owners.length * span) / pairs)
+        this.#adjacencies[pair] = 2 + Math.ceil((2 * owners.length * span) / pairs)
     }
     for (let at = 0; at < owners.length; at++) {
       for (let distance = 1; distance <= span; distance++) {
-        this.#meet(owners[at] as number, owners[(at + distance) % owners.length] as number, distance, 1)
+        this.#countAdjacency(
+          owners[at] as number,
+          owners[(at + distance) % owners.length] as number,
+          distance,
+          1,
+        )
       }
     }
   }
 
   /** Adds or removes an adjacency, and returns the change in cost. */
-  #meet(one: number, other: number, distance: number, sign: 1 | -1): number {
-    const { span, count } = this.crew
+  #countAdjacency(one: number, other: number, distance: number, sign: 1 | -1): number {
+    const { span, count } = this.memberSet
     if (one >= count || other >= count) return 0
-    const meetings = this.#meetings
+    const adjacencies = this.#adjacencies
     const pair = one * count + other
-    const near = meetings[pair] as number
-    meetings[pair] = near + sign
+    const near = adjacencies[pair] as number
+    adjacencies[pair] = near + sign
     // A pair's cost is the square of its number of adjacencies.
     let growth = 2 * near * sign + 1
     if (distance === 1) {
-      const next = meetings[pair + count * count] as number
-      meetings[pair + count * count] = next + sign
+      const next = adjacencies[pair + count * count] as number
+      adjacencies[pair + count * count] = next + sign
       growth += 2 * next * sign + 1
     }
     return growth * (this.#price[pair] as number) + sign * (this.#clash[pair] as number) * (span - distance)
@@ -113,11 +118,11 @@ export class Arrangement {
     const { length } = owners
     const owner = owners[at] as number
     let growth = this.hasMoved(at) ? sign * movePrice : 0
-    for (let distance = 1; distance <= this.crew.span; distance++) {
+    for (let distance = 1; distance <= this.memberSet.span; distance++) {
       const left = at - distance < 0 ? at - distance + length : at - distance
       const right = at + distance >= length ? at + distance - length : at + distance
-      growth += this.#meet(owners[left] as number, owner, distance, sign)
-      growth += this.#meet(owner, owners[right] as number, distance, sign)
+      growth += this.#countAdjacency(owners[left] as number, owner, distance, sign)
+      growth += this.#countAdjacency(owner, owners[right] as number, distance, sign)
     }
     return growth
   }
@@ -130,7 +135,7 @@ export class Arrangement {
   }
 
   /** Swaps two owners, and returns the change in cost. Repeating the call undoes it. */
-  #exchange(one: Partition, other: Partition): number {
+  #swap(one: Partition, other: Partition): number {
     const owner = this.owners[one] as number
     return this.give(one, this.owners[other] as number) + this.give(other, owner)
   }
@@ -140,7 +145,7 @@ export class Arrangement {
    * than `except`.
    */
   clashAt(at: Partition, member: number, except: Partition = -1): number {
-    const { span } = this.crew
+    const { span } = this.memberSet
     const { length } = this.owners
     let sum = 0
     for (let distance = 1; distance < span; distance++) {
@@ -155,7 +160,7 @@ export class Arrangement {
   }
 
   #clashWith(member: number, near: Partition): number {
-    const { count } = this.crew
+    const { count } = this.memberSet
     const owner = this.owners[near] as number
     return owner < count ? (this.#clash[member * count + owner] as number) : 0
   }
@@ -173,14 +178,14 @@ export class Arrangement {
    */
   improve(free: readonly Partition[], random: Random): void {
     const isClean = this.#removeClashes(random)
-    const { owners, before, crew } = this
+    const { owners, before, memberSet } = this
     for (let tries = Math.min(evenTriesMax, free.length * evenTries); tries > 0; tries--) {
       const one = free[randomBelow(random, free.length)] as Partition
       let other = free[randomBelow(random, free.length)] as Partition
       if (tries % 2 === 0 && before[one] !== noMember) {
         // Only a swap with its former owner can undo this partition's move.
         other = randomBelow(random, owners.length)
-        for (let steps = 4 * crew.count; steps > 0 && owners[other] !== before[one]; steps--) {
+        for (let steps = 4 * memberSet.count; steps > 0 && owners[other] !== before[one]; steps--) {
           other = other + 1 < owners.length ? other + 1 : 0
         }
       }
@@ -188,7 +193,7 @@ export class Arrangement {
       if (a === b) continue
       // Most swaps would clash, and checking that is faster than computing the cost.
       if (isClean && (this.clashAt(one, b, other) > 0 || this.clashAt(other, a, one) > 0)) continue
-      if (this.#exchange(one, other) > 0) this.#exchange(one, other)
+      if (this.#swap(one, other) > 0) this.#swap(one, other)
     }
   }
 
@@ -196,7 +201,7 @@ export class Arrangement {
    * Whether a swap adds no move, because both partitions have already moved or the first returns to its
    * former owner.
    */
-  #staysClose(at: Partition, other: Partition): boolean {
+  #addsNoMove(at: Partition, other: Partition): boolean {
     return this.hasMoved(at) && (this.hasMoved(other) || this.owners[other] === this.before[at])
   }
 
@@ -207,7 +212,7 @@ export class Arrangement {
    * cheapest plan found.
    */
   #removeClashes(random: Random): boolean {
-    const { owners, crew } = this
+    const { owners, memberSet } = this
     const { length } = owners
     let cost = 0
     let least = 0
@@ -216,17 +221,17 @@ export class Arrangement {
     const since: (readonly [Partition, Partition])[] = []
     const clashes = (at: Partition) => this.clashAt(at, owners[at] as number) > 0
     const clashing = shuffled([...owners.keys()].filter(clashes), random)
-    const restUntil = new Int32Array(length)
-    const patience = 6 * clashing.length
+    const tabuUntil = new Int32Array(length)
+    const phaseSteps = 6 * clashing.length
     const stepsMax = Math.min(clashTriesMax, length * clashTries) / partnersMax
     // If some clashes are unavoidable, the search finds the cheapest plan early, so it can stop once it is
     // stuck.
-    const stuckMax = patience + length
+    const stuckMax = phaseSteps + length
     for (let step = 1; clashing.length > 0; step++) {
       const at = clashing.pop() as Partition
       if (!clashes(at)) continue
       if (step > stepsMax || step > leastAt + stuckMax) {
-        for (const [one, other] of since.reverse()) this.#exchange(one, other)
+        for (const [one, other] of since.reverse()) this.#swap(one, other)
         return false
       }
       let partner = at
@@ -234,19 +239,19 @@ export class Arrangement {
       const first = randomBelow(random, length)
       for (let i = 0; i < Math.min(length, partnersMax); i++) {
         const other = (first + i) % length
-        if (owners[other] === owners[at] || (restUntil[other] as number) > step) continue
-        if (step <= patience && !this.#staysClose(at, other)) continue
-        const growth = this.#exchange(at, other)
-        this.#exchange(at, other)
+        if (owners[other] === owners[at] || (tabuUntil[other] as number) > step) continue
+        if (step <= phaseSteps && !this.#addsNoMove(at, other)) continue
+        const growth = this.#swap(at, other)
+        this.#swap(at, other)
         if (growth >= change) continue
         change = growth
         partner = other
       }
-      if (change >= 0 && step <= 2 * patience) {
+      if (change >= 0 && step <= 2 * phaseSteps) {
         clashing.unshift(at)
         continue
       }
-      cost += this.#exchange(at, partner)
+      cost += this.#swap(at, partner)
       since.push([at, partner])
       if (cost < least) {
         least = cost
@@ -254,8 +259,8 @@ export class Arrangement {
         since.length = 0
       }
       for (const end of [at, partner]) {
-        restUntil[end] = step + restSteps
-        for (let distance = 1 - crew.span; distance < crew.span; distance++) {
+        tabuUntil[end] = step + tabuSteps
+        for (let distance = 1 - memberSet.span; distance < memberSet.span; distance++) {
           const near = (end + distance + length) % length
           if (clashes(near)) clashing.splice(randomBelow(random, clashing.length + 1), 0, near)
         }

@@ -11,7 +11,7 @@ import { limits } from '../../../base/limits.js'
 import type { NodeId } from '../../../base/units.js'
 
 /** The members of a plan, indexed so that 0 <= member < count. */
-export interface Crew {
+export interface MemberSet {
   readonly count: number
   readonly nodes: readonly NodeId[]
   readonly weights: readonly number[]
@@ -28,7 +28,7 @@ export type LabelKind = 'nodes' | 'hosts' | 'zones'
 /** The owner of a partition whose node has left. */
 export const noMember = 0xffff
 
-export function crewOf(members: readonly Member[], copies: number, partitions: number): Crew {
+export function memberSetOf(members: readonly Member[], copies: number, partitions: number): MemberSet {
   assert(members.length >= 1 && members.length <= limits.nodesMax, 'a ring has members')
   assert(copies >= 1 && partitions >= 1, 'a ring has copies and partitions')
   const sorted = [...members].sort((a, b) => a.node - b.node)
@@ -62,24 +62,25 @@ function zonesOf(members: readonly Member[]): string[] {
 }
 
 /** Converts node IDs to member indexes, or to `noMember`. */
-export function membersOf(owners: Uint16Array, crew: Crew): Uint16Array {
+export function membersOf(owners: Uint16Array, memberSet: MemberSet): Uint16Array {
   const memberOf = new Uint16Array(0x1_0000).fill(noMember)
-  for (let member = 0; member < crew.count; member++) memberOf[crew.nodes[member] as NodeId] = member
+  for (let member = 0; member < memberSet.count; member++)
+    memberOf[memberSet.nodes[member] as NodeId] = member
   return owners.map((node) => memberOf[node] as number)
 }
 
 /** Counts the partitions of each member. */
-export function countsOf(owners: Uint16Array, crew: Crew): Int32Array {
-  const counts = new Int32Array(crew.count)
-  for (const owner of owners) if (owner < crew.count) counts[owner] = (counts[owner] as number) + 1
+export function countsOf(owners: Uint16Array, memberSet: MemberSet): Int32Array {
+  const counts = new Int32Array(memberSet.count)
+  for (const owner of owners) if (owner < memberSet.count) counts[owner] = (counts[owner] as number) + 1
   return counts
 }
 
 /** For each kind of label, counts the replica groups that contain the same label twice. */
-export function violatingRows(crew: Crew, owners: Uint16Array): number[] {
-  return crew.labels.map((label) => {
+export function violatingGroups(memberSet: MemberSet, owners: Uint16Array): number[] {
+  return memberSet.labels.map((label) => {
     const named = Int32Array.from(owners, (owner) => (owner === noMember ? -1 : (label[owner] as number)))
-    return rowsNamingTwice(named, crew.span)
+    return groupsWithDuplicates(named, memberSet.span)
   })
 }
 
@@ -87,7 +88,7 @@ export function violatingRows(crew: Crew, owners: Uint16Array): number[] {
  * Counts the runs of `span` adjacent labels that contain a duplicate. Labels are small integers, and a
  * negative one means no label.
  */
-function rowsNamingTwice(labels: Int32Array, span: number): number {
+function groupsWithDuplicates(labels: Int32Array, span: number): number {
   const { length } = labels
   const lastSeen = new Int32Array(1 + labels.reduce((most, label) => Math.max(most, label), 0)).fill(-1)
   // The latest position whose label has occurred again.
@@ -119,34 +120,34 @@ function wholeIfClose(share: number): number {
   return Math.abs(share - whole) < 1e-9 ? whole : share
 }
 
-export function chooseShares(crew: Crew, partitions: number, counts: Int32Array): Int32Array {
-  const sum = crew.weights.reduce((total, weight) => total + weight, 0)
-  const exact = crew.weights.map((weight) => wholeIfClose((partitions * weight) / sum))
+export function chooseShares(memberSet: MemberSet, partitions: number, counts: Int32Array): Int32Array {
+  const sum = memberSet.weights.reduce((total, weight) => total + weight, 0)
+  const exact = memberSet.weights.map((weight) => wholeIfClose((partitions * weight) / sum))
   const shares = Int32Array.from(exact, Math.floor)
-  const totals = crew.labels.map((label) => totalsOf(label, shares))
-  const fitsMax = Math.floor(partitions / crew.span)
+  const totals = memberSet.labels.map((label) => totalsOf(label, shares))
+  const fitsMax = Math.floor(partitions / memberSet.span)
 
   /**
    * The cost, in violating groups, of giving this member one more partition. Violations by nodes weigh most.
    */
-  const spoils = (member: number): number => {
+  const violationCost = (member: number): number => {
     let count = 0
-    for (const [level, label] of crew.labels.entries()) {
+    for (const [level, label] of memberSet.labels.entries()) {
       if (((totals[level] as Int32Array)[label[member] as number] as number) >= fitsMax) count += 8 >> level
     }
     return count
   }
   const rank = (member: number): readonly number[] => [
-    spoils(member),
+    violationCost(member),
     (counts[member] as number) > Math.floor(exact[member] as number) ? 0 : 1,
-    Math.floor(exact[member] as number) - (partitions * (crew.weights[member] as number)) / sum,
+    Math.floor(exact[member] as number) - (partitions * (memberSet.weights[member] as number)) / sum,
     member,
   ]
 
   for (let left = partitions - sumOf(shares); left > 0; left--) {
     let chosen = -1
     let best: readonly number[] = []
-    for (let member = 0; member < crew.count; member++) {
+    for (let member = 0; member < memberSet.count; member++) {
       if ((shares[member] as number) >= Math.ceil(exact[member] as number)) continue
       const found = rank(member)
       if (chosen >= 0 && !isBefore(found, best)) continue
@@ -154,7 +155,7 @@ export function chooseShares(crew: Crew, partitions: number, counts: Int32Array)
       best = found
     }
     shares[chosen] = (shares[chosen] as number) + 1
-    for (const [level, label] of crew.labels.entries()) {
+    for (const [level, label] of memberSet.labels.entries()) {
       const total = totals[level] as Int32Array
       total[label[chosen] as number] = (total[label[chosen] as number] as number) + 1
     }

@@ -15,15 +15,15 @@ import type { NodeId } from '../../../base/units.js'
 import { bestOf, placeMembers } from '../placement.js'
 import { Arrangement } from './arrangement.js'
 import {
-  type Crew,
   chooseShares,
   countsOf,
-  crewOf,
   type LabelKind,
   type Member,
+  type MemberSet,
+  memberSetOf,
   membersOf,
   noMember,
-  violatingRows,
+  violatingGroups,
 } from './members.js'
 
 /**
@@ -31,26 +31,26 @@ import {
  * owner.
  */
 export function rebalance(before: Uint16Array, members: readonly Member[], copies: number): Uint16Array {
-  const crew = crewOf(members, copies, before.length)
-  const was = membersOf(before, crew)
+  const memberSet = memberSetOf(members, copies, before.length)
+  const was = membersOf(before, memberSet)
   const isNew = was.every((owner) => owner === noMember)
-  const owners = isNew ? placeMembers(crew, was.length) : planChange(crew, was)
-  return owners.map((member) => crew.nodes[member] as NodeId)
+  const owners = isNew ? placeMembers(memberSet, was.length) : planChange(memberSet, was)
+  return owners.map((member) => memberSet.nodes[member] as NodeId)
 }
 
-function planChange(crew: Crew, was: Uint16Array): Uint16Array {
-  const random = seededRandom(was.length, crew.count)
-  const draft = moveFewest(crew, was, random)
+function planChange(memberSet: MemberSet, was: Uint16Array): Uint16Array {
+  const random = seededRandom(was.length, memberSet.count)
+  const draft = moveFewest(memberSet, was, random)
   const fewest = draft.moved().length
   draft.improve(draft.moved(), random)
-  const isClean = violatingRows(crew, draft.owners).every((rows) => rows === 0)
+  const isClean = violatingGroups(memberSet, draft.owners).every((groups) => groups === 0)
   if (isClean && draft.moved().length <= fewest) return draft.owners
   // Either some groups are violating, or avoiding that took many moves. A plan from scratch may be better,
   // and a search can bring it closer to the old one.
-  const fresh = placeMembers(crew, was.length)
-  const closer = new Arrangement(crew, fresh.slice(), was)
+  const fresh = placeMembers(memberSet, was.length)
+  const closer = new Arrangement(memberSet, fresh.slice(), was)
   closer.improve(closer.moved(), random)
-  return bestOf([draft, closer, new Arrangement(crew, fresh, was)]).owners
+  return bestOf([draft, closer, new Arrangement(memberSet, fresh, was)]).owners
 }
 
 /**
@@ -58,15 +58,15 @@ function planChange(crew: Crew, was: Uint16Array): Uint16Array {
  * members with too few, wherever that causes the fewest clashes. No plan with these shares moves fewer
  * partitions.
  */
-function moveFewest(crew: Crew, before: Uint16Array, random: Random): Arrangement {
-  const counts = countsOf(before, crew)
-  const shares = chooseShares(crew, before.length, counts)
+function moveFewest(memberSet: MemberSet, before: Uint16Array, random: Random): Arrangement {
+  const counts = countsOf(before, memberSet)
+  const shares = chooseShares(memberSet, before.length, counts)
   const missing = shares.map((share, member) => share - (counts[member] as number))
   const takers = [...missing.keys()].filter((member) => (missing[member] as number) > 0)
-  const draft = new Arrangement(crew, before.slice(), before)
+  const draft = new Arrangement(memberSet, before.slice(), before)
   const offered = shuffled([...before.keys()], random)
   // The first pass allows no clashes, and the second takes the smallest.
-  for (const bearable of [0, Number.POSITIVE_INFINITY]) {
+  for (const clashMax of [0, Number.POSITIVE_INFINITY]) {
     for (const at of offered) {
       const owner = before[at] as number
       if (draft.hasMoved(at) || (owner !== noMember && (missing[owner] as number) >= 0)) continue
@@ -77,7 +77,7 @@ function moveFewest(crew: Crew, before: Uint16Array, random: Random): Arrangemen
         const taker = takers[(first + i) % takers.length] as number
         if ((missing[taker] as number) <= 0) continue
         const clash = draft.clashAt(at, taker)
-        if (clash > bearable || clash >= least) continue
+        if (clash > clashMax || clash >= least) continue
         least = clash
         chosen = taker
       }
@@ -108,7 +108,7 @@ export interface NodeChange {
  * How many groups of `copies` adjacent partitions contain the same node, host or zone twice. Hosts and zones
  * count only if there are enough of them.
  */
-export type ViolatingRows = Readonly<Record<LabelKind, number>>
+export type ViolatingGroups = Readonly<Record<LabelKind, number>>
 
 interface BeforeAfter<T> {
   readonly before: T
@@ -125,7 +125,7 @@ export interface PlanReport {
    * means that the ring has no owners.
    */
   readonly balance: BeforeAfter<number>
-  readonly violations: BeforeAfter<ViolatingRows>
+  readonly violations: BeforeAfter<ViolatingGroups>
   /**
    * The number of (partition, node) pairs in which the node newly becomes one of the first `copies` on the
    * preference list.
@@ -184,13 +184,13 @@ function balanceOf(owners: Uint16Array, members: readonly Member[]): number {
   return most === 0 ? 0 : loads.reduce((sum, load) => sum + load, 0) / loads.length / most
 }
 
-function violationsOf(owners: Uint16Array, members: readonly Member[], copies: number): ViolatingRows {
-  const rows: Record<LabelKind, number> = { nodes: 0, hosts: 0, zones: 0 }
-  if (members.length === 0) return rows
-  const crew = crewOf(members, copies, owners.length)
-  const found = violatingRows(crew, membersOf(owners, crew))
-  for (const [level, kind] of crew.kinds.entries()) rows[kind] = found[level] as number
-  return rows
+function violationsOf(owners: Uint16Array, members: readonly Member[], copies: number): ViolatingGroups {
+  const groups: Record<LabelKind, number> = { nodes: 0, hosts: 0, zones: 0 }
+  if (members.length === 0) return groups
+  const memberSet = memberSetOf(members, copies, owners.length)
+  const found = violatingGroups(memberSet, membersOf(owners, memberSet))
+  for (const [level, kind] of memberSet.kinds.entries()) groups[kind] = found[level] as number
+  return groups
 }
 
 function replicaMoves(

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import type { Member } from '../../../../src/core/ring/planning/members.js'
-import { chooseShares, crewOf } from '../../../../src/core/ring/planning/members.js'
+import { chooseShares, memberSetOf } from '../../../../src/core/ring/planning/members.js'
 import { membersOf, nodesOf } from './members.js'
 
 function sharesOf(
@@ -11,7 +11,7 @@ function sharesOf(
   counts: readonly number[] = [],
   copies = 1,
 ): number[] {
-  const crew = crewOf(members, copies, partitions)
+  const crew = memberSetOf(members, copies, partitions)
   return [
     ...chooseShares(
       crew,

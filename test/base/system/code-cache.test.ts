@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, w
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { keepCode, loadProgram, readCode } from '../../../src/base/system/kept-code.js'
+import { loadProgram, readCodeCache, saveCodeCache } from '../../../src/base/system/code-cache.js'
 
 let folder: string
 let file: string
@@ -17,16 +17,16 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true, force: true }))
 
 test('is found by the program that it belongs to, and by no other', () => {
-  expect(readCode(file, 1)).toBeUndefined()
-  keepCode(file, 1, 1, () => code)
-  expect(readCode(file, 1)).toEqual({ code, lives: 1 })
-  expect(readCode(file, 2)).toBeUndefined()
+  expect(readCodeCache(file, 1)).toBeUndefined()
+  saveCodeCache(file, 1, 1, () => code)
+  expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
+  expect(readCodeCache(file, 2)).toBeUndefined()
 })
 
 test('is made once for each number of lives, and again after the first ones', () => {
   const made: number[] = []
   for (const lives of [1, 1, 2, 1, 3]) {
-    keepCode(file, 1, lives, () => {
+    saveCodeCache(file, 1, lives, () => {
       made.push(lives)
       return code
     })
@@ -35,36 +35,36 @@ test('is made once for each number of lives, and again after the first ones', ()
 })
 
 test.each([0, 4, 12, 27])('is not used when byte %d is damaged, or when its end is missing', (at) => {
-  keepCode(file, 1, 1, () => code)
+  saveCodeCache(file, 1, 1, () => code)
   const whole = readFileSync(file)
   const damaged = Buffer.from(whole)
   damaged[at] = (damaged[at] as number) ^ 1
   writeFileSync(file, damaged)
-  expect(readCode(file, 1)).toBeUndefined()
+  expect(readCodeCache(file, 1)).toBeUndefined()
   writeFileSync(file, whole.subarray(0, at))
-  expect(readCode(file, 1)).toBeUndefined()
-  keepCode(file, 1, 1, () => code)
-  expect(readCode(file, 1)).toEqual({ code, lives: 1 })
+  expect(readCodeCache(file, 1)).toBeUndefined()
+  saveCodeCache(file, 1, 1, () => code)
+  expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
 })
 
 test('is not used when others can write the file', () => {
-  keepCode(file, 1, 1, () => code)
+  saveCodeCache(file, 1, 1, () => code)
   chmodSync(file, 0o620)
-  expect(readCode(file, 1)).toBeUndefined()
+  expect(readCodeCache(file, 1)).toBeUndefined()
 })
 
 test('is made by one thread at a time, also after a process was killed meanwhile', () => {
-  keepCode(file, 1, 1, () => {
-    keepCode(file, 1, 1, () => Buffer.from('another'))
+  saveCodeCache(file, 1, 1, () => {
+    saveCodeCache(file, 1, 1, () => Buffer.from('another'))
     return code
   })
-  expect(readCode(file, 1)).toEqual({ code, lives: 1 })
+  expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
   writeFileSync(`${file}.new`, 'half')
-  keepCode(file, 1, 2, () => code)
-  expect(readCode(file, 1)?.lives).toBe(1)
+  saveCodeCache(file, 1, 2, () => code)
+  expect(readCodeCache(file, 1)?.runs).toBe(1)
   utimesSync(`${file}.new`, 0, 0)
-  keepCode(file, 1, 2, () => code)
-  expect(readCode(file, 1)?.lives).toBe(2)
+  saveCodeCache(file, 1, 2, () => code)
+  expect(readCodeCache(file, 1)?.runs).toBe(2)
 })
 
 test('a program runs as ever: without code, with it, and with what V8 refuses', {
@@ -93,6 +93,6 @@ exports.all = [sep, __filename, __dirname, module.exports === exports]`,
   // The right owner and checksum, but nothing that V8 has made.
   const owner = made.readUInt32LE(0)
   rmSync(file)
-  keepCode(file, owner, 3, () => Buffer.from('nothing that V8 has made, and long enough to have a head'))
+  saveCodeCache(file, owner, 3, () => Buffer.from('nothing that V8 has made, and long enough to have a head'))
   check(loadProgram(path, folder) as Program)
 })

@@ -5,7 +5,7 @@
  * Two numbers per slot: the number of entries, and the XOR of their hashes. A final number counts the entries
  * that expire. The user of a list decides which slot an entry belongs to.
  */
-export type Tally = Int32Array
+export type EntryCounts = Int32Array
 
 export interface Slots {
   /** Changes whenever `slotOf` does. */
@@ -15,12 +15,18 @@ export interface Slots {
   readonly slotOf: (entry: string) => number
 }
 
-export function emptyTally({ slots }: Slots): Tally {
+export function emptyCounts({ slots }: Slots): EntryCounts {
   return new Int32Array(2 * slots + 1)
 }
 
 /** Adds an entry to the counts, or removes it if `by` is -1. */
-export function countEntry(sum: Tally, { slotOf }: Slots, entry: string, ends: number, by: 1 | -1): void {
+export function countEntry(
+  sum: EntryCounts,
+  { slotOf }: Slots,
+  entry: string,
+  ends: number,
+  by: 1 | -1,
+): void {
   const slot = slotOf(entry)
   if (slot < 0) return
   sum[2 * slot]! += by
@@ -28,7 +34,7 @@ export function countEntry(sum: Tally, { slotOf }: Slots, entry: string, ends: n
   if (ends !== Number.POSITIVE_INFINITY) sum[sum.length - 1]! += by
 }
 
-export function addTally(sum: Tally, more: Tally): void {
+export function addCounts(sum: EntryCounts, more: EntryCounts): void {
   for (let at = 0; at < more.length; at++) {
     if (at % 2 === 0) sum[at]! += more[at] as number
     else sum[at]! ^= more[at] as number
@@ -36,7 +42,7 @@ export function addTally(sum: Tally, more: Tally): void {
 }
 
 /** The number of entries in all slots. */
-export function totalOf(sum: Tally): number {
+export function totalOf(sum: EntryCounts): number {
   let total = 0
   for (let at = 0; at < sum.length - 1; at += 2) total += sum[at] as number
   return total

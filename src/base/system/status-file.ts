@@ -27,13 +27,13 @@ const prefix = 'lives-'
  */
 const deadWords = [0x7fff_fffe, 0x7fff_ffff]
 
-export interface LivesFile {
+export interface StatusFile {
   readonly descriptor: number
   readonly path: string
 }
 
 /** Creates a zero-filled file of the given size. */
-export function createLivesFile(directory: string, bytes: number): LivesFile {
+export function createStatusFile(directory: string, bytes: number): StatusFile {
   mkdirSync(directory, { recursive: true, mode: 0o700 })
   const path = join(directory, `${prefix}${process.pid}-${randomBytes(4).toString('hex')}`)
   const descriptor = openSync(path, 'wx+', 0o600)
@@ -44,12 +44,12 @@ export function createLivesFile(directory: string, bytes: number): LivesFile {
     writeFileSync(descriptor, Buffer.alloc(bytes))
     return { descriptor, path }
   } catch (error) {
-    removeLivesFile({ descriptor, path })
+    removeStatusFile({ descriptor, path })
     throw error
   }
 }
 
-export function removeLivesFile({ descriptor, path }: LivesFile): void {
+export function removeStatusFile({ descriptor, path }: StatusFile): void {
   closeSync(descriptor)
   unlinkSync(path)
 }

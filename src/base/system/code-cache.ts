@@ -28,20 +28,20 @@ const headBytes = 12
  * How many runs add to the cache. V8 compiles a function on its first call, and a holder process's first runs
  * call different functions, for example in a new directory and after a crash.
  */
-const livesMax = 3
+const runsMax = 3
 /**
  * The delay from the program's start to saving the cache. By then its functions have been called, and V8 has
  * not discarded any yet.
  */
-const keepAfterMs = 1_500
+const saveAfterMs = 1_500
 /** The age at which a temporary file counts as abandoned. Writing the cache takes far less time. */
-const makingMsMax = 60_000
+const abandonedAfterMs = 60_000
 
 const head = '(function (exports, require, module, __filename, __dirname) { '
 
-interface KeptCode {
+interface CodeCache {
   readonly code: Buffer
-  readonly lives: number
+  readonly runs: number
 }
 
 /**
@@ -53,24 +53,27 @@ export function loadProgram(path: string, folder: string | undefined): unknown {
   // Windows does not report a file's owner.
   if (folder === undefined || process.geteuid === undefined) return load(path)
   const source = `${head}${readFileSync(path, 'utf8')}\n})`
-  const owner = crc32(`${process.version} ${process.arch} ${cachedDataVersionTag()}`, crc32(source))
+  const fingerprint = crc32(`${process.version} ${process.arch} ${cachedDataVersionTag()}`, crc32(source))
   const file = join(folder, `code-${basename(path, '.cjs')}`)
-  const kept = readCode(file, owner)
+  const kept = readCodeCache(file, fingerprint)
   const script = new Script(source, {
     filename: path,
     columnOffset: -head.length,
     ...(kept !== undefined && { cachedData: kept.code }),
   })
-  const lives = kept === undefined || script.cachedDataRejected === true ? 0 : kept.lives
-  if (lives < livesMax)
-    setTimeout(() => keepCode(file, owner, lives + 1, () => script.createCachedData()), keepAfterMs).unref()
+  const runs = kept === undefined || script.cachedDataRejected === true ? 0 : kept.runs
+  if (runs < runsMax)
+    setTimeout(
+      () => saveCodeCache(file, fingerprint, runs + 1, () => script.createCachedData()),
+      saveAfterMs,
+    ).unref()
   const program = { exports: {} }
   script.runInThisContext()(program.exports, load, program, path, dirname(path))
   return program.exports
 }
 
 /** Reads the cache file. Returns undefined if there is none that can be trusted. */
-export function readCode(file: string, owner: number): KeptCode | undefined {
+export function readCodeCache(file: string, fingerprint: number): CodeCache | undefined {
   try {
     const descriptor = openSync(file, 'r')
     try {
@@ -78,8 +81,8 @@ export function readCode(file: string, owner: number): KeptCode | undefined {
       if (uid !== process.geteuid?.() || (mode & 0o022) !== 0) return undefined
       const bytes = readFileSync(descriptor)
       const code = bytes.subarray(headBytes)
-      if (bytes.readUInt32LE(0) !== owner || bytes.readUInt32LE(4) !== crc32(code)) return undefined
-      return { code, lives: bytes.readUInt32LE(8) }
+      if (bytes.readUInt32LE(0) !== fingerprint || bytes.readUInt32LE(4) !== crc32(code)) return undefined
+      return { code, runs: bytes.readUInt32LE(8) }
     } finally {
       closeSync(descriptor)
     }
@@ -92,20 +95,20 @@ export function readCode(file: string, owner: number): KeptCode | undefined {
  * Saves the cache. Threads that run the same program try to do so at the same time, and only one of them
  * proceeds.
  */
-export function keepCode(file: string, owner: number, lives: number, make: () => Buffer): void {
-  if ((readCode(file, owner)?.lives ?? 0) >= lives) return
+export function saveCodeCache(file: string, fingerprint: number, runs: number, make: () => Buffer): void {
+  if ((readCodeCache(file, fingerprint)?.runs ?? 0) >= runs) return
   const temporary = `${file}.new`
   try {
     // Remove a temporary file left by a killed process.
     const begunAt = statSync(temporary, { throwIfNoEntry: false })?.mtimeMs ?? Date.now()
-    if (Date.now() > begunAt + makingMsMax) unlinkSync(temporary)
+    if (Date.now() > begunAt + abandonedAfterMs) unlinkSync(temporary)
     const descriptor = openSync(temporary, 'wx', 0o600)
     try {
       const code = make()
       const bytes = Buffer.alloc(headBytes)
-      bytes.writeUInt32LE(owner, 0)
+      bytes.writeUInt32LE(fingerprint, 0)
       bytes.writeUInt32LE(crc32(code), 4)
-      bytes.writeUInt32LE(lives, 8)
+      bytes.writeUInt32LE(runs, 8)
       writeFileSync(descriptor, Buffer.concat([bytes, code]))
     } finally {
       closeSync(descriptor)
