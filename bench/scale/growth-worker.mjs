@@ -52,7 +52,7 @@ function diskBytes() {
 }
 
 async function openCluster(options = { dir, memory }) {
-  const { Cluster } = await import(pathToFileURL(join(settings.build, 'index.js')).href)
+  const { Cluster } = await import(pathToFileURL(join(settings.build, 'ringspun.js')).href)
   return Cluster.open({ ...options, log: () => {} })
 }
 
@@ -74,24 +74,45 @@ async function openStore() {
   }
 }
 
-async function fill(count, putMany) {
-  for (let first = 0; first < count; first += 500) {
-    const numbers = Array.from({ length: Math.min(500, count - first) }, (_, at) => first + at)
-    await putMany(numbers.map((number) => [keyOf(number), orderOf(number)]))
-  }
-}
-
-/** Runs `count` requests with 64 in flight. */
-async function repeat(count, request) {
+/** Runs `count` requests, by default with 64 in flight. */
+async function repeat(count, request, inFlight = 64) {
   let next = 0
   const loop = async () => {
     while (next < count) await request(next++)
   }
-  await Promise.all(Array.from({ length: 64 }, loop))
+  await Promise.all(Array.from({ length: inFlight }, loop))
 }
 
+function fill(count, putMany) {
+  const putBatch = (batch) => {
+    const first = 500 * batch
+    if (first > 0 && first % 500_000 === 0) console.error(`${task}: ${first} keys`)
+    const numbers = Array.from({ length: Math.min(500, count - first) }, (_, at) => first + at)
+    return putMany(numbers.map((number) => [keyOf(number), orderOf(number)]))
+  }
+  return repeat(Math.ceil(count / 500), putBatch, settings.loaders)
+}
+
+const reportedCodes = new Set()
+
+/** Counts a failed request, and prints the first failure with each error code. */
 function noteFailure(counts, error) {
-  if (counts.failed++ === 0) console.error(`first failure in ${task}: ${error.message}`)
+  counts.failed++
+  if (!reportedCodes.has(error.code)) console.error(`${task} failed with ${error.code}: ${error.message}`)
+  reportedCodes.add(error.code)
+}
+
+/** Repeats a request until it succeeds, and counts its failures. */
+async function retry(counts, request) {
+  for (;;) {
+    try {
+      return await request()
+    } catch (error) {
+      if (error.code === undefined) throw error
+      noteFailure(counts, error)
+      await sleep(100)
+    }
+  }
 }
 
 /** Starts puts, updates and gets of random keys that run until the process is killed. */
@@ -120,29 +141,25 @@ const workMs = () => 1_000 * settings.seconds * (0.5 + Math.random())
 
 /** Repeats a range until it succeeds, and returns how often it failed. */
 async function rangeUntilAnswered(orders) {
-  for (let failed = 0; ; failed++) {
-    try {
-      await orders.range({ index: 'byCustomer', equals: ['customer-7'], limit: 10 })
-      return failed
-    } catch (error) {
-      if (error.code === undefined) throw error
-      await sleep(100)
-    }
-  }
+  const counts = { failed: 0 }
+  await retry(counts, () => orders.range({ index: 'byCustomer', equals: ['customer-7'], limit: 10 }))
+  return counts.failed
 }
 
 const tasks = {
   async load() {
     const store = await openStore()
     if (store === undefined) return {}
+    const counts = { failed: 0 }
     const { micros, written } = await costOf(async () => {
-      await fill(keys, store.putMany)
+      await fill(keys, (entries) => retry(counts, () => store.putMany(entries)))
       await store.close()
     })
     return {
       'load, CPU µs a key': micros / keys,
       'load, bytes written a key': written / keys,
       'load, peak resident MB': process.resourceUsage().maxRSS / 1_000,
+      'load, failed': counts.failed,
       'disk, bytes a key': diskBytes() / keys,
     }
   },
@@ -224,11 +241,12 @@ const tasks = {
 
   async buildIndex() {
     const { cluster, orders } = await openOrders()
-    const { micros } = await costOf(async () => {
+    const { micros, ms } = await costOf(async () => {
       await rangeUntilAnswered(orders)
+      await until(async () => (await nodesOf(cluster)).every((node) => !node.listsBuilding))
       await cluster.close()
     })
-    return { 'building an index, CPU µs a key': micros / keys }
+    return { 'building an index, CPU µs a key': micros / keys, 'building an index, s': ms / 1_000 }
   },
 
   async firstRange() {

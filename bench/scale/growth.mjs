@@ -4,10 +4,12 @@
 //
 // --memory MIB (16, or `default`)   --crashes N (10)   --idle SECONDS (60)   --expiring KEYS_A_SECOND (5000)
 // --only STEP,STEP (see `steps` and `fixedSteps`)      --dir PARENT          --build DIST (another build)
+// --loaders N (1) is the number of `putMany` calls in flight. --index early declares the index before the load.
+// --keep PARENT keeps the filled directories there, and a later run uses them instead of filling new ones.
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { diskDirectory, median, table } from '../tools.mjs'
@@ -50,7 +52,7 @@ const steps = {
   },
   ranges: async (settings) => {
     const indexed = { ...settings, isIndexed: true }
-    const built = await inProcess('buildIndex', indexed)
+    const built = settings.isIndexed ? {} : await inProcess('buildIndex', indexed)
     const clean = await inProcess('firstRange', { ...indexed, after: 'a clean close' })
     const crashed = { ...indexed, after: 'kill -9', keepsWorking: true }
     return {
@@ -75,6 +77,8 @@ export async function run({ seconds, options }) {
     memory: options.memory === 'default' ? undefined : Number(options.memory ?? 16) * 2 ** 20,
     crashes: Number(options.crashes ?? 10),
     idleSeconds: Number(options.idle ?? 60),
+    loaders: Number(options.loaders ?? 1),
+    isIndexed: options.index === 'early',
     expiring: Number(options.expiring ?? 5_000),
     seconds,
   }
@@ -90,15 +94,16 @@ export async function run({ seconds, options }) {
   const clear = () => rmSync(common.dir, { recursive: true, force: true })
   try {
     for (const keys of sizes) {
-      const settings = { ...common, keys, store: 'ringspun' }
+      const dir = options.keep ? resolve(options.keep, `${keys}-keys`) : common.dir
+      const settings = { ...common, dir, keys, store: 'ringspun' }
       const wanted = Object.keys(steps).filter(isWanted)
-      if (wanted.length > 0 || isWanted('load'))
+      if ((wanted.length > 0 || isWanted('load')) && !existsSync(dir))
         await record(`${keys} keys`, () => inProcess('load', settings))
       for (const step of wanted) await record(`${keys} keys`, () => steps[step](settings))
       clear()
       for (const store of isWanted('peers') ? peers : []) {
         for (const task of ['load', 'requests'])
-          await record(`${store}, ${keys}`, () => inProcess(task, { ...settings, store }))
+          await record(`${store}, ${keys}`, () => inProcess(task, { ...common, keys, store }))
         clear()
       }
     }
