@@ -29,6 +29,11 @@ export function totalsRow(partition: Partition, prefix: string): RowKey {
   return `a${partitionName(partition)}${prefix}`
 }
 
+/** The totals rows of a partition. A bucket's name is ASCII, so no row is beyond the upper bound. */
+export function totalsBoundsOf(partition: Partition): Bounds {
+  return { after: totalsRow(partition, ''), before: totalsRow(partition, '\u00ff') }
+}
+
 export function prefixOfTotalsRow(row: RowKey): string {
   return row.slice(restAt)
 }

@@ -2,13 +2,13 @@
 // an earlier release has written to the store, or after corruption. It reads one partition at a time, when
 // requests leave time.
 //
-// Invariant: a partition's totals are stored last, so a restart that finds them valid also finds a complete
-// expiry index. An interrupted census repeats only the partition that it was reading.
+// Invariant: a partition's totals are deleted first and stored last, so a restart that finds them valid also
+// finds a complete expiry index. An interrupted census repeats only the partition that it was reading.
 
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
-import { expiryBounds } from '../../storage/derived-rows.js'
+import { expiryBounds, totalsBoundsOf } from '../../storage/derived-rows.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
 import type { Row, RowKey, Store } from '../../storage/store.js'
 import type { Admission } from '../background/admission.js'
@@ -55,6 +55,9 @@ export class RowCensus {
     this.isRunning = true
     derived.markUnknown(partition)
     derived.coverage.begin(partition)
+    // The next batch would delete the totals too late. If this write fails, the store refuses the next one.
+    const totals = totalsBoundsOf(partition)
+    store.deleteRange(totals.after, totals.before, () => {})
     // The store orders this after the batch in flight, so the pages show every change that was not noted.
     const { after, before } = expiryBounds(partition)
     store.deleteRange(after, before, (error) => {

@@ -9,7 +9,8 @@ import { objectsOf } from '../../../src/lab/sim/recount.js'
 import { runPlan } from '../../../src/lab/sim/run.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
-import { totalsBounds } from '../../../src/storage/derived-rows.js'
+import { expiryBounds, totalsBounds } from '../../../src/storage/derived-rows.js'
+import { objectRow } from '../../../src/storage/row-keys.js'
 import { answerOf, mustPut, nodeOf, separate, untilFlushed, valuesAtEach } from '../../lab/sim/helpers.js'
 import { dropDerivedRows, meteredWorld } from '../../lab/sim/store-meter.js'
 import { seeds } from '../../support/runs.js'
@@ -188,5 +189,33 @@ describe('the totals that an earlier release leaves behind', () => {
     for (const { disk } of world.nodes.values()) disk.commit(outdated, 'disk', () => {})
     world.pass(1)
     expectRecounted(world, stored + 1, meter)
+  })
+})
+
+describe('a crash while a node recounts a partition that has a corrupt row', () => {
+  it('does not lose the expiry index', () => {
+    const { world } = meteredWorld({ seed: 1, nodes: 3, partitions: 1 })
+    mustPut(world, 'old-7', 'old', { ...latest, w: 3 })
+    const mortal = { ...latest, w: 3, expires: world.wall() + 86_400_000 }
+    for (let i = 0; i < 5; i++) mustPut(world, `session-${i}`, 'open', mortal)
+    untilFlushed(world)
+    world.crash('process')
+    const row = objectRow(0, internalKey('old-7'))
+    const value = Uint8Array.from(nodeOf(world, 1).disk.peek(row) as Uint8Array)
+    value[value.length - 5] = (value.at(-5) as number) ^ 1
+    nodeOf(world, 1).disk.commit([{ row, value }], 'disk', () => {})
+    world.start()
+    world.pass(5_000)
+
+    const { after, before } = expiryBounds(0)
+    const entries = () => nodeOf(world, 1).disk.rowsWithin(after, before).length
+    expect(entries()).toBe(5)
+    // Nothing waits for this write, so the recount starts before the node has logged it.
+    world.client.put('old-7', 'new', { ...latest, dw: 0, level: 'memory' })
+    expect(world.runUntil(() => entries() === 0, 1_000)).toBe(true)
+    world.crash('process')
+    world.start()
+    world.pass(15_000)
+    expect(entries()).toBe(5)
   })
 })
