@@ -86,6 +86,24 @@ test('a report of the wrong shape gives a typed error, and its strings stay text
   }
 })
 
+test('status shows the progress of the nodes that are building indexes', async () => {
+  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 8, log: () => {} })
+  onTestFinished(() => cluster.close())
+  const report = cluster.status()
+  const builds = [
+    { listsBuilding: 1, listsBuiltPercent: 40 },
+    { listsBuilding: 0, listsBuiltPercent: 100 },
+    { listsBuilding: 2, listsBuiltPercent: 7 },
+  ]
+  const nodes = report.nodes.map((node, at) => ({ ...node, ...builds[at] }))
+  const { status, output } = await (await fakeServer())('status', { ...report, nodes })
+  expect(status).toBe(0)
+  expect(output.split('\n').filter((line) => line.includes('is building'))).toEqual([
+    'node 1 is building an index: 40% done',
+    'node 3 is building 2 indexes: 7% done',
+  ])
+})
+
 test('an argument with escape sequences is quoted as text', async () => {
   const { status, output } = await ringspun(['status', '--port', hostile])
   expect(status).toBe(64)
