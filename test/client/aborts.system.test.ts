@@ -1,5 +1,5 @@
-// Aborts and the end of a cluster. A request that was not sent, and any read, is refused. A write that was sent is indeterminate,
-// and a later read tells its result.
+// Tests aborting requests and closing the cluster. An aborted read, or a request that was not yet sent, is
+// refused. An aborted write that was already sent is indeterminate, and a later read shows its result.
 
 import { getEventListeners } from 'node:events'
 import { describe, expect, test } from 'vitest'
@@ -9,7 +9,7 @@ import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
 const cluster = await openShared()
 
 describe('an abort', () => {
-  test('before: nothing is sent', async () => {
+  test('before the call sends nothing', async () => {
     const bucket = cluster.bucket('before')
     const signal = AbortSignal.abort()
     await expectRefused(() => bucket.put('k', 'v', { signal }), 'aborted')
@@ -18,8 +18,9 @@ describe('an abort', () => {
     expect(cluster.status().requestsInFlight).toBe(0)
   })
 
-  test('in flight: a read is refused, a write may have happened', async () => {
-    // Its reads ask a node. In the shared cluster this thread may find the answer in memory at once.
+  test('in flight refuses a read and leaves a write indeterminate', async () => {
+    // With server routing, reads go to a node. With the default routing, this thread could respond from
+    // shared memory at once.
     const cluster = await openSmall({ routing: 'server' })
     const bucket = cluster.bucket<string>('in-flight')
     const controller = new AbortController()
@@ -35,7 +36,7 @@ describe('an abort', () => {
     expect([[], ['v']]).toContainEqual(values)
   })
 
-  test('after the answer: nothing is left listening to the signal', async () => {
+  test('after the response has no effect, and no listener remains on the signal', async () => {
     const bucket = cluster.bucket<string>('after')
     const controller = new AbortController()
     const { signal } = controller
@@ -49,7 +50,7 @@ describe('an abort', () => {
     expect((await bucket.get('k1')).values).toEqual(['v'])
   })
 
-  test('of a walk ends it between two pages', async () => {
+  test('stops a key iteration between two pages', async () => {
     const bucket = cluster.bucket<string>('walk')
     await bucket.putMany(Array.from({ length: 100 }, (_, i) => [`k${i}`, 'v'] as const))
     const controller = new AbortController()
@@ -66,7 +67,7 @@ describe('an abort', () => {
 })
 
 describe('a closed cluster', () => {
-  test('refuses everything, and closing again is the same closing', async () => {
+  test('refuses every request, and a second close returns the same promise', async () => {
     const cluster = await openSmall()
     const bucket = cluster.bucket('closed')
     await bucket.put('k', 'v')
@@ -80,7 +81,7 @@ describe('a closed cluster', () => {
     await expectRefused(() => bucket.count(), 'closed')
   })
 
-  test('had answered what was in flight when it was told to close', async () => {
+  test('completes the requests that were in flight when close was called', async () => {
     const cluster = await openSmall()
     const bucket = cluster.bucket<number>('closing')
     const puts = Array.from({ length: 500 }, (_, i) => bucket.put(`k${i}`, i))

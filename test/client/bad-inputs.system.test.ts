@@ -1,5 +1,5 @@
-// Wrong arguments of a bucket: each is refused with its code, and nothing is written. The keys of a table are read after each
-// row, and all together at the end.
+// Tests invalid arguments to a bucket's methods. Each is refused with its error code, and nothing is written.
+// The bucket's contents are checked after every case.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster, type PutOptions } from '../../dist/index.js'
@@ -14,14 +14,14 @@ beforeAll(async () => {
 })
 afterAll(() => cluster.close())
 
-// One value, whatever the row before may have done.
+// Resets the bucket to a single value, whatever the previous case did.
 beforeEach(async () => {
   await bucket.clear()
   const { context } = await bucket.get('kept')
   await bucket.put('kept', 'before', context === undefined ? {} : { context })
 })
 
-/** After a refusal the bucket still has its one value, and no other. */
+/** Asserts that the bucket still holds its single value and nothing else. */
 async function expectUntouched(): Promise<void> {
   const { values } = await bucket.get('kept')
   expect(values).toEqual(['before'])
@@ -57,7 +57,7 @@ describe('keys', () => {
     await expectUntouched()
   })
 
-  test('the sentence says how long it was, and how long it may be', async () => {
+  test("the error reports the key's length and the limit", async () => {
     const error = await expectRefused(() => bucket.get('k'.repeat(65_537)), 'key-too-large')
     expect(error.details).toEqual({ bytes: 65_537, limit: 65_536 })
     expect(error.message).toContain('65537')
@@ -110,7 +110,7 @@ describe('values', () => {
     await expectUntouched()
   })
 
-  test('a getter that throws throws its own error, and nothing is written', async () => {
+  test('an error from a getter is rethrown, and nothing is written', async () => {
     const trap = {
       get boom() {
         throw new Error('from the getter')
@@ -120,7 +120,7 @@ describe('values', () => {
     await expectUntouched()
   })
 
-  test('a bucket of bytes takes bytes only', async () => {
+  test('a bucket with the bytes codec accepts only bytes', async () => {
     const bytes = cluster.bucket('raw', { codec: 'bytes' }) as Bucket<unknown>
     for (const value of ['text', 5, null, {}, [1], undefined, new ArrayBuffer(2)]) {
       await expectRefused(() => bytes.put('k', value), 'value-invalid')
@@ -129,7 +129,7 @@ describe('values', () => {
   })
 })
 
-describe('options of a request', () => {
+describe('request options', () => {
   const reads: readonly (readonly [string, unknown, string])[] = [
     ['options no object', 'r1', 'option-invalid'],
     ['options null', null, 'option-invalid'],
@@ -294,7 +294,7 @@ describe('batches', () => {
     await expectUntouched()
   })
 
-  test('putMany of which some were written is no refusal, and says how many and which was not', async () => {
+  test('a partially written putMany is indeterminate, and reports the number written and the failed entry', async () => {
     const entries = Array.from({ length: 2_500 }, (_, i) => [`some ${i}`, i] as const)
     await bucket.put('some 1200', 'before')
     const error = await errorOf(() => bucket.putMany(entries, { condition: 'absent' }))
@@ -315,7 +315,7 @@ describe('batches', () => {
     )
   })
 
-  test('empty batches are answered', async () => {
+  test('empty batches return empty results', async () => {
     expect(await bucket.getMany([])).toEqual([])
     expect(await bucket.putMany([])).toEqual([])
   })

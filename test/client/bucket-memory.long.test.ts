@@ -1,5 +1,5 @@
-// The option `memory` of a bucket on real threads: the bucket keeps to it on all nodes together, other buckets lose nothing, and a new
-// life of a node goes on with it.
+// Tests a bucket's `memory` option on real threads. The budget applies to all nodes together, other buckets
+// lose nothing, and a restarted node continues to enforce it.
 
 import { expect, test, vi } from 'vitest'
 import type { Cluster } from '../../dist/index.js'
@@ -29,7 +29,7 @@ async function held(cluster: Cluster, name: string, count: number): Promise<numb
   return [...results.values()].filter(({ value }) => value !== undefined).length
 }
 
-test('a flooded bucket keeps to its memory, and a death of a node changes nothing', async () => {
+test('a flooded bucket stays within its memory budget, even after a node is killed', async () => {
   const cluster = await openSmall()
   cluster.bucket('flooded', { ...once, memory: 3 * MiB })
   cluster.bucket('quiet', { ...once, memory: 3 * MiB })
@@ -50,7 +50,7 @@ test('a flooded bucket keeps to its memory, and a death of a node changes nothin
   for (const name of ['quiet', 'plain']) expect(await held(cluster, name, 5_000)).toBe(5_000)
 })
 
-test('a memory that is set later counts for what is stored already, and may end', async () => {
+test('a memory budget that is set later applies to existing data, and can be removed', async () => {
   const cluster = await openSmall()
   cluster.bucket('cache', once)
   await fill(cluster, 'cache', 0, 15_000)
@@ -66,7 +66,7 @@ test('a memory that is set later counts for what is stored already, and may end'
   expect(await held(cluster, 'cache', 15_000)).toBe(15_000)
 })
 
-test('a memory that is too small, or that the nodes have no room for, is refused', async () => {
+test('a memory budget that is too small, or too large for the nodes, is refused', async () => {
   const cluster = await openSmall()
   for (const memory of [-1, 1, MiB - 1, 1.5 * MiB + 0.5, Number.POSITIVE_INFINITY, '1 MiB' as never])
     await expectRefused(() => cluster.bucket('cache', { memory }), 'option-invalid')

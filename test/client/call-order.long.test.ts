@@ -1,4 +1,5 @@
-// Call order under random mixes of writes, compared with the same calls awaited one by one, and under faults.
+// Tests call order under faults, and with random sequences of writes whose results are compared with the same
+// calls awaited one by one.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
@@ -14,7 +15,7 @@ const routed = await openShared({ ...lastWins, routing: 'server' })
 
 type Call = (bucket: Bucket<unknown>, key: string) => Promise<unknown>
 
-/** Every kind of write, reduced to the part of its result that depends on the order. */
+/** Picks a random kind of write, and reduces its result to the part that depends on the order. */
 function randomCall(random: () => number, isLastWins: boolean): Call {
   const number = Math.floor(random() * 5)
   const member = `m${number}`

@@ -53,7 +53,7 @@ test('a write is ordered after every entry of an earlier batch, however large', 
   expect(found.map(({ value }) => value)).toEqual([undefined, 'recreated', 'batch', 'later'])
 })
 
-test('a batch that fails frees the keys that it had not reached', async () => {
+test('a failed batch releases the keys that it had not reached', async () => {
   const bucket = cluster.bucket<number>('failed-batch')
   await bucket.put('k0', 0)
   const entries = times(2_000, (at) => [`k${at}`, 1] as const)
@@ -62,7 +62,7 @@ test('a batch that fails frees the keys that it had not reached', async () => {
   expect(await batch).toMatchObject({ code: 'batch-incomplete' })
 })
 
-test('a waiting write has its own timeout and signal, and then has no effect', async () => {
+test('a queued write that times out or is aborted has no effect', async () => {
   const bucket = cluster.bucket<string>('waiting')
   const controller = new AbortController()
   let finish = (_value: string) => {}
@@ -89,7 +89,7 @@ test('a write that is aborted in flight is not overtaken', async () => {
   }
 })
 
-test('an explained write keeps its place', async () => {
+test('a write with explain keeps its place in the order', async () => {
   const bucket = cluster.bucket<number>('explained')
   await Promise.all([bucket.put('k', 1, { explain: true }), bucket.put('k', 2)])
   expect((await bucket.get('k')).value).toBe(2)

@@ -1,5 +1,5 @@
-// Contexts are opaque and signed. A context that this cluster did not make for this key is refused, because it could delete other
-// versions (Dynamo 4.1).
+// Contexts are opaque and signed. A context that this cluster did not issue for this key is refused, because
+// it could delete other versions (Dynamo 4.1).
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster } from '../../dist/index.js'
@@ -31,7 +31,7 @@ async function expectKept(): Promise<void> {
   expect((await bucket.get('k')).values).toEqual(['before'])
 }
 
-describe('refused', () => {
+describe('a context is refused', () => {
   const invented: readonly (readonly [string, string, string])[] = [
     ['empty', '', 'context-invalid'],
     ['random', 'AAECAwQFBgcICQoLDA0ODw', 'context-invalid'],
@@ -43,21 +43,21 @@ describe('refused', () => {
     ['1 MB', 'A'.repeat(1e6), 'context-too-large'],
   ]
 
-  test.each(invented)('%s', async (_name, context, code) => {
+  test.each(invented)('if it is made up: %s', async (_name, context, code) => {
     await expectRefused(() => bucket.put('k', 'after', { context }), code)
     await expectRefused(() => bucket.delete('k', { context }), code)
     await expectRefused(() => bucket.expire('k', 9e12, { context }), code)
     await expectKept()
   })
 
-  test('of another key', async () => {
+  test('if it belongs to another key', async () => {
     const context = await contextOf(bucket, 'other')
     await expectRefused(() => bucket.put('k', 'after', { context }), 'context-mismatch')
     await expectRefused(() => bucket.delete('k', { context }), 'context-mismatch')
     await expectKept()
   })
 
-  test('of the same key in another bucket', async () => {
+  test('if it belongs to the same key in another bucket', async () => {
     const elsewhere = cluster.bucket<string>('elsewhere')
     await elsewhere.put('k', 'there')
     const context = await contextOf(elsewhere, 'k')
@@ -65,7 +65,7 @@ describe('refused', () => {
     await expectKept()
   })
 
-  test('of the same key in another cluster', async () => {
+  test('if it belongs to the same key in another cluster', async () => {
     const there = other.bucket<string>('contexts')
     await there.put('k', 'there')
     const context = await contextOf(there, 'k')
@@ -73,7 +73,7 @@ describe('refused', () => {
     await expectKept()
   })
 
-  test('changed in any character, cut, or longer', async () => {
+  test('if it is altered in any character, truncated or extended', async () => {
     const full = await contextOf(bucket, 'k')
     const dot = full.indexOf('.')
     const token = dot < 0 ? full : full.slice(0, dot)
@@ -92,8 +92,8 @@ describe('refused', () => {
   })
 })
 
-describe('accepted', () => {
-  test('again and again: writes that saw the same are concurrent', async () => {
+describe('a context is accepted', () => {
+  test('more than once, and the writes that share it are concurrent', async () => {
     await bucket.put('twice', 'first')
     const context = await contextOf(bucket, 'twice')
     await bucket.put('twice', 'left', { context })
@@ -102,13 +102,13 @@ describe('accepted', () => {
     expect([...values].sort()).toEqual(['left', 'right'])
   })
 
-  test('of a put, for the write after it', async () => {
+  test('from a put, for the next write', async () => {
     const { context } = await bucket.put('chain', 'one')
     await bucket.put('chain', 'two', { context })
     expect((await bucket.get('chain')).values).toEqual(['two'])
   })
 
-  test('of a deleted key, and of the writes in between', async () => {
+  test('from a delete, for the write that recreates the key', async () => {
     const put = await bucket.put('gone', 'one')
     const deleted = await bucket.delete('gone', { context: put.context })
     expect((await bucket.get('gone')).values).toEqual([])
@@ -116,7 +116,7 @@ describe('accepted', () => {
     expect((await bucket.get('gone')).values).toEqual(['again'])
   })
 
-  test('whichever node it names as coordinator', async () => {
+  test('whichever node it names as the coordinator', async () => {
     for (const hint of ['1', '2', '3', 'z', '1s']) {
       const { context } = await bucket.get('hinted')
       const token = context?.replace(/\..*$/, '')
@@ -128,7 +128,7 @@ describe('accepted', () => {
 })
 
 describe('siblings', () => {
-  test('the hundred-and-first concurrent value is refused, and the merge of all is not', async () => {
+  test('the 101st concurrent value is refused, but a put that merges them all succeeds', async () => {
     for (let i = 0; i < 100; i++) await bucket.put('crowd', `v${i}`)
     await expectRefused(() => bucket.put('crowd', 'one too many'), 'too-many-siblings')
     const crowd = await bucket.get('crowd', { r: 3 })

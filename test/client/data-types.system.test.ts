@@ -1,4 +1,4 @@
-// Counters, maps and sets of the application, on real threads: results, plain values, refusals and restarts.
+// Tests the API for counters, maps and sets on real threads: results, plain values, refusals and restarts.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { expectRefused, openShared } from './helpers.js'
 
 const cluster = await openShared()
 
-test('a counter adds, goes on from a put, keeps its bounds, and counts a named addition once', async () => {
+test('a counter adds, continues from a put, enforces its bounds, and applies an addition with an id only once', async () => {
   const bucket = cluster.bucket('counters', { conflicts: 'last-write-wins' })
   const counter = bucket.counter('n')
   expect(await counter.get()).toBe(0)
@@ -32,7 +32,7 @@ test('a counter adds, goes on from a put, keeps its bounds, and counts a named a
   await expectRefused(() => bucket.counter('text').add(), 'number-invalid')
 })
 
-test('a map and a set, their plain values and their types', async () => {
+test('maps and sets can be read as plain values, and refuse operations of another type', async () => {
   const bucket = cluster.bucket('maps')
   const ann = bucket.map('ann')
   expect(await ann.put({ city: 'Oslo', visits: 1, seen: null })).toBe(3)
@@ -53,7 +53,7 @@ test('a map and a set, their plain values and their types', async () => {
   await expectRefused(() => ann.add('tags'), 'type-mismatch')
   await expectRefused(() => bucket.set('ann').add('x'), 'type-mismatch')
   await expectRefused(() => bucket.set('ann').all(), 'type-mismatch')
-  // Given a value, `set` was meant to be `put`.
+  // A caller who passes a value to `set` meant to call `put`.
   await expectRefused(
     () => (bucket.set as (key: string, value: unknown) => unknown)('k', 'v'),
     'option-invalid',
@@ -63,7 +63,7 @@ test('a map and a set, their plain values and their types', async () => {
   expect(entries).toEqual([{ seen: null, tags: ['green'], visits: 3 }])
 })
 
-test('a key that an operation creates may expire, and later operations keep its time', async () => {
+test('an operation that creates a key can set its expiry, and later operations preserve it', async () => {
   const bucket = cluster.bucket('expiring')
   const expiresAt = Date.now() + 100_000
   await bucket.counter('hits').add(1, { expiresAt })
@@ -73,7 +73,7 @@ test('a key that an operation creates may expire, and later operations keep its 
   expect(await bucket.get('hits')).toMatchObject({ value: 2, expiresAt: expiresAt + 1 })
 })
 
-test('a directory says that it holds data types from the first operation on, and keeps them', async () => {
+test('the first CRDT operation marks the directory as needing data types, and its result survives a restart', async () => {
   const dir = temporary()
   const needs = () => JSON.parse(readFileSync(join(dir, 'ringspun.json'), 'utf8')).needs
   const cluster = await openCluster({ dir })

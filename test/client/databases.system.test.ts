@@ -1,5 +1,5 @@
-// Reserved names: users cannot open the buckets of Redis databases, and a directory with a name of a later version is refused as
-// a format, not as damage.
+// Tests reserved bucket names. Users cannot open the buckets behind Redis databases. A directory that
+// contains a name from a later version is refused as an unsupported format, not as corrupt.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { openCluster, refusalOf, temporary } from '../runtime/threads/cluster-he
 import { replaceFile } from '../storage/replace-file.js'
 import { expectRefused } from './helpers.js'
 
-test('a database is apart from all buckets, keeps the last write, and is there again after a restart', async () => {
+test('a database is separate from all buckets, is last-write-wins, and survives a restart', async () => {
   const dir = temporary()
   const cluster = await openCluster({ dir })
   const third = openDatabase<string>(cluster, 3)
@@ -27,7 +27,7 @@ test('a database is apart from all buckets, keeps the last write, and is there a
   expect((await openDatabase<string>(again, 3).get('k')).values).toEqual(['two'])
 })
 
-test('no user reaches a database by its name, and none is listed among the buckets', async () => {
+test('a database cannot be opened by name, and is not listed among the buckets', async () => {
   const cluster = await openCluster()
   openDatabase(cluster, 15)
   for (const name of ['@1', '@15', '@', '@shop', 'shop#1', 'a#']) {
@@ -40,7 +40,7 @@ test('no user reaches a database by its name, and none is listed among the bucke
   }
 })
 
-test('a directory with a name that a later version made is refused, and stays as it is', async () => {
+test('a directory with a bucket name from a later version is refused and left unchanged', async () => {
   const dir = temporary()
   const cluster = await openCluster({ dir })
   cluster.bucket('shop', { r: 1 })

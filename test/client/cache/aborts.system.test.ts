@@ -1,4 +1,4 @@
-// The signal of a call ends its wait, whenever it is aborted.
+// Aborting a call's signal stops the call from waiting, whenever the abort happens.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
@@ -9,7 +9,7 @@ const cluster = await openShared()
 const slowly = () => sleep(3_000, 'loaded', { ref: false })
 
 test.each(['getOrSet', 'getOrSetMany', 'getOrSet while another call loads'])(
-  '%s ends at once, also when the abort comes in the turn of the call',
+  '%s rejects promptly, even if it is aborted in the same event loop turn',
   async (how) => {
     const cache = cluster.cache(how.replaceAll(' ', '-'))
     if (how.endsWith('loads')) {
@@ -37,7 +37,7 @@ test.each(['getOrSet', 'getOrSetMany', 'getOrSet while another call loads'])(
   },
 )
 
-test('a call that waits for a node which does not answer ends too', async () => {
+test('a call that is waiting for an unresponsive node can be aborted', async () => {
   const cluster = await openSmall({ nodes: 1, routing: 'server' })
   const cache = cluster.cache('aborted')
   await cluster.faults.stall(1, 1_500)

@@ -1,4 +1,4 @@
-// A cache in one thread: what each function answers, and what it refuses.
+// Tests a cache in a single thread: the results of each method, and the arguments that it refuses.
 
 import { describe, expect, test } from 'vitest'
 import type { Cache } from '../../../dist/index.js'
@@ -11,7 +11,7 @@ const never = () => {
 }
 
 describe('a cache', () => {
-  test('loads a key once, and then answers from memory', async () => {
+  test('loads a key once, and then serves it from memory', async () => {
     const cache = cluster.cache<{ city: string }>('users')
     let loads = 0
     const load = () => ({ city: `Oslo ${++loads}` })
@@ -19,16 +19,16 @@ describe('a cache', () => {
     expect(all).toEqual([{ city: 'Oslo 1' }, { city: 'Oslo 1' }])
     expect(all[0]).not.toBe(all[1])
     expect(await cache.getOrSet('ann', never)).toEqual({ city: 'Oslo 1' })
-    // Just after the start, memory may not be able to tell yet.
+    // Right after startup, shared-memory reads may not be available yet.
     await expect.poll(() => cache.peek('ann')).toMatchObject({ value: { city: 'Oslo 1' }, state: 'fresh' })
     expect(await cache.get('ann')).toEqual({ city: 'Oslo 1' })
     const { hits, joined, ...others } = cache.stats()
     expect(others).toMatchObject({ misses: 1, loads: 1, loadFailures: 0 })
-    // The second call joins the load. If the nodes answer it later than the first, it finds the value.
+    // The second call joins the load, or counts as a hit if its read returns after the value was stored.
     expect(hits + joined).toBe(3)
   })
 
-  test('keeps null, text and bytes as they are', async () => {
+  test('stores null, strings and bytes unchanged', async () => {
     const cache = cluster.cache('values')
     for (const value of [null, 'text', Buffer.from('bytes'), 0, false, [1, { two: 2 }]]) {
       expect(await cache.getOrSet(`key of ${typeof value} ${value}`, () => value)).toEqual(value)
@@ -36,7 +36,7 @@ describe('a cache', () => {
     }
   })
 
-  test("gives each call a copy of an object, and with values 'shared' one that is frozen", async () => {
+  test("returns a copy of an object to each call, or one frozen object with values 'shared'", async () => {
     const own = cluster.cache<{ roles: string[] }>('roles')
     const shared = cluster.cache<{ roles: string[]; since?: Date }>('roles', { values: 'shared' })
     const first = await shared.getOrSet('ann', () => ({ roles: ['admin'] }))
@@ -51,7 +51,7 @@ describe('a cache', () => {
     expect(own.peek('ann')?.value).toEqual({ roles: ['admin'] })
     await own.set('ann', { roles: ['guest'] })
     expect((await shared.get('ann'))?.roles).toEqual(['guest'])
-    // Nothing can freeze a Date, so each call gets a copy.
+    // A Date cannot be frozen, so each call gets a copy.
     await shared.set('bob', { roles: [], since: new Date(0) })
     for (let call = 0; call < 3; call++) {
       const bob = await shared.get('bob')
@@ -61,7 +61,7 @@ describe('a cache', () => {
     await expectRefused(() => cluster.cache('roles', { values: 'mine' as 'own' }), 'option-invalid')
   })
 
-  test('forgets by key, by tag and as a whole', async () => {
+  test('removes entries by key, by tag and all at once', async () => {
     const cache = cluster.cache<string>('pages')
     const setAll = async () => {
       await cache.set('a', 'A', { tags: ['news', 'ann'] })
@@ -87,7 +87,7 @@ describe('a cache', () => {
     expect(await found()).toEqual(['A', 'B', 'C'])
   })
 
-  test('has namespaces with keys and a clear of their own', async () => {
+  test('has namespaces with separate keys, which can be cleared separately', async () => {
     const cache = cluster.cache<string>('tenants')
     const parts = [
       cache,
@@ -96,7 +96,7 @@ describe('a cache', () => {
       cache.namespace('b'),
     ] as Cache<string>[]
     for (const [index, part] of parts.entries()) await part.set('key', `value ${index}`)
-    // Keys that look like those of a namespace are in none.
+    // A key that resembles a namespaced key does not belong to that namespace.
     await cache.set('\0a\0key', 'other')
     await cache.set(Buffer.from('\0\0a\0key'), 'bytes')
     const found = () => Promise.all(parts.map((part) => part.get('key')))
@@ -108,12 +108,12 @@ describe('a cache', () => {
     expect(await found()).toEqual([undefined, undefined, undefined, undefined])
   })
 
-  test('loads many keys by one call', async () => {
+  test('loads many keys with one loader call', async () => {
     const cache = cluster.cache<string>('many')
     await cache.set('b', 'old b')
     const asked: (readonly string[])[] = []
     const load = async (keys: readonly string[]) => {
-      // In the order in which this thread got the right to load them.
+      // The keys arrive in the order in which this thread acquired their leases.
       asked.push([...keys].sort())
       return keys.map((key) => `new ${key}`)
     }
@@ -136,7 +136,7 @@ describe('a cache', () => {
     expect(await add(1, 2)).toBe('1,2 6')
   })
 
-  test('refuses wrong arguments before anything happens', async () => {
+  test('refuses invalid arguments without any effect', async () => {
     const cache = cluster.cache<unknown>('wrong')
     expectThrown(() => cluster.cache('no/name'), 'bucket-invalid')
     expectThrown(() => cluster.cache('a', { tll: 1 } as object), 'option-unknown')

@@ -1,11 +1,11 @@
-// Functions with cached results, and what is refused with a reason.
+// Tests `cache.cached`, which memoizes a function, and the messages with which it refuses invalid arguments.
 
 import { expect, test } from 'vitest'
 import { errorOf, expectRefused, openShared } from '../helpers.js'
 
 const cluster = await openShared()
 
-test('equal arguments have one entry, whatever the order of their properties', async () => {
+test('equal arguments share one entry, regardless of property order', async () => {
   const cache = cluster.cache('arguments')
   let calls = 0
   const find = cache.cached(async (_: object) => ++calls, { name: 'find' })
@@ -18,7 +18,7 @@ test('equal arguments have one entry, whatever the order of their properties', a
   await expectRefused(() => find(cyclic), 'value-invalid')
 })
 
-test('an entry can have a key, a ttl and tags', async () => {
+test('a cached function accepts a key function, a ttl and tags', async () => {
   const cache = cluster.cache('options', { jitter: 0 })
   let calls = 0
   const find = cache.cached(async (_: { id: string; trace: number }) => ++calls, {
@@ -33,7 +33,7 @@ test('an entry can have a key, a ttl and tags', async () => {
   expect(await find({ id: 'a', trace: 3 })).toBe(2)
 })
 
-test('a key function must return what tells the arguments apart', async () => {
+test('a key function must return a value that distinguishes the arguments', async () => {
   const cache = cluster.cache('keys')
   const cachedBy = (key: unknown) =>
     cache.cached(async (id: unknown) => id, { name: 'find', key: key as () => string })
@@ -45,7 +45,7 @@ test('a key function must return what tells the arguments apart', async () => {
   expect([await find(1), await find(2n), await find(1)]).toEqual([1, 2n, 1])
 })
 
-test('wrong options and tags are refused with the reason', async () => {
+test('invalid options and tags are refused with a reason', async () => {
   const cache = cluster.cache('refused')
   const run = async () => 1
   const refusals = [

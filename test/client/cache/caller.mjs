@@ -1,6 +1,8 @@
-// One thread of the application. It attaches to the cluster and calls caches as it is told, by messages `{ id, action, args }`.
+// An application thread for tests. It attaches to the cluster and calls cache methods in response to `{ id,
+// action, args }` messages.
 //
-// Shared words: 0 counts loads, 1 is the version of the origin that loaders read, 2 is set when a loader has begun.
+// Shared memory layout: word 0 counts loads, word 1 is the origin's version, which loaders read, and word 2
+// is set when a loader starts.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -17,7 +19,10 @@ function cacheOf({ name = cacheName, options = {} }) {
   return caches.get(id)
 }
 
-/** Reads the origin, takes `ms`, and then does what the plan says: `exitsBefore` the load of this number, `throwsBefore`, `hangs`. */
+/**
+ * Creates a loader that reads the origin and sleeps for `ms`. Loads numbered below `exitsBefore` then exit
+ * the thread, and those below `throwsBefore` throw. With `hangs`, the loader waits until it is aborted.
+ */
 function loaderOf({ ms = 20, exitsBefore = 0, throwsBefore = 0, hangs = false, keep = {} }) {
   return async (load) => {
     const number = Atomics.add(words, 0, 1)
@@ -40,7 +45,7 @@ function loaderOf({ ms = 20, exitsBefore = 0, throwsBefore = 0, hangs = false, k
 const plainError = ({ name, message, code }) => ({ name, message, code })
 
 const actions = {
-  /** Calls `getOrSet` so many times at once, and returns the different results with their numbers. */
+  /** Makes `calls` concurrent calls to `getOrSet`, and returns each distinct result with its count. */
   async ask({ key = 'key', calls = 1, plan = {}, call, ...cache }) {
     const all = Array.from({ length: calls }, () => cacheOf(cache).getOrSet(key, loaderOf(plan), call))
     const results = new Map()

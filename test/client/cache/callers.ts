@@ -1,4 +1,4 @@
-// Threads that call caches for a test (caller.mjs), and the words of memory that they share.
+// Starts threads that call caches on behalf of a test (caller.mjs), and wraps the memory that they share.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -25,7 +25,7 @@ export interface Arguments {
   readonly value?: unknown
 }
 
-/** How many calls of a thread had this result. */
+/** A result, and the number of a thread's calls that had it. */
 export interface Answers {
   readonly version?: number
   readonly error?: { readonly name: string; readonly message: string; readonly code?: string }
@@ -44,7 +44,7 @@ export class Caller {
       this.waiting.get(answer.id)?.(answer)
       this.waiting.delete(answer.id)
     })
-    // Calls of a thread that has ended get no answer.
+    // A thread that has exited will never respond to its pending calls.
     this.worker.on('exit', () => {
       for (const end of this.waiting.values()) end({ result: 'ended' })
     })
@@ -78,7 +78,10 @@ export interface Origin {
 
 let opened = 0
 
-/** Threads that are ended when the test is over. They call the cache of this name; without one, a cache of their own. */
+/**
+ * Starts caller threads, which are terminated when the test finishes. They use the named cache, or a new one
+ * by default.
+ */
 export async function openCallers(
   cluster: Cluster,
   count: number,
@@ -109,7 +112,7 @@ export async function openCallers(
   return { callers, origin }
 }
 
-/** All answers of several threads: how often each result came. */
+/** Counts how often each result occurred across several threads. */
 export function totals(answers: readonly (Answers[] | 'ended')[]): Record<string, number> {
   const all: Record<string, number> = {}
   for (const each of answers.flat()) {

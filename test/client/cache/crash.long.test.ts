@@ -1,4 +1,5 @@
-// What a kept cache has after its process was killed: values may be lost, and none that was removed comes back.
+// Tests a persistent cache after its process was killed. Values may be lost, but a removed value never comes
+// back.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -9,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { openSmall } from '../helpers.js'
 
-test('what was deleted, replaced or invalidated stays so', async () => {
+test('deletions, replacements and invalidations survive SIGKILL', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-cache-'))
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
   const program = fileURLToPath(new URL('./kept-deleter.mjs', import.meta.url))

@@ -1,4 +1,5 @@
-// Threads that end at any moment of a load: the others get a value, by few more loads, and all calls are counted.
+// Terminates a thread at a random point during a load. The other threads still get a value, with at most one
+// extra load, and all their calls are counted.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
@@ -9,7 +10,7 @@ import { type Caller, openCallers, totals } from './callers.js'
 
 const calls = 500
 
-test.each(seeds(1, 20))('three threads get a value when the fourth ends (seed %i)', async (seed) => {
+test.each(seeds(1, 20))('three threads get a value when the fourth is terminated (seed %i)', async (seed) => {
   const random = seededRandom(seed)
   const { callers, origin } = await openCallers(await openSmall(), 4)
   const [first, ...others] = callers as [Caller, ...Caller[]]
@@ -25,7 +26,7 @@ test.each(seeds(1, 20))('three threads get a value when the fourth ends (seed %i
   expect(origin.loads).toBeLessThanOrEqual(2)
   const { hits, staleHits, misses, joined } = await (others[0] as Caller).do<Record<string, number>>('stats')
   const counted = (hits ?? 0) + (staleHits ?? 0) + (misses ?? 0) + (joined ?? 0)
-  // Some calls of the thread that has ended are among them.
+  // The count may include calls from the terminated thread.
   expect(counted).toBeGreaterThanOrEqual(3 * calls)
   expect(counted).toBeLessThanOrEqual(4 * calls)
 })

@@ -1,4 +1,5 @@
-// The state of an entry at the borders of its windows, and after invalidations.
+// Tests the state of a cache entry at the boundaries of its ttl, stale and grace windows, and after
+// invalidations.
 
 import { describe, expect, test } from 'vitest'
 import { Entry, kinds } from '../../../src/client/cache/entry.js'
@@ -35,20 +36,20 @@ describe('an entry', () => {
     { ttl: 1000, stale: 500, grace: 200, states: { 1200: 'stale', 1499: 'stale', 1500: 'gone' } },
     { ttl: 0, stale: 100, grace: 0, states: { 0: 'stale', 99: 'stale', 100: 'gone' } },
     { ttl: Number.POSITIVE_INFINITY, stale: 0, grace: 0, states: { 0: 'fresh', 1e14: 'fresh' } },
-  ])('of ttl $ttl, stale $stale and grace $grace has the states $states', ({ states, ...times }) => {
+  ])('with ttl $ttl, stale $stale and grace $grace has the states $states', ({ states, ...times }) => {
     for (const [ms, state] of Object.entries(states)) {
       expect([ms, entryOf(times).stateAt(created + Number(ms), invalidations, [whole])]).toEqual([ms, state])
     }
   })
 
-  test('is void after an invalidation of its tag or its cache, and a later one is not', () => {
+  test('is invalidated by its tag or its cache, unless it was created afterwards', () => {
     const times = { ttl: 1000, stale: 500, grace: 2000 }
     for (const slot of [whole, tag]) {
       const old = entryOf(times, invalidations.last)
       const state = (ms: number) => old.stateAt(created + ms, invalidations, [whole])
       expect(state(99)).toBe('fresh')
       const number = invalidations.raise([slot], 'stale', created + 100)
-      // Its windows begin with the invalidation.
+      // The stale and grace windows start at the time of the invalidation.
       expect([100, 599, 600, 2099, 2100].map(state)).toEqual(['stale', 'stale', 'grace', 'grace', 'gone'])
       expect(entryOf(times, number).stateAt(created + 100, invalidations, [whole])).toBe('fresh')
       invalidations.raise([slot], 'gone', created + 200)

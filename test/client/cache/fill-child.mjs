@@ -1,4 +1,5 @@
-// Puts a million entries into a cache of 64 MiB, and tells what the process takes when the cache is full, and at the end.
+// Writes a million entries to a 64 MiB cache, and prints the process's memory usage once the cache is full
+// and again at the end.
 
 import { Cluster } from '../../../dist/ringspun.js'
 

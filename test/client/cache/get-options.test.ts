@@ -1,8 +1,9 @@
-// getOrSet checks its options by name, for speed. No option of its shape may be left out there.
+// For speed, getOrSet validates each option explicitly by name. This test ensures that it covers every option
+// in its shape.
 
 import { expect, test } from 'vitest'
 import { checkGetOptions, getShape } from '../../../src/client/cache/options.js'
 
-test.each(Object.keys(getShape))('a wrong %s is refused', (option) => {
+test.each(Object.keys(getShape))('an invalid %s is refused', (option) => {
   expect(() => checkGetOptions({ [option]: Symbol('wrong') })).toThrow(`${option} must be`)
 })

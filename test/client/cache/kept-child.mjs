@@ -1,4 +1,4 @@
-// A process that fills a kept cache, has it flushed, and then waits to be killed.
+// A process that fills a persistent cache, flushes it, and waits to be killed.
 
 import { Cluster } from '../../../dist/ringspun.js'
 

@@ -1,4 +1,5 @@
-// A process that deletes, sets and invalidates values of a kept cache, and ends by SIGKILL as soon as that was answered.
+// A process that deletes, sets and invalidates values in a persistent cache, and kills itself with SIGKILL as
+// soon as those calls return.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from '../../../dist/ringspun.js'

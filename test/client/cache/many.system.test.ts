@@ -1,4 +1,5 @@
-// `getOrSetMany`: each key gets its own value, in whatever form and order the loader returns them.
+// Tests that `getOrSetMany` matches each key with its own value, in whatever form and order the loader
+// returns them.
 
 import { expect, test } from 'vitest'
 import { expectRefused, openShared } from '../helpers.js'
@@ -10,19 +11,19 @@ const rows = [
   { id: 2, name: 'Bob' },
   { id: 3, name: 'Cyd' },
 ]
-/** Like a query: rows come in the order of the table, and ids that it does not have are missing. */
+/** Behaves like a database query: rows are returned in table order, and unknown ids are omitted. */
 const find = (ids: readonly string[]) => rows.filter(({ id }) => ids.includes(String(id)))
 
 test.each([
   ['a Map', (ids: readonly string[]) => new Map(find(ids).map((row) => [row.id, row]))],
   ['an object', (ids: readonly string[]) => Object.fromEntries(find(ids).map((row) => [row.id, row]))],
-])('values that come as %s belong to their keys', async (form, load) => {
+])('values returned as %s are matched with their keys', async (form, load) => {
   const cache = cluster.cache<object>(`users-of-${form.slice(-3)}`)
   expect(await cache.getOrSetMany(['3', '1'], load)).toEqual([rows[2], rows[0]])
-  // A busy store has the values a moment after the answer.
+  // On a busy machine, the values may be stored shortly after the call returns.
   const found = () => Promise.all(['1', '3'].map((key) => cache.get(key)))
   await expect.poll(found).toEqual([rows[0], rows[2]])
-  // A key without a value fails alone: the others are stored.
+  // Only the key without a value fails. The other keys are still stored.
   const { message } = await expectRefused(
     () => cache.getOrSetMany(['constructor', '2'], load),
     'loader-empty',

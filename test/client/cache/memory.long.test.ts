@@ -1,4 +1,4 @@
-// A small heap and more entries than a cache has room for: the process does not grow, and entries are evicted.
+// Overfills a cache in a process with a small heap. Entries are evicted, and the process does not grow.
 
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 
 const child = fileURLToPath(new URL('fill-child.mjs', import.meta.url))
 
-test('a million entries in a cache of 64 MiB, with a heap of 256 MiB', async () => {
+test('a 64 MiB cache takes a million entries within a heap of 256 MiB', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--max-old-space-size=256', child])
   const [full, last] = JSON.parse(stdout)
   expect(last.entries + last.evictions).toBe(1_000_000)

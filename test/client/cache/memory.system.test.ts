@@ -1,4 +1,5 @@
-// The memory of a cache: it keeps to its bytes, whatever is put into it, and other caches keep what they have.
+// Tests the memory budget of a cache. The cache stays within it however much is written, and other caches
+// keep their entries.
 
 import { expect, test } from 'vitest'
 import { expectRefused, openSmall } from '../helpers.js'
@@ -21,7 +22,7 @@ test('a flooded cache evicts its own entries, and no load fails', async () => {
     const { entries = 0, evictions = 0 } = flooded.stats()
     return entries + evictions
   }
-  // A busy store has a value a moment after the answer.
+  // On a busy machine, a value may be stored shortly after the call returns.
   await expect.poll(kept).toBe(4_000)
   const { bytes = 0 } = flooded.stats()
   expect(bytes).toBeLessThanOrEqual(MiB)
@@ -31,14 +32,14 @@ test('a flooded cache evicts its own entries, and no load fails', async () => {
   expect(found.filter((value) => value !== undefined)).toHaveLength(500)
 })
 
-test('a cache without a memory of its own does not say what it takes, and too little is refused', async () => {
+test('a cache without a memory budget reports no usage, and a budget that is too small is refused', async () => {
   const cluster = await openSmall()
   const { entries, bytes, evictions } = cluster.cache('plain').stats()
   expect([entries, bytes, evictions]).toEqual([undefined, undefined, undefined])
   await expectRefused(() => cluster.cache('small', { memory: 1_000 }), 'option-invalid')
 })
 
-test('a thread keeps decoded values of all its caches within one bound', async () => {
+test('the decoded values of all caches in a thread share one limit', async () => {
   const decodedBytesMax = MiB / 4
   const cluster = await openSmall({ decodedBytesMax })
   const caches = ['one', 'other'].map((name) => cluster.cache<string>(name))
@@ -49,7 +50,7 @@ test('a thread keeps decoded values of all its caches within one bound', async (
     for (const cache of caches) for (const key of keys) for (let call = 0; call < 3; call++) cache.peek(key)
     return used()
   }
-  // Just after the start, memory may not be able to tell yet.
+  // Right after startup, shared-memory reads may not be available yet.
   await expect.poll(readAll).toBeGreaterThan(0.9 * decodedBytesMax)
   expect(used()).toBeLessThanOrEqual(decodedBytesMax)
   const values = keys.map((key) => key.repeat(300))

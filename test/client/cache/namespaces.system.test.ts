@@ -1,10 +1,10 @@
-// Tags of a namespace are its own.
+// Tags are scoped to their namespace.
 
 import { expect, test } from 'vitest'
 import type { Cache } from '../../../dist/index.js'
 import { openSmall } from '../helpers.js'
 
-test('an invalidation reaches the namespaces within, and no others', async () => {
+test('an invalidation affects its own namespace and nested ones, but no others', async () => {
   const cluster = await openSmall()
   const cache = cluster.cache('pages')
   const a = cache.namespace('a')

@@ -1,4 +1,5 @@
-// Opening an in-memory cache costs the same however many exist: it writes no file and tells the nodes nothing.
+// Opening an in-memory cache costs the same however many exist: it writes no file and sends nothing to the
+// nodes.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

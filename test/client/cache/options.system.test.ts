@@ -1,4 +1,4 @@
-// The options of a cache belong to the cache, in all threads.
+// A cache's options are shared by all threads.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import type { Hit, Tier } from '../../../dist/index.js'
 import { errorOf, expectRefused, openSmall } from '../helpers.js'
 import { type Caller, openCallers } from './callers.js'
 
-test('a thread without options has those that were given, and one that is given later replaces its like', async () => {
+test('a thread inherits the options of a cache, and a later option overrides only that option', async () => {
   const cluster = await openSmall()
   const cache = cluster.cache('shared', { ttl: 3_600_000, grace: 0, jitter: 0 })
   const { callers } = await openCallers(cluster, 1, 'shared')
@@ -27,7 +27,7 @@ test('a thread without options has those that were given, and one that is given 
   expect(inspect(cache)).toContain('jitter: 0,')
 })
 
-test('a kept cache stays so when another thread opens it without options, also after a restart', async () => {
+test('a cache stays persistent when it is opened without options, in another thread or after a restart', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-cache-'))
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
   const first = await openSmall({ dir })
@@ -43,12 +43,12 @@ test('a kept cache stays so when another thread opens it without options, also a
   expect([await cache.get('a'), await cache.get('b')]).toEqual(['A', undefined])
 })
 
-test('a thread without the tier of a cache is refused, and reads', async () => {
+test('a thread that has no tier for a tiered cache can read, but its writes and loads are refused', async () => {
   const cluster = await openSmall()
   const tier: Tier<unknown> = { get: async () => undefined }
   const log: string[] = []
   await cluster.cache('shared', { tier }).set('key', 'value')
-  // This thread has the tier, whatever was passed now.
+  // This thread keeps its tier even if the option is omitted.
   await cluster.cache('shared').set('key', 'newer')
   cluster.cache('shared', { tier: { ...tier, delete: async (key) => void log.push(key) } })
   await cluster.cache('shared').delete('gone')
@@ -61,13 +61,13 @@ test('a thread without the tier of a cache is refused, and reads', async () => {
     })
   const [{ error }] = (await caller.ask()) as [{ error: { message: string } }]
   expect(error.message).toContain('give this thread its own tier')
-  // Memory cannot tell in the first moment of a thread.
+  // Shared-memory reads are not available right after a thread attaches.
   let hit: unknown
   while (hit === undefined) hit = await caller.do('peek')
   expect(hit).toMatchObject({ value: 'newer' })
 })
 
-test('a cache prints its name and options, and a closed cluster opens none', async () => {
+test('a cache prints its name and options, and a closed cluster refuses to open a cache', async () => {
   const cluster = await openSmall()
   const cache = cluster.cache('printed', { ttl: 5_000, memory: 2 ** 20 })
   expect(inspect(cache.namespace('a').namespace('b'))).toMatch(

@@ -1,7 +1,8 @@
-// One of several threads that read, load and invalidate the same keys in a drawn order. For each key the shared memory has the version
-// of its origin, and its floor: the version that the origin had when the last invalidation had begun, written after that has returned.
+// One of several threads that read, load and invalidate the same keys in random order. For each key, shared
+// memory holds the origin's version and a floor. The floor is the origin's version when the last invalidation
+// started, and is written after that invalidation has returned.
 //
-// Checked: a call that begins at a floor gets no older version.
+// Invariant: a call never returns a version below the floor that it saw when it started.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { Cluster } from '../../../dist/ringspun.js'
@@ -10,12 +11,12 @@ const { handle, versions, floors, seed, keys, steps, refreshes } = workerData
 const origin = new Int32Array(versions)
 const floor = new Int32Array(floors)
 const cluster = await Cluster.attach(handle)
-/** Values that expire at once are stale, and every call has them loaded anew in the background. */
+/** With `refreshes`, values become stale at once, so every call triggers a background reload. */
 const lifetime = refreshes ? { ttl: 1, stale: 600_000 } : { ttl: 600_000 }
 const cache = cluster.cache('races', { jitter: 0, ...lifetime })
 const groups = Array.from({ length: 16 }, (_, index) => cache.namespace(`group${index}`))
 
-/** Mulberry32: the same draws for the same seed. */
+/** Mulberry32, a seeded random number generator. */
 function randomOf(start) {
   let state = start
   return (below) => {

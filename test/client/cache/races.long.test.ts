@@ -1,5 +1,5 @@
-// Schedules of loads and invalidations on four threads, half of them with values that are refreshed all the time. RINGSPUN_RUNS=3 makes
-// twenty thousand of them.
+// Runs random schedules of loads and invalidations on four threads. For half of the seeds, the values are
+// constantly being refreshed. RINGSPUN_RUNS=3 runs about twenty thousand schedules.
 
 import { expect, test } from 'vitest'
 import { runs, seeds } from '../../support/runs.js'
@@ -9,7 +9,7 @@ import { race } from './races.js'
 const schedules = runs(400)
 
 test.each(seeds(1, 6))(
-  'no call gets a value that was invalidated before it (seed %i)',
+  'no call returns a value that was invalidated before the call started (seed %i)',
   async (seed) => {
     const { faults, loads } = await race(await openSmall(), schedules, seed, seed % 2 === 0)
     expect(faults).toEqual([])

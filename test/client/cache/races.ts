@@ -1,4 +1,5 @@
-// Races of loads and invalidations: threads that read, load and invalidate the same keys in a drawn order (racer.mjs).
+// Races loads against invalidations, with threads that read, load and invalidate the same keys in random
+// order (racer.mjs).
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -6,7 +7,10 @@ import type { Cluster } from '../../../dist/index.js'
 
 const threads = 4
 
-/** Each key is one schedule. `refreshes`: all values are stale, and loaded in the background. Returns what was wrong. */
+/**
+ * Runs one schedule per key, and returns the violations. With `refreshes`, all values are stale and are
+ * reloaded in the background.
+ */
 export async function race(
   cluster: Cluster,
   keys: number,

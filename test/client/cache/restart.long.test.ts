@@ -15,7 +15,7 @@ function newDirectory(): string {
   return dir
 }
 
-test('a kept cache is there again, without what was invalidated', async () => {
+test('a persistent cache and its invalidations survive a restart', async () => {
   const dir = newDirectory()
   const options = { ttl: 600_000, stale: 600_000, jitter: 0, keep: 'restart' } as const
   const first = await openSmall({ dir })
@@ -33,7 +33,7 @@ test('a kept cache is there again, without what was invalidated', async () => {
   expect([await again.get('a'), await again.get('b'), await again.get('c')]).toEqual(['A', undefined, 'C'])
   expect([again.peek('a')?.state, again.peek('c')?.state]).toEqual(['stale', 'fresh'])
   expect(await second.cache<string>('lost').get('a')).toBeUndefined()
-  // Later invalidations have greater numbers than entries of the first process.
+  // Invalidation numbers must continue above those in the entries from before the restart.
   await again.clear()
   expect(await again.get('c')).toBeUndefined()
   await second.close()
@@ -43,7 +43,7 @@ test('a kept cache is there again, without what was invalidated', async () => {
   expect([await last.get('a'), await last.get('c')]).toEqual([undefined, undefined])
 })
 
-test('a kept cache with a tier begins stale: other hosts may have changed its values meanwhile', async () => {
+test('a persistent cache with a tier is stale after a restart, since other hosts may have changed its values', async () => {
   const dir = newDirectory()
   const tier = { get: async () => undefined }
   const options = { ttl: 600_000, stale: 600_000, keep: 'restart', tier } as const
@@ -53,11 +53,11 @@ test('a kept cache with a tier begins stale: other hosts may have changed its va
   const second = await openSmall({ dir })
   const again = second.cache<string>('kept', options)
   expect(await again.get('a')).toBe('A')
-  // `peek` looks at shared memory alone, which has the entry a moment later.
+  // `peek` reads only shared memory, which receives the entry a moment later.
   await expect.poll(() => again.peek('a')?.state).toBe('stale')
 })
 
-test('a kept cache is there after its process was killed, and its invalidations too', async () => {
+test('a persistent cache and its invalidations survive SIGKILL', async () => {
   const dir = newDirectory()
   const child = spawn(process.execPath, [fileURLToPath(new URL('./kept-child.mjs', import.meta.url)), dir])
   await once(child.stdout, 'data')
@@ -73,7 +73,7 @@ test('a kept cache is there after its process was killed, and its invalidations 
   await expect.poll(() => keys.map((index) => cache.peek(`key ${index}`)?.state)).toEqual(states)
 })
 
-test('a kept cache needs a data directory', async () => {
+test('a persistent cache requires a data directory', async () => {
   const cluster = await openSmall()
   await expectRefused(async () => cluster.cache('kept', { keep: 'restart' }), 'option-invalid')
 })

@@ -1,9 +1,11 @@
-// Looks for values that are handed out although they are not current, in the build of the first argument: a thread looks without pause,
-// while this one changes keys in a drawn order. With a directory as the last argument, it is another process that looks, and the holder of
-// the nodes is killed several times. Prints how often it looked, how often it found a value, and what was wrong. Threads end with the first fault.
+// Searches for stale reads in the build given as the first argument. One thread reads continuously while this
+// thread changes keys in random order. If the last argument is a directory, the reader is another process,
+// and the holder process is killed several times. Prints the number of reads, the number of hits and the
+// violations. With threads, the run stops at the first violation.
 //
-// Each value has a version. For each key there is a floor: the least version that a look may find. It grows when a change has returned, so a
-// look that begins later must not find an earlier version. `ends` has the time at which that version expires.
+// Each value has a version, and each key has a floor, the lowest version that a read may return. The floor is
+// raised after a change has returned, so a read that starts later must not see an earlier version. `ends`
+// holds the time at which the floor's version expires.
 
 import { fork } from 'node:child_process'
 import { on, once } from 'node:events'
@@ -21,12 +23,12 @@ const keys = 200
 const hotKeys = 10
 const tags = 8
 const names = Array.from({ length: keys }, (_, key) => `key ${key}`)
-/** Every fourth key is in a namespace. The tags have the keys in turn. */
+/** Every fourth key is in a namespace. Tags are assigned round-robin. */
 const isInside = (key) => key % 4 === 0
 const tagOf = (key) => `tag ${key % tags}`
 const stopAt = keys
 
-/** Mulberry32. */
+/** Mulberry32, a seeded random number generator. */
 function randomOf(start) {
   let state = start
   return (below) => {
@@ -37,7 +39,7 @@ function randomOf(start) {
   }
 }
 
-/** Few keys are looked at most of the time. */
+/** Picks a key, with a bias toward a few hot keys. */
 const drawKey = (random) => random(random(2) === 0 ? hotKeys : keys)
 
 function open(cluster) {
@@ -46,7 +48,7 @@ function open(cluster) {
   return { cache, inside, partOf: (key) => (isInside(key) ? inside : cache) }
 }
 
-/** Opens the same directory, and hears of floors by messages. */
+/** The reader process. It opens the same directory and receives the floors as messages. */
 async function lookFromProcess() {
   const floors = new Int32Array(keys + 1)
   const ends = new Float64Array(keys)
@@ -62,11 +64,12 @@ async function lookFromProcess() {
 async function lookFromThread({ handle, floors, ends }) {
   const ready = () => parentPort.postMessage('ready')
   const stop = () => Atomics.store(floors, stopAt, 1)
-  // News of the nodes makes kept values void, and so can hide them from a close. There is less news before the changes than after them.
+  // A change in node status invalidates the decoded values, and could mask a failure to drop them on close.
+  // So the check runs first, when such changes are rarer.
   const closed = []
   for (let tries = 0; tries < 5 && closed.length === 0; tries++) {
     const cluster = await Cluster.attach(handle)
-    // A thread that has just attached finds nothing in shared memory until it has heard from the nodes.
+    // A newly attached thread finds nothing in shared memory until it has received a message from the nodes.
     await succeeds(open(cluster).cache.get(names[1]))
     closed.push(...(await findClosed(cluster)))
   }
@@ -82,7 +85,8 @@ async function look({ cluster, floors, ends, ready, stop = () => {} }) {
   let [looks, hits] = [0, 0]
   ready()
   while (Atomics.load(floors, stopAt) === 0) {
-    // A clear waits for this thread's loop, and its keys are looked at meanwhile.
+    // A clear waits for this thread's event loop, so a long synchronous run reads keys in the middle of a
+    // clear.
     for (let left = random(10) === 0 ? 20_000 : 500; left > 0; left--) {
       const key = drawKey(random)
       const least = Atomics.load(floors, key)
@@ -102,10 +106,11 @@ async function look({ cluster, floors, ends, ready, stop = () => {} }) {
   return { looks, hits, faults: [...faults, ...(await findClosed(cluster))] }
 }
 
-/** Closes the cluster, and names the keys that are still found. */
+/** Closes the cluster, and returns the keys that can still be read. */
 async function findClosed(cluster) {
   const { partOf } = open(cluster)
-  // A value is kept decoded when it is read again. So some are kept when the cluster closes.
+  // A value is cached in decoded form on its second read. This ensures that some are cached when the cluster
+  // closes.
   for (let read = 0; read < 3; read++) for (const [key, name] of names.entries()) partOf(key).peek(name)
   await cluster.close()
   const isFound = (name, key) => {
@@ -118,14 +123,20 @@ async function findClosed(cluster) {
   return names.filter(isFound).map((name) => `${name}: closed`)
 }
 
-/** The values are set when this thread goes on, and the other has found them. Only then the bucket gets its new generation. */
+/**
+ * Blocks this thread, so that the values are set and the reader finds them before the bucket gets its new
+ * generation.
+ */
 async function holdUp() {
   for (let turn = 0; turn < 50; turn++) await undefined
   const until = performance.now() + 5
   while (performance.now() < until);
 }
 
-/** False: the nodes have not answered in time, as on a busy machine. Then the floors stay as they are. */
+/**
+ * Returns false if the nodes did not respond in time, as can happen on a busy machine. The floors must then
+ * stay unchanged.
+ */
 async function succeeds(change) {
   try {
     await change
@@ -136,13 +147,13 @@ async function succeeds(change) {
   }
 }
 
-/** Other entries, which take the memory. */
+/** Writes unrelated entries to create memory pressure. */
 function crowd(cache, random) {
   const value = 'x'.repeat(8_000)
   return succeeds(Promise.all(Array.from({ length: 10 }, () => cache.set(`other ${random(1_000)}`, value))))
 }
 
-/** Changes keys in a drawn order, and notes their floors. */
+/** Creates a writer that changes keys in random order and records their floors. */
 function openWriter(cluster, tell, random) {
   const { cache, inside, partOf } = open(cluster)
   const versions = new Int32Array(keys)
@@ -153,7 +164,7 @@ function openWriter(cluster, tell, random) {
     floors[key] = least
     tell(key, least, end)
   }
-  /** What the keys had before this change must not be found after it. */
+  /** Runs a change after which the keys' earlier values must not be found. */
   const remove = async (some, change) => {
     const least = some.map((key) => versions[key] + 1)
     if (!(await succeeds(change()))) return
@@ -181,7 +192,7 @@ function openWriter(cluster, tell, random) {
       },
     ],
     [1, () => remove(all.filter(isInside), () => inside.clear())],
-    // What is set during a clear may stay. A later delete removes it.
+    // A value that is set during a clear may survive it. A later delete must remove it.
     [
       2,
       async () => {
@@ -196,7 +207,7 @@ function openWriter(cluster, tell, random) {
   return {
     setAll: () => setAll(all),
     forget,
-    /** Keys that this thread finds. */
+    /** Returns the keys that this thread can read. */
     find: () => all.filter((key) => partOf(key).peek(names[key]) !== undefined),
     change() {
       let drawn = random(100)
@@ -210,8 +221,9 @@ function openWriter(cluster, tell, random) {
 }
 
 /**
- * The keys that are found while this thread reaches no node. A deletion is then known by shared memory alone, which takes five
- * seconds. The other thread still reaches the nodes, which have the old value.
+ * Returns the keys that this thread can still read while it is cut off from every node. It also deletes a
+ * key, which takes five seconds and is recorded only in shared memory. The reader thread can still reach the
+ * nodes, which hold the old value.
  */
 async function findCutOff(cluster, writer) {
   for (let read = 0; read < 3; read++) writer.find()
@@ -223,7 +235,7 @@ async function findCutOff(cluster, writer) {
   return found
 }
 
-/** A thread of this process looks, while nodes join, die and lose their memory. */
+/** Runs the reader in a thread of this process, while nodes join, die and lose their memory. */
 async function huntInThreads(random) {
   const places = await huntPlaces(dist, random, steps * 50)
   if (places.faults.length > 0) return { ...places, looks: 0, hits: 0 }
@@ -246,7 +258,7 @@ async function huntInThreads(random) {
     cluster.admin.plan({ join: 1 })
     await cluster.admin.commit()
     while (cluster.admin.transfers().isChanging) await pause(5)
-    // The nodes that had the moved keys keep their copies for some time.
+    // The previous owners of the moved keys keep their replicas for a while.
     await writer.setAll()
     await pause(5)
   }
@@ -259,12 +271,12 @@ async function huntInThreads(random) {
   return { looks, hits, faults: [...faults, ...cutOff.map((key) => `key ${key}: cut off`)] }
 }
 
-/** Another process looks, while the holder of the nodes is killed. */
+/** Runs the reader in another process, while the holder process is killed repeatedly. */
 async function huntInProcesses(random) {
   const cluster = await Cluster.open({ dir, shared: { lingerMs: 0 }, nodes: 3, partitions: 8, log: () => {} })
   const looker = fork(new URL(import.meta.url), process.argv.slice(2), {
     env: { ...process.env, LOOKS: '1' },
-    // Times may be infinite.
+    // JSON cannot represent the infinite expiry times.
     serialization: 'advanced',
   })
   await once(looker, 'message')
@@ -278,7 +290,7 @@ async function huntInProcesses(random) {
   return found
 }
 
-/** The troubles come between the changes, spread evenly. */
+/** Makes the changes, and injects the faults at even intervals between them. */
 async function change(writer, troubles, isOver = () => false) {
   const every = Math.ceil(steps / (troubles.length + 1))
   for (let step = 1; step <= steps && !isOver(); step++) {

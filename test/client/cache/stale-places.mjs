@@ -1,5 +1,6 @@
-// Looks for places of an object buffer that count as current after another entry has taken them, in the build at `dist`. One thread writes,
-// in so little memory that each place is used again and again, and reads each key once; from then on it looks at the place alone.
+// Searches for locations in an object buffer that are still reported as current after another entry has
+// overwritten them, in the build at `dist`. A single thread writes to a buffer so small that every location
+// is reused many times. It reads each key once, and from then on only checks its location.
 
 const memoryBytes = 64 * 1024
 const keys = 900

@@ -1,4 +1,5 @@
-// Each leaves out one line of the check by which a thread knows that a decoded value is still current (client/cache/decoded-values.ts).
+// Planted bugs. Each disables one of the checks by which a thread knows that a decoded value is still current
+// (client/cache/decoded-values.ts).
 
 /** `placeWord.node` of storage/buffer/reader.ts. */
 const nodeWord = 4
@@ -8,7 +9,10 @@ const memory = (method, plant) => ({
   'client/cache/decoded-values.js': { [`DecodedMemory.${method}`]: plant },
 })
 const reader = (method, plant) => ({ 'storage/buffer/reader.js': { [`ObjectReader.${method}`]: plant } })
-/** Of what can make an entry void: the slots of the cache and of its namespaces, then those of the tags, then that of the key. */
+/**
+ * Drops some of an entry's invalidation slots. Their order is: the cache and its namespaces, then the tags,
+ * then the key.
+ */
 const without = (chosen) => ({
   'client/cache/decoded-values.js': {
     'DecodedValues.keep': (keep) =>

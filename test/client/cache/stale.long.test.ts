@@ -1,5 +1,5 @@
-// Hunts for values that are not current: in threads and in processes, while nodes and holders die. Then the same hunt in builds that leave
-// out one line of the check (stale-plants.mjs), where it must find some.
+// Searches for stale reads across threads and processes, while nodes and holder processes are killed. The
+// same search must find stale reads in each build that has one check disabled (stale-plants.mjs).
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -13,12 +13,12 @@ import { hunt } from './stale.js'
 import { lines } from './stale-plants.mjs'
 
 const timeout = 600_000
-/** These lines matter when a thread closes or is cut off. So their hunts need no drawn changes. */
+/** These checks only matter when a thread closes or is cut off, so their runs need no random changes. */
 const needNoChanges = ['the cluster is closed', 'the link is cut', 'its deletion could not be stored']
 
-// RINGSPUN_RUNS=3 hunts with three seeds.
+// RINGSPUN_RUNS=3 runs three seeds.
 test.each(seeds(1, 1))(
-  'no look in 3,000 changes finds an old value, in threads (seed %i)',
+  'another thread reads no stale value during 3,000 changes (seed %i)',
   { timeout },
   async (seed) => {
     const { hits, faults, first } = await hunt({ seed, steps: 3_000 })
@@ -27,14 +27,18 @@ test.each(seeds(1, 1))(
   },
 )
 
-test.each(seeds(1, 1))('nor in processes, when holders are killed (seed %i)', { timeout }, async (seed) => {
-  const { hits, faults, first } = await hunt({ seed, steps: 1_500, dir: sharedDirectory() })
-  expect({ faults, first }).toEqual({ faults: 0, first: [] })
-  expect(hits).toBeGreaterThan(100_000)
-})
+test.each(seeds(1, 1))(
+  'another process reads no stale value while holder processes are killed (seed %i)',
+  { timeout },
+  async (seed) => {
+    const { hits, faults, first } = await hunt({ seed, steps: 1_500, dir: sharedDirectory() })
+    expect({ faults, first }).toEqual({ faults: 0, first: [] })
+    expect(hits).toBeGreaterThan(100_000)
+  },
+)
 
 test.each(Object.keys(lines))(
-  'finds old values in a build that does not see: %s',
+  'stale reads are detected in a build that ignores this condition: %s',
   { timeout },
   async (line) => {
     const home = mkdtempSync(join(tmpdir(), 'ringspun-stale-'))

@@ -1,4 +1,5 @@
-// Runs the hunt for values that are not current (stale-hunt.mjs) in a process of its own: with this build, or a changed copy of it.
+// Runs the search for stale reads (stale-hunt.mjs) in a separate process, against this build or a modified
+// copy.
 
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -18,7 +19,7 @@ interface Hunt {
   readonly dist?: string
   readonly seed?: number
   readonly steps: number
-  /** Given: another process looks, and the holder of this directory is killed. */
+  /** If set, the reader is another process, and this directory's holder process is killed during the run. */
   readonly dir?: string
 }
 

@@ -1,4 +1,4 @@
-// A cache of four threads: one load a key, whatever happens to the thread that loads.
+// Tests a cache that four threads share. Each key is loaded once, whatever happens to the loading thread.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
@@ -8,14 +8,14 @@ import { openShared } from '../helpers.js'
 import { type Arguments, type Caller, openCallers, totals } from './callers.js'
 
 const cluster = await openShared()
-/** The machine may be busy. */
+/** A generous timeout, since the machine may be busy. */
 const waits = { timeout: 10_000 }
 
 const askAll = async (callers: readonly Caller[], args: Arguments) =>
   totals(await Promise.all(callers.map((caller) => caller.ask(args))))
 
-describe('four threads that want the same key', () => {
-  test('get the value of one load', async () => {
+describe('four threads that request the same key', () => {
+  test('share the result of one load', async () => {
     const { callers, origin } = await openCallers(cluster, 4)
     const answers = await askAll(callers, { calls: 1000, plan: { ms: 50 } })
     expect(answers).toEqual({ 'version 0': 4000 })
@@ -23,7 +23,7 @@ describe('four threads that want the same key', () => {
     expect(await callers[0]?.do('stats')).toMatchObject({ misses: 1, loads: 1, loadFailures: 0 })
   })
 
-  test('get a value that is not kept', async () => {
+  test('share one load even if its value is not stored', async () => {
     const { callers, origin } = await openCallers(cluster, 4)
     const plan = { ms: 1_000, keep: { store: false } }
     expect(await askAll(callers, { calls: 10, plan })).toEqual({ 'version 0': 40 })
@@ -44,7 +44,7 @@ describe('four threads that want the same key', () => {
     expect(origin.loads).toBe(2)
   })
 
-  test.each(some(['terminate', 'exit'], 1))('get a value when the loading thread ends (%s)', async (how) => {
+  test.each(some(['terminate', 'exit'], 1))('get a value when the loading thread stops (%s)', async (how) => {
     const { callers, origin } = await openCallers(cluster, 4)
     const [first, ...others] = callers as [Caller, ...Caller[]]
     const lost = first.ask({ calls: 1000, plan: { ms: 200, exitsBefore: how === 'exit' ? 1 : 0 } })
@@ -57,7 +57,7 @@ describe('four threads that want the same key', () => {
     expect(origin.loads).toBe(2)
   })
 
-  test('get the error of a load, and try again later', async () => {
+  test('all get the error of a failed load, and retry later', async () => {
     const { callers, origin } = await openCallers(cluster, 4)
     const args = { calls: 100, plan: { throwsBefore: 1 }, options: { retryAfter: 60_000 } }
     const failed = { 'E_ORIGIN: load 0 failed': 400 }
@@ -85,7 +85,7 @@ describe('a value whose origin changes while it is loaded', () => {
     clear: (caller: Caller) => caller.do('clear'),
   }
 
-  test.each(some(Object.entries(changes), 2))('is not kept after %s', async (_, change) => {
+  test.each(some(Object.entries(changes), 2))('is not stored after %s', async (_, change) => {
     const { callers, origin } = await openCallers(cluster, 3)
     const [first, second, third] = callers as [Caller, Caller, Caller]
     const plan = { ms: 300, keep: { tags: ['tag'] } }
@@ -94,7 +94,7 @@ describe('a value whose origin changes while it is loaded', () => {
     await sleep(50)
     origin.version = 1
     await change(third)
-    // Calls that begin now must not get the old value, in no thread.
+    // Calls that start from here on must not get the old value in any thread.
     const late = Promise.all(callers.map((caller) => caller.ask({ plan })))
     expect(Object.keys(totals(await late))).toEqual(['version 1'])
     const before = Object.keys(totals(await early))

@@ -1,4 +1,4 @@
-// A cache with a tier behind it, here a Map that keeps what several hosts would share.
+// Tests a cache with a tier. A Map stands in for the store that several hosts would share.
 
 import { describe, expect, test } from 'vitest'
 import { clock } from '../../../dist/client/testing/testing.js'
@@ -40,7 +40,7 @@ function mapTier(more: Partial<Tier<string>> = {}) {
 }
 
 describe('a tier', () => {
-  test('is read before the loader, and gets what is loaded, set and deleted', async () => {
+  test('is read before the loader is called, and receives loads, sets and deletes', async () => {
     const { tier, values, log } = mapTier()
     values.set('old', { value: 'of another host', expiresAt: Date.now() + 60_000, tags: [] })
     const cache = cluster.cache<string>('read', { tier })
@@ -55,7 +55,7 @@ describe('a tier', () => {
     expect([...values.keys()]).toEqual(['old', 'set'])
   })
 
-  test('loses what is invalidated', async () => {
+  test('receives invalidations', async () => {
     const { tier, values } = mapTier()
     const cache = cluster.cache<string>('invalidated', { tier })
     const part = cache.namespace('part')
@@ -74,20 +74,20 @@ describe('a tier', () => {
     await expect(other.clear()).rejects.toMatchObject({ code: 'option-invalid' })
   })
 
-  test('may fail: loads go on, and the application hears of what it has removed', async () => {
+  test('that fails does not stop loads, but its errors are thrown from set and delete', async () => {
     const fails = async () => {
       throw new Error('no connection')
     }
     const { tier } = mapTier({ get: fails, set: fails, delete: fails })
     const cache = cluster.cache<string>('failing', { tier })
     expect(await cache.getOrSet('a', () => 'loaded')).toBe('loaded')
-    // A busy store has the value a moment after the answer.
+    // On a busy machine, the value may be stored shortly after the call returns.
     await expect.poll(() => cache.get('a')).toBe('loaded')
     await expect(cache.delete('a')).rejects.toThrow('no connection')
     await expect(cache.set('a', 'set')).rejects.toThrow('no connection')
   })
 
-  test('has a value that expires on its way, or cannot be kept: it is loaded', async () => {
+  test('falls back to the loader if its value expires in transit or has an invalid expiry', async () => {
     const { tier, values } = mapTier({
       async get(key) {
         const found = values.get(key)
@@ -101,7 +101,7 @@ describe('a tier', () => {
     for (const key of ['slow', 'wrong']) expect(await cache.getOrSet(key, () => 'loaded')).toBe('loaded')
   })
 
-  test('has not got a value that expires while it waits to be written', async () => {
+  test('does not serve a value that expired in the write-behind queue', async () => {
     const { tier } = mapTier({ writes: { behind: 3_600_000 } })
     const cache = cluster.cache<string>('written-late', { tier, ttl: 1_000 })
     await cache.set('a', 'old')
@@ -109,7 +109,7 @@ describe('a tier', () => {
     expect(await cache.getOrSet('a', () => 'loaded')).toBe('loaded')
   })
 
-  test('tells of changes by other hosts, and when it has lost some', async () => {
+  test('reports changes made by other hosts, and lost notifications', async () => {
     const cluster = await openSmall()
     const { tier, log, hears } = mapTier()
     const cache = cluster.cache<string>('shared', { tier, stale: 60_000 })
@@ -118,7 +118,7 @@ describe('a tier', () => {
     const [changed, lost] = hears[0] as Parameters<NonNullable<Tier<string>['watch']>>
     for (const key of ['a', 'b', 'c']) await cache.set(key, key, { tags: [`tag ${key}`] })
     const states = () => ['a', 'b', 'c'].map((key) => cache.peek(key)?.state)
-    // Just after the start, memory may not be able to tell yet.
+    // Right after startup, shared-memory reads may not be available yet.
     await expect.poll(states).toEqual(['fresh', 'fresh', 'fresh'])
     changed({ keys: ['a'], tags: ['tag b'] })
     await expect.poll(() => cache.peek('a')).toBeUndefined()
@@ -126,7 +126,7 @@ describe('a tier', () => {
     expect(cache.peek('c')?.state).toBe('fresh')
     changed({ missing: ['b', 'c'] })
     await expect.poll(() => cache.peek('c')).toBeUndefined()
-    // What has expired here too stays for its time.
+    // An entry that is already stale here stays until its stale window ends.
     expect(cache.peek('b')?.state).toBe('stale')
     await cache.set('c', 'c')
     lost()
@@ -137,7 +137,7 @@ describe('a tier', () => {
     expect(log.at(-1)).toBe('unwatched')
   })
 
-  test('gets the last value of a key when it is written behind', async () => {
+  test('receives only the last value of a key with write-behind', async () => {
     const cluster = await openSmall()
     const { tier, log, values } = mapTier({ writes: { behind: 60_000 } })
     const cache = cluster.cache<string>('shared', { tier })

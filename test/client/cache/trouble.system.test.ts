@@ -1,4 +1,4 @@
-// Invalidations while nodes are in trouble, and what they cost.
+// Tests invalidations during node failures, and their cost.
 
 import { expect, test } from 'vitest'
 import type { Cluster } from '../../../dist/index.js'
@@ -25,14 +25,14 @@ test('no thread reads an old value as fresh while a node is blocked and another 
   expect(loaded).toEqual(keys.map(() => 'new'))
 })
 
-test('an invalidation writes nothing, whatever it covers', async () => {
+test('an invalidation writes nothing, however many entries it affects', async () => {
   const cluster = await openSmall()
   const cache = cluster.cache<string>('shared')
   const many = Array.from({ length: 1_000 }, (_, index) => `key ${index}`)
   for (let from = 0; from < many.length; from += 100)
     await Promise.all(many.slice(from, from + 100).map((key) => cache.set(key, 'old', { tags: ['tag'] })))
   const writes = ({ nodes }: ReturnType<Cluster['status']>) => nodes.reduce((sum, { puts }) => sum + puts, 0)
-  // Nodes count a write some time after its answer.
+  // Nodes count a write some time after acknowledging it.
   await until('all writes are counted', () => writes(cluster.status()) >= many.length)
   const before = writes(cluster.status())
   await cache.invalidate('tag')

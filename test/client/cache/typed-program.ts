@@ -1,4 +1,5 @@
-// Uses caches with and without a type, as an application in TypeScript does. test/adapters/types.system.test.ts compiles it.
+// Uses typed and untyped caches as a TypeScript application would. test/adapters/types.system.test.ts
+// compiles this file.
 
 import { type Cache, Cluster } from 'ringspun'
 

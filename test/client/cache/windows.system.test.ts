@@ -1,4 +1,4 @@
-// What the functions of a cache answer in each state of an entry.
+// Tests what a cache's methods return in each state of an entry.
 
 import { describe, expect, test } from 'vitest'
 import { clock } from '../../../dist/client/testing/testing.js'
@@ -6,7 +6,7 @@ import { openShared } from '../helpers.js'
 
 const cluster = await openShared()
 const options = { ttl: 60_000, stale: 60_000, grace: 180_000, jitter: 0, retryAfter: 0 }
-/** A promise for a loader, and how a test ends it. */
+/** Creates a promise for a loader to return, and the function with which the test resolves it. */
 function later<T>(): { readonly promise: Promise<T>; readonly resolve: (value: T) => void } {
   let resolve: (value: T) => void = () => {}
   const promise = new Promise<T>((each) => {
@@ -19,24 +19,27 @@ const fails = () => {
   throw new Error('the origin is down')
 }
 
-describe('an entry that is', () => {
+describe('an entry', () => {
   test.each([
     { state: 'fresh', passes: 30_000, peek: 'fresh', get: 'old', loaded: 'old', failed: 'old' },
     { state: 'stale', passes: 90_000, peek: 'stale', get: 'old', loaded: 'old', failed: 'old' },
     { state: 'in grace', passes: 150_000, peek: 'grace', get: undefined, loaded: 'new', failed: 'old' },
     { state: 'gone', passes: 270_000, peek: undefined, get: undefined, loaded: 'new', failed: 'Error' },
-  ])('$state', async ({ passes, peek, get, loaded, failed }) => {
-    const cache = cluster.cache<string>(`windows-${passes}`, options)
-    await cache.set('a', 'old')
-    await cache.set('b', 'old')
-    clock.advance(passes)
-    expect(cache.peek('a')?.state).toBe(peek)
-    expect(await cache.get('a')).toBe(get)
-    expect(await cache.getOrSet('a', fails).catch(({ name }: Error) => name)).toBe(failed)
-    expect(await cache.getOrSet('b', () => 'new')).toBe(loaded)
-  })
+  ])(
+    'that is $state gives the expected result for each method',
+    async ({ passes, peek, get, loaded, failed }) => {
+      const cache = cluster.cache<string>(`windows-${passes}`, options)
+      await cache.set('a', 'old')
+      await cache.set('b', 'old')
+      clock.advance(passes)
+      expect(cache.peek('a')?.state).toBe(peek)
+      expect(await cache.get('a')).toBe(get)
+      expect(await cache.getOrSet('a', fails).catch(({ name }: Error) => name)).toBe(failed)
+      expect(await cache.getOrSet('b', () => 'new')).toBe(loaded)
+    },
+  )
 
-  test('in grace, while the load takes longer than the patience', async () => {
+  test('in grace is returned when the load takes longer than the patience', async () => {
     const cache = cluster.cache<string>('patience', { ...options, patience: 20 })
     await cache.set('a', 'old')
     clock.advance(150_000)
@@ -47,7 +50,7 @@ describe('an entry that is', () => {
   })
 
   test.each(['slow', 'fails'])(
-    'removed or replaced while a call waits for a load that is %s',
+    'in grace is not returned if it is removed or replaced during the load (load: %s)',
     async (end) => {
       const patience = end === 'slow' ? 300 : Number.POSITIVE_INFINITY
       const cache = cluster.cache<string>(`removed-${end}`, { ...options, patience })
@@ -69,7 +72,7 @@ describe('an entry that is', () => {
         await begun.promise
         await remove()
         if (end === 'fails') ended.resolve(Promise.reject(new Error('the origin is down')) as never)
-        // The patience must end before the load does.
+        // The patience must run out before the load finishes.
         else setTimeout(() => ended.resolve('new'), 600)
         const expected = end === 'slow' ? 'new' : 'the origin is down'
         expect([key, await call]).toEqual([key, key === 'set' ? 'newest' : expected])
@@ -77,9 +80,9 @@ describe('an entry that is', () => {
     },
   )
 
-  test('invalidated as stale or as gone', async () => {
+  test('can be invalidated as stale or as gone', async () => {
     const cache = cluster.cache<string>('invalidated', options)
-    // Just after the start, memory may not be able to tell yet.
+    // Right after startup, shared-memory reads may not be available yet.
     await cache.set('a', 'old')
     await expect.poll(() => cache.peek('a')?.state).toBe('fresh')
     const states: unknown[] = []
@@ -101,13 +104,13 @@ describe('an entry that is', () => {
 })
 
 describe('a loader', () => {
-  test('gets the previous value, and decides how long its own is kept', async () => {
+  test('receives the previous value, and decides how long its result is kept', async () => {
     const cache = cluster.cache<{ etag: string }>('origin', options)
     await cache.set('a', { etag: 'one' })
     clock.advance(150_000)
     const value = await cache.getOrSet('a', (load) => {
       load.keep({ ttl: 5_000, grace: 0, stale: 0 })
-      // The origin answers "not modified".
+      // Simulates a "not modified" response from the origin.
       return load.previous ?? { etag: 'none' }
     })
     expect(value).toEqual({ etag: 'one' })
@@ -116,7 +119,7 @@ describe('a loader', () => {
     expect(cache.peek('a')).toBeUndefined()
   })
 
-  test('that returns the previous value leaves it its tags, unless it names others', async () => {
+  test('that returns the previous value preserves its tags, unless it sets new ones', async () => {
     const cache = cluster.cache<{ text: string }>('tags', options)
     const load = cache.getOrSet.bind(cache)
     await cache.set('a', { text: 'old' }, { tags: ['ann'] })
@@ -138,7 +141,7 @@ describe('a loader', () => {
     expect(states()).toEqual([undefined, undefined])
   })
 
-  test('is called early by one call, when its load took long', async () => {
+  test('that was slow is called again before the entry expires, by only one call', async () => {
     const cache = cluster.cache<number>('early', { ttl: 60_000, jitter: 0 })
     let loads = 0
     const load = async () => {
@@ -153,7 +156,7 @@ describe('a loader', () => {
     await expect.poll(() => cache.peek('a')?.freshForMs).toBeGreaterThan(50_000)
   })
 
-  test('is aborted when no call waits any more, and not before', async () => {
+  test('is aborted only when no call is waiting for it any more', async () => {
     const cache = cluster.cache<string>('aborts')
     const calls = [new AbortController(), new AbortController()]
     const { promise, resolve } = later<string>()
