@@ -1,5 +1,6 @@
-// Links fail while the nodes are healthy: the supervisor sees nothing, and each node detects the peers that it cannot
-// reach (Dynamo 4.8.3). Only that node routes around them. No node is restarted and no partition moves.
+// Links fail while the nodes are healthy. The supervisor sees nothing, and each node detects the peers that
+// it cannot reach (Dynamo 4.8.3). Only that node routes around them. No node is restarted and no partition
+// moves.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -23,8 +24,8 @@ function stateSeen(world: World, node: NodeId, other: NodeId): string | undefine
   return host?.nodesSeen().find((view) => view.node === other)?.state
 }
 
-describe('a link between two nodes is cut', () => {
-  it('the asking node suspects the other, routes around it, and trusts it again when the link is back', () => {
+describe('when a link between two nodes is cut', () => {
+  it('the sender suspects its peer, routes around it, and trusts it again once the link is back', () => {
     const world = startLedWorld({ seed: 1, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, , fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
@@ -35,7 +36,7 @@ describe('a link between two nodes is cut', () => {
     expect(stateSeen(world, first, second)).toBe('suspected')
     expect(stateSeen(world, 0, second)).toBe('up')
     for (const other of [3, 4, 5]) expect(stateSeen(world, other, second)).toBe('up')
-    // From now on the coordinator fills all three slots at once.
+    // From here on, the coordinator fills all three slots immediately.
     const begun = world.now()
     mustPut(world, key, 'v1', { w: 3, conflicts: 'last-write-wins' })
     expect(world.now() - begun).toBeLessThan(10)
@@ -49,7 +50,7 @@ describe('a link between two nodes is cut', () => {
     expect([...world.nodes.values()].map(({ generation }) => generation)).toEqual([1, 1, 1, 1, 1])
   })
 
-  it('in one direction for ever: the other keys stay available, and the ring does not change', () => {
+  it('permanently in one direction, keys stay available and no node is restarted', () => {
     for (const [from, to] of [
       [1, 2],
       [2, 1],
@@ -80,7 +81,7 @@ it('a client that cannot reach two of a key’s three nodes writes and reads thr
   mustPut(world, key, 'before', { w: 3, conflicts: 'last-write-wins' })
   separate(world, 0, first)
   separate(world, 0, second)
-  // The client detects it by the first request without an answer.
+  // The client detects the failure through its first request that gets no response.
   world.client.get(key, { r: 2 })
   world.pass(1_000)
   for (let i = 0; i < 10; i++) mustPut(world, key, `v${i}`, { w: 2, conflicts: 'last-write-wins' })
@@ -91,7 +92,7 @@ it('a client that cannot reach two of a key’s three nodes writes and reads thr
   expect(valuesAtEach(world, key)).toEqual([['v9'], ['v9'], ['v9']])
 })
 
-it('no node is suspected, and no probe is sent, while all nodes answer or no request is sent', () => {
+it('no probe is sent while all nodes respond, or while the cluster is idle', () => {
   const world = startLedWorld({ seed: 4, nodes: 5 })
   for (let i = 0; i < 100; i++) mustPut(world, `k${i}`, 'v', { w: 3, dw: 3 })
   world.pass(600_000)

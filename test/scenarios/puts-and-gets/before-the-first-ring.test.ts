@@ -1,11 +1,12 @@
-// A thread that has just started knows no ring yet. Its gateway refuses requests at once, and the client tries again.
+// A thread that has just started does not know the ring yet. Its gateway refuses requests immediately, and
+// the client retries.
 
 import { describe, expect, it } from 'vitest'
 import { World } from '../../../src/lab/sim/world.js'
 import { answerOf, mustPut, values } from '../../lab/sim/helpers.js'
 
 describe('a gateway without a ring', () => {
-  it('refuses every request as unavailable, and serves when it has one', () => {
+  it('refuses every request as unavailable, and serves requests once it has the ring', () => {
     const world = new World({ seed: 1, nodes: 3, knowsRing: false })
     const { client } = world
     const asked = [
@@ -21,7 +22,7 @@ describe('a gateway without a ring', () => {
     for (const request of asked) {
       expect(answerOf(world, request), request.message.type).toMatchObject({ code: 'unavailable' })
     }
-    // It learns which nodes are up before it gets the ring.
+    // The gateway learns which nodes are up before it gets the ring.
     world.start()
     expect(answerOf(world, client.get('k'))).toMatchObject({ code: 'unavailable' })
     world.tellRing()

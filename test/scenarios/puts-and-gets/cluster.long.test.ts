@@ -1,5 +1,5 @@
-// The public API of a cluster on real threads: values, siblings and contexts, quorums for each request, listings, the
-// status. Both routings give the same results (Dynamo 4.5: by the client, or by any node).
+// The public API of a cluster on real threads: values, siblings and contexts, per-request quorums, listings
+// and the status. Client routing and server routing (Dynamo 4.5) give the same results.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,7 +20,8 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
   let cluster: Cluster
   let dir: string
 
-  // One for all tests of a kind: each has a bucket of its own. Values of 16 MiB want memory.
+  // The tests of one configuration share a cluster, and each uses its own bucket. The 16 MiB values need the
+  // extra memory.
   beforeAll(async () => {
     dir = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
     const options = { ...quick, ...(stored ? { dir } : {}), routing: routing ?? 'client' }
@@ -31,7 +32,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
     rmSync(dir, { recursive: true })
   })
 
-  test('puts, gets, deletes', async () => {
+  test('puts, gets and deletes values', async () => {
     const bucket = cluster.bucket<unknown>('things')
     const absent = await bucket.get('k')
     expect([absent.values, absent.value, absent.context, absent.expiresAt]).toEqual([
@@ -75,7 +76,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
     expect((await carts.get('c')).value).toEqual(['brush', 'soap', 'towel'])
   })
 
-  test('deletes no more than was seen', async () => {
+  test('deletes only the versions that the context covers', async () => {
     const bucket = cluster.bucket<string>('unseen')
     const seen = await bucket.put('k', 'seen')
     await bucket.put('k', 'not seen')
@@ -86,7 +87,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
     expect((await bucket.get('k')).values).toEqual([])
   })
 
-  test('keeps the last write only, where it was told to', async () => {
+  test('keeps only the last write in a last-write-wins bucket', async () => {
     const bucket = cluster.bucket<string>('last', { conflicts: 'last-write-wins' })
     for (const value of ['one', 'two', 'three']) await bucket.put('k', value)
     expect((await bucket.get('k', { r: 3 })).values).toEqual(['three'])
@@ -94,14 +95,14 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
       ['k', 'four'],
       ['k', 'five'],
     ])
-    // In order when one gateway sends them all; with server routing they are concurrent.
+    // The puts are ordered when one gateway sends them all. With server routing they are concurrent.
     const possible = cluster.options.routing === 'client' ? [['five']] : [['four'], ['five']]
     expect(possible).toContainEqual((await bucket.get('k')).values)
     await bucket.delete('k')
     expect((await bucket.get('k')).values).toEqual([])
   })
 
-  test('lets values expire, sooner, later or never', async () => {
+  test('sets, keeps, removes and enforces the expiry of a value', async () => {
     const bucket = cluster.bucket<string>('expiring', { conflicts: 'last-write-wins' })
     const later = Date.now() + 3_600_000
     await bucket.put('k', 'v', { expiresAt: later })
@@ -133,7 +134,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
     expect((await bucket.get('l')).values).toHaveLength(1)
   })
 
-  test('answers many at once in their order, and walks over all', async () => {
+  test('returns batch results in order, and lists, counts and clears all keys', async () => {
     const bucket = cluster.bucket<number>('many')
     const keys = Array.from({ length: 1000 }, (_, i) => `key ${i}`)
     const written = await bucket.putMany(keys.map((key, i) => [key, i] as const))
@@ -162,7 +163,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
     expect(await cluster.bucket('another').count()).toBe(1)
   })
 
-  test('takes values of 1 MiB, and of 16 MiB when it was told so', async () => {
+  test('stores values of 1 MiB, and of 16 MiB if valueBytesMax allows it', async () => {
     const bucket = cluster.bucket<Uint8Array>('large')
     for (const bytes of [1024 * 1024, 16 * 1024 * 1024]) {
       const value = Buffer.alloc(bytes, 'ringspun')
@@ -179,7 +180,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
     await cluster.admin.flush()
   })
 
-  test('takes r, w and timeouts per request', async () => {
+  test('accepts r, w and a timeout per request', async () => {
     const bucket = cluster.bucket<string>('quorums')
     for (const w of [1, 2, 3]) {
       const written = await bucket.put(`w${w}`, 'v', { w, dw: 0, timeout: 10_000 })
@@ -188,7 +189,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
     }
   })
 
-  test('says how it is', async () => {
+  test('reports its status as plain data', async () => {
     const bucket = cluster.bucket('counted')
     await bucket.putMany(Array.from({ length: 60 }, (_, i) => [`k${i}`, i] as const))
     const status = cluster.status()
@@ -202,7 +203,7 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
   })
 })
 
-test('siblings together may be as large as a node takes, in client-driven and server-driven requests', async () => {
+test('the siblings of a key may together exceed valueBytesMax, with client and server routing', async () => {
   for (const routing of ['client', 'server'] as const) {
     const cluster = await openCluster({ routing, memory: 64 * 1024 * 1024, valueBytesMax: 64 * 1024 })
     const bucket = cluster.bucket<Uint8Array>('large', { conflicts: 'siblings' })

@@ -1,5 +1,6 @@
-// A copy that comes directly from a gateway, which chooses the replicas by the ring that it knows. A node that is no
-// replica in the current ring refuses the copy; otherwise an acknowledged write would lie where no read looks for it.
+// In a direct put, the gateway chooses the replicas from the ring that it knows. A node that is not a replica
+// in the current ring refuses the write. Otherwise an acknowledged write could be stored where no read looks
+// for it.
 
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -11,7 +12,7 @@ import { encodeObject } from '../../../src/core/versions/object-codec.js'
 import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
 import { copyAt, preference, startWorld } from '../../lab/sim/helpers.js'
 
-test('a replica takes the copy, and any other node refuses it', () => {
+test('a replica accepts a direct put, and any other node refuses it', () => {
   const world = startWorld({ seed: 4, nodes: 5 })
   const key = internalKey('k')
   const hash = hashOf(world.ring, key)

@@ -1,6 +1,6 @@
-// A last-write-wins put without a coordinator (Dynamo 6.4): the gateway sends it to all n replicas at once. After a
-// failure before the answer, a coordinator finishes the put; after the answer, a hint covers the missing replica. A
-// refused put leaves no trace, and an acknowledged put does not lose to an earlier write.
+// A last-write-wins put without a coordinator (Dynamo 6.4): the gateway sends it to all n replicas at once.
+// If a replica fails before the response, a coordinator finishes the put. If it fails after the response, a
+// hint covers it. A refused put leaves no trace, and an acknowledged put never loses to an earlier write.
 
 import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../../src/base/errors.js'
@@ -58,10 +58,10 @@ function refuseAt(world: World, nodes: readonly NodeId[], dirty = 1e12): () => v
   }
 }
 
-describe('what a delete has found', () => {
+describe('the field `existed` of a delete', () => {
   const gone = { ...latest, change: 'delete' } as const
 
-  it('is what was stored last, also where a replica lags that answers first', () => {
+  it('reflects the latest write, even if a stale replica responds first', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
     settle(world)
     for (const lagging of [1, 2, 3]) {
@@ -86,7 +86,7 @@ describe('what a delete has found', () => {
     }
   })
 
-  it('is the value for one of two clients at most', () => {
+  it('is true for at most one of two racing clients', () => {
     const world = startWorld({ seed: 4, nodes: 3 })
     let told = 0
     for (let round = 0; round < runs(400); round++) {
@@ -104,7 +104,7 @@ describe('what a delete has found', () => {
 })
 
 describe('without failures', () => {
-  it('no coordinator takes part, all replicas have the same bytes, and the answer comes after w acknowledgements', () => {
+  it('no coordinator takes part, all replicas store the same bytes, and the put returns after w acknowledgements', () => {
     const world = startWorld({ seed: 1, nodes: 5 })
     const key = keyLedBy(world, 1)
     const led = ledPuts(world)
@@ -124,7 +124,7 @@ describe('without failures', () => {
     expect(led()).toBe(0)
   })
 
-  it('the answer says whether the key existed, and its context is valid for the next put', () => {
+  it('the response says whether the key existed, and its context is valid for the next put', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     const led = ledPuts(world)
     const first = mustPut(world, 'k', 'v', { ...latest, w: 3, expires: world.wall() + 1_000 })
@@ -156,19 +156,20 @@ describe('without failures', () => {
   })
 })
 
-describe('a replica has a later version', () => {
-  it('it coordinates the put itself, and the newer write wins at all replicas', () => {
+describe('when a replica has a version with a later timestamp', () => {
+  it('a coordinator takes over the put, and the newer write wins at all replicas', () => {
     for (const seed of seeds(1, 20)) {
       const world = startWorld({ seed, nodes: 3 })
       const led = ledPuts(world)
-      // Only one replica has the version with a stamp from the later clock, which is then set back.
+      // Only one replica gets the version that is timestamped before the clock moves backwards.
       const [first, second, third] = preference(world, 'k') as [NodeId, NodeId, NodeId]
       const holder = [first, second, third][seed % 3] as NodeId
       for (const node of [1, 2, 3]) if (node !== holder) world.network.cutLink(0, node)
       world.client.put('k', 'ahead', { ...latest, timeoutMs: 50 })
       world.pass(60)
       world.network.healAll()
-      // No hint and no sync brings it to the others. Another gateway, which has made no stamp yet, writes.
+      // No hint or sync brings that version to the others. The next write uses a gateway that has not issued
+      // a timestamp yet.
       world.wallOffset = -3_600_000
       const others = [1, 2, 3].filter((node) => node !== holder)
       const via = others[seed % 2] as NodeId
@@ -179,7 +180,7 @@ describe('a replica has a later version', () => {
     }
   })
 
-  it('a client that restarts with its clock set back loses no write to an older one', () => {
+  it('a new write still wins after a restart with the clock moved backwards', () => {
     for (const seed of seeds(1, 20)) {
       const world = startWorld({ seed, nodes: 3 })
       mustPut(world, 'k', 'before', { ...latest, w: 3, dw: 3 })
@@ -195,8 +196,8 @@ describe('a replica has a later version', () => {
   })
 })
 
-describe('a replica does not answer', () => {
-  it.each([3, 5])('one dies before it answers: a hint is kept, and delivered later (%i nodes)', (nodes) => {
+describe('when replicas do not respond', () => {
+  it.each([3, 5])('because one has died, a hint is stored and delivered later (%i nodes)', (nodes) => {
     for (let seed = 1; seed <= 10; seed++) {
       const world = startWorld({ seed, nodes })
       const key = keyLedBy(world, 1)
@@ -214,7 +215,7 @@ describe('a replica does not answer', () => {
     }
   })
 
-  it.each(['killed', 'cut'] as const)('two of three are %s: a coordinator uses fallbacks', (how) => {
+  it.each(['killed', 'cut'] as const)('because two of three are %s, a coordinator uses fallbacks', (how) => {
     const world = startWorld({ seed: 4, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -231,7 +232,7 @@ describe('a replica does not answer', () => {
     expect(valuesAtEach(world, key)).toEqual([['v'], ['v'], ['v']])
   })
 
-  it('acknowledgements are lost: the outcome is unknown at the deadline, and later all replicas are equal', () => {
+  it('because acknowledgements are lost, the put is indeterminate at its deadline, and the replicas converge', () => {
     const world = startWorld({ seed: 5, nodes: 3 })
     for (const node of [1, 2, 3]) world.network.cutLink(node, 0)
     const answer = put(world, 'k', 'v', { ...latest, timeoutMs: 100 })
@@ -241,7 +242,7 @@ describe('a replica does not answer', () => {
     expect(valuesAtEach(world, 'k')).toEqual([['v'], ['v'], ['v']])
   })
 
-  it('the gateway forgets a put without a deadline after a while', () => {
+  it('the gateway eventually discards a put that has no deadline', () => {
     const world = startWorld({ seed: 6, nodes: 3 })
     const [, , third] = preference(world, 'k') as [NodeId, NodeId, NodeId]
     world.network.cutLink(0, third)
@@ -258,8 +259,8 @@ describe('a replica does not answer', () => {
   })
 })
 
-describe('replicas refuse', () => {
-  it('none of them answers: the put is refused, and leaves no trace', () => {
+describe('when replicas refuse a put', () => {
+  it('and none has stored it, the put is refused and leaves no trace', () => {
     const world = startWorld({ seed: 7, nodes: 3 })
     const restore = refuseAt(world, [1, 2, 3])
     expect(outcomeOf(put(world, 'k', 'v', latest))).toBe('refused')
@@ -270,11 +271,11 @@ describe('replicas refuse', () => {
     expectNoTrace(world, 'k')
   })
 
-  it('only one answers, and every coordinator fails: the outcome is not called refused', () => {
+  it('but one has stored it and every coordinator fails, the put is indeterminate, not refused', () => {
     const world = startWorld({ seed: 8, nodes: 3 })
     const [first, second, third] = preference(world, 'k') as [NodeId, NodeId, NodeId]
     refuseAt(world, [first, second])
-    // The third has stored the copy when it is asked to coordinate, and has no room then.
+    // The third replica stores the write, but has no room left when it is asked to coordinate.
     world.watch = ({ message, from }) => {
       if (message.type === 'replicated' && from.node === third) refuseAt(world, [third])
     }
@@ -282,7 +283,7 @@ describe('replicas refuse', () => {
     expect(textsOf(copyAt(world, third, 'k'))).toEqual(['v'])
   })
 
-  it('a value that is too large, or changed after the call, leaves no trace', () => {
+  it('because its value is too large or was changed after the call, it leaves no trace', () => {
     const world = startWorld({ seed: 9, nodes: 3 })
     const max = (nodeOf(world, 1).storage?.memory.objectBytesMax ?? 0) as number
     for (const bytes of [max, max + 1, 3 * max])
@@ -315,7 +316,7 @@ describe('the previous value, when a coordinator finishes the put,', () => {
 })
 
 describe.each([1, 2])('dw %i', (dw) => {
-  it('with a store that fails at the dw writer: others write through, or the put fails', () => {
+  it('is met by other replicas if the store of a durable replica fails, or else the put is indeterminate', () => {
     const world = startWorld({ seed: 11, nodes: 4, wrapStore: failing })
     const key = keyLedBy(world, 1)
     fails = true
@@ -329,7 +330,7 @@ describe.each([1, 2])('dw %i', (dw) => {
   })
 })
 
-/** The store of node 1 fails once, while `fails`. */
+/** While true, the next commit of node 1 fails. That failure resets the flag. */
 let fails = false
 function failing(node: NodeId, store: Store): Store {
   const failed = Object.create(store) as Store
@@ -341,12 +342,12 @@ function failing(node: NodeId, store: Store): Store {
   return failed
 }
 
-it('two gateways that write one key in turn lose nothing, within a millisecond', () => {
+it('two gateways that alternately write one key lose nothing, even within a millisecond', () => {
   for (const seed of seeds(1, 40)) {
     const world = startWorld({ seed, nodes: 3 })
     const random = seededRandom(seed, 77)
     for (let i = 0; i < 30; i++) {
-      // One of them makes many stamps within this millisecond.
+      // One gateway issues many timestamps within this millisecond.
       if (random() < 0.3) for (let j = 0; j < 5; j++) world.client.put(`other ${j}`, 'x', latest)
       mustPut(world, 'k', `${i}`, { ...latest, ...(random() < 0.5 && { via: 2 as NodeId }) })
       expect(values(world, 'k', { ...latest, r: 2 }), `seed ${seed}`).toEqual([`${i}`])
@@ -356,7 +357,7 @@ it('two gateways that write one key in turn lose nothing, within a millisecond',
   }
 })
 
-it('the node of the sending gateway dies: the outcome is unknown, and later all replicas are equal', () => {
+it('the replicas converge after the node of the sending gateway dies during a put', () => {
   for (const seed of seeds(1, 20)) {
     const world = startWorld({ seed, nodes: 5 })
     setNetwork(world, { delayMsMin: 1, delayMsMax: 2 })
@@ -374,50 +375,53 @@ it('the node of the sending gateway dies: the outcome is unknown, and later all 
   }
 })
 
-describe('the ring changes under load', () => {
-  it.each(seeds(1, 12))('nothing is lost, though one gateway does not know the new ring yet (%i)', (seed) => {
-    const world = startWorld({ seed, nodes: 4, n: 3, partitions: 8, gossipEveryMs: 1_000 })
-    // News of the ring reaches some gateways late.
-    setNetwork(world, { tail: 0.1, tailMsMax: 60 })
-    const missed: string[] = []
-    let [reads, stopped] = [0, false]
-    const random = seededRandom(seed, 5)
-    const via = () => ({ via: [0, 1, 2, 3, 4][Math.floor(random() * 5)] as NodeId })
-    const next = (key: string, step: number): void => {
-      if (stopped) return
-      world.client.put(key, `${step}`, { ...latest, w: 2, ...via() }).onAnswer = (answer) => {
-        if (answer.type !== 'put-answered') return world.schedule(10, () => next(key, step + 1))
-        world.client.get(key, { ...latest, r: 2, ...via() }).onAnswer = (found) => {
-          const [text] = found.type === 'get-answered' ? textsOf(found.object) : [`${step}`]
-          reads++
-          if (Number(text ?? 0) < step) missed.push(`${key}: ${text}, was written ${step}`)
-          world.schedule(10, () => next(key, step + 1))
+describe('when the ring changes under load', () => {
+  it.each(seeds(1, 12))(
+    'no write is lost, although one gateway does not know the new ring yet (%i)',
+    (seed) => {
+      const world = startWorld({ seed, nodes: 4, n: 3, partitions: 8, gossipEveryMs: 1_000 })
+      // The new ring reaches some gateways late.
+      setNetwork(world, { tail: 0.1, tailMsMax: 60 })
+      const missed: string[] = []
+      let [reads, stopped] = [0, false]
+      const random = seededRandom(seed, 5)
+      const via = () => ({ via: [0, 1, 2, 3, 4][Math.floor(random() * 5)] as NodeId })
+      const next = (key: string, step: number): void => {
+        if (stopped) return
+        world.client.put(key, `${step}`, { ...latest, w: 2, ...via() }).onAnswer = (answer) => {
+          if (answer.type !== 'put-answered') return world.schedule(10, () => next(key, step + 1))
+          world.client.get(key, { ...latest, r: 2, ...via() }).onAnswer = (found) => {
+            const [text] = found.type === 'get-answered' ? textsOf(found.object) : [`${step}`]
+            reads++
+            if (Number(text ?? 0) < step) missed.push(`${key}: ${text}, was written ${step}`)
+            world.schedule(10, () => next(key, step + 1))
+          }
         }
       }
-    }
-    const keys = Math.max(3, runs(12))
-    for (let i = 0; i < keys; i++) next(`k${i}`, 1)
-    world.add(5)
-    for (const members of [
-      [1, 2, 3, 4, 5],
-      [1, 3, 4, 5],
-      [1, 2, 3, 4, 5],
-    ]) {
-      world.network.clog(0, 1 + Math.floor(random() * 4), 300)
-      world.change(
-        Uint16Array.from(world.ring.owners, (owner) =>
-          members.includes(owner) && random() < 0.7
-            ? owner
-            : (members[Math.floor(random() * members.length)] as NodeId),
-        ),
-      )
-      world.runUntil(() => world.ring.change !== undefined, 10_000)
-      expect(world.runUntil(() => world.ring.change === undefined, 60_000)).toBe(true)
-      world.pass(200)
-    }
-    stopped = true
-    world.pass(10_000)
-    expect(missed).toEqual([])
-    expect(reads).toBeGreaterThan(12 * keys)
-  })
+      const keys = Math.max(3, runs(12))
+      for (let i = 0; i < keys; i++) next(`k${i}`, 1)
+      world.add(5)
+      for (const members of [
+        [1, 2, 3, 4, 5],
+        [1, 3, 4, 5],
+        [1, 2, 3, 4, 5],
+      ]) {
+        world.network.clog(0, 1 + Math.floor(random() * 4), 300)
+        world.change(
+          Uint16Array.from(world.ring.owners, (owner) =>
+            members.includes(owner) && random() < 0.7
+              ? owner
+              : (members[Math.floor(random() * members.length)] as NodeId),
+          ),
+        )
+        world.runUntil(() => world.ring.change !== undefined, 10_000)
+        expect(world.runUntil(() => world.ring.change === undefined, 60_000)).toBe(true)
+        world.pass(200)
+      }
+      stopped = true
+      world.pass(10_000)
+      expect(missed).toEqual([])
+      expect(reads).toBeGreaterThan(12 * keys)
+    },
+  )
 })

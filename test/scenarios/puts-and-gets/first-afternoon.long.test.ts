@@ -1,4 +1,5 @@
-// The first steps of a new user, without the manual: the store does what the user expects, or says why not.
+// The first steps of a new user who has not read the manual. The store does what the user expects, or
+// explains why it cannot.
 
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -7,8 +8,8 @@ import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js
 
 const lastWins = { conflicts: 'last-write-wins' } as const
 
-describe('a delete without a context, in a bucket of siblings', () => {
-  test('deletes all existing versions, and no later ones', async () => {
+describe('a delete in a bucket that keeps siblings', () => {
+  test('without a context deletes all existing versions, and no later ones', async () => {
     const bucket = (await openCluster()).bucket<string>('carts')
     await Promise.all([bucket.put('ann', 'tea'), bucket.put('ann', 'jam')])
     expect((await bucket.delete('ann')).existed).toBe(true)
@@ -17,7 +18,7 @@ describe('a delete without a context, in a bucket of siblings', () => {
     expect((await bucket.get('ann')).value).toBe('milk')
   })
 
-  test('keeps versions that another client has written since its own last read', async () => {
+  test('with a context keeps the versions that were written since', async () => {
     const bucket = (await openCluster()).bucket<string>('carts')
     const { context } = await bucket.put('ann', 'tea')
     await bucket.put('ann', 'jam')
@@ -26,8 +27,8 @@ describe('a delete without a context, in a bucket of siblings', () => {
   })
 })
 
-describe('bytes', () => {
-  test('are stored as they are at the call of put', async () => {
+describe('binary values', () => {
+  test('are stored as they were when put was called', async () => {
     const bucket = (await openCluster()).bucket<Uint8Array>('bytes', lastWins)
     const bytes = Buffer.alloc(100)
     const puts = Array.from({ length: 10 }, (_, i) => bucket.put(`k${i}`, bytes.fill(i)))
@@ -35,7 +36,7 @@ describe('bytes', () => {
     for (let i = 0; i < 10; i++) expect((await bucket.get(`k${i}`)).value).toEqual(Buffer.alloc(100, i))
   })
 
-  test('from a read may be changed, and written with the context of the read', async () => {
+  test('returned by a read can be modified, and written back with its context', async () => {
     const bucket = (await openCluster()).bucket<Uint8Array>('bytes', lastWins)
     await bucket.put('n', Buffer.from([1]))
     const found = await bucket.get('n')
@@ -45,7 +46,7 @@ describe('bytes', () => {
     expect((await bucket.get('n')).value).toEqual(Buffer.from([2]))
   })
 
-  test('of many large values at once wait for each other', async () => {
+  test('that are large and written concurrently are queued instead of refused', async () => {
     const bucket = (await openCluster({ memory: 128 * 1024 * 1024 })).bucket<Uint8Array>('files', lastWins)
     const file = Buffer.alloc(1024 * 1024, 'x')
     await Promise.all(Array.from({ length: 40 }, (_, i) => bucket.put(`f${i}`, file)))
@@ -54,7 +55,7 @@ describe('bytes', () => {
   })
 })
 
-test('results are plain data: an application can print, compare and send them', async () => {
+test('results are plain data that an application can print, compare and serialize', async () => {
   const bucket = (await openCluster()).bucket<unknown>('plain', lastWins)
   const written = await bucket.put('a', { x: 1 })
   const { w, level, context: ofWrite } = written
@@ -75,7 +76,7 @@ test('a merge function that would never be called is refused', async () => {
   expect(() => cluster.bucket('default', { merge: (a) => a })).toThrow(/conflicts: 'siblings'/)
 })
 
-test('a write that is answered while the thread is busy does not fail by its deadline', async () => {
+test('a write that is acknowledged while the thread is blocked does not time out', async () => {
   const bucket = (await openCluster()).bucket<number>('busy', lastWins)
   const put = bucket.put('k', 1, { timeout: 100 })
   await new Promise((resolve) => setImmediate(resolve))
@@ -83,7 +84,7 @@ test('a write that is answered while the thread is busy does not fail by its dea
   expect((await put).w).toBeGreaterThan(1)
 })
 
-test('fake timers, as in tests of applications, do not stop a cluster', async () => {
+test('fake timers, as used in application tests, do not stall a cluster', async () => {
   const bucket = (await openCluster()).bucket<number>('timed', lastWins)
   vi.useFakeTimers()
   onTestFinished(() => {
@@ -95,7 +96,7 @@ test('fake timers, as in tests of applications, do not stop a cluster', async ()
   expect((await bucket.get('k')).value).toBe(2)
 })
 
-test('a node that has just died does not prevent an orderly close, and its own writes are not lost', async () => {
+test('a node that has just died does not prevent a graceful shutdown, and its unreplicated writes are not lost', async () => {
   const dir = temporary()
   const alone = { ...lastWins, n: 1, r: 1, w: 1, dw: 0 }
   const cluster = await openCluster({ dir })
@@ -113,7 +114,7 @@ test('as many requests as the limit allows can be in flight at once', async () =
   expect(await bucket.count()).toBe(50_000)
 })
 
-test('a closed cluster leaves nothing behind, and frees its memory', () => {
+test('a closed cluster can be garbage-collected', () => {
   const program = `
     import { Cluster } from ${JSON.stringify(new URL('../../../dist/ringspun.js', import.meta.url).href)}
     const once = async () => {

@@ -1,6 +1,7 @@
-// Server-driven coordination (Dynamo 6.4): the client hands each request to the gateway of a node, in turn. A node that
-// cannot be reached costs a request all of its time, so the client passes over a node that has not answered, until it
-// hears from it again. The outcome of an unanswered put is unknown: the client does not send it again.
+// Server-driven coordination (Dynamo 6.4): the client sends its requests to the nodes' gateways in
+// round-robin order. A request to an unreachable node uses up its whole timeout, so the client skips a node
+// that has not responded until it gets a message from it again. A put without a response is indeterminate,
+// and the client does not retry it.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -9,14 +10,17 @@ import { mustPut, separate, startLedWorld, values } from '../../lab/sim/helpers.
 
 const inTurn = { via: 'turn', w: 2, conflicts: 'last-write-wins' } as const
 
-/** Runs until there is an answer, or the client gives up, which waits a little longer than its gateway. */
+/**
+ * Sends a put, and runs until it gets a response or the client gives up. The client waits a little longer
+ * than its gateway.
+ */
 function ask(world: World, key: string, value: string, timeoutMs = 5_000): void {
   const request = world.client.put(key, value, { ...inTurn, timeoutMs })
   world.runUntil(() => request.answer !== undefined || world.now() > request.deadline + 200, 10_000)
   world.client.giveUp(request)
 }
 
-/** The durations of so many puts, one after the other. */
+/** Returns the durations of `count` sequential puts. */
 function durations(world: World, name: string, count: number): number[] {
   return Array.from({ length: count }, (_, i) => {
     const begun = world.now()
@@ -41,23 +45,23 @@ function isolate(world: World, node: NodeId): void {
   for (const other of world.nodes.keys()) if (other !== node) separate(world, other, node)
 }
 
-describe.each([3, 5])('one of %i nodes is isolated', (nodes) => {
+describe.each([3, 5])('an isolated node among %i', (nodes) => {
   it('delays a few requests, and then none', () => {
     const world = startLedWorld({ seed: 1, nodes })
     expect(durations(world, 'before', 30).every((ms) => ms < 20)).toBe(true)
     isolate(world, 2)
     const took = durations(world, 'during', 300)
-    // The client detects it once, and so does each gateway that chooses it as coordinator.
+    // The client detects the failure once, and so does each gateway that chooses the node as coordinator.
     const slow = took.flatMap((ms, i) => (ms > 1_000 ? [i] : []))
     expect(slow.length).toBeGreaterThan(0)
     expect(slow.length).toBeLessThanOrEqual(nodes)
     expect(Math.max(...slow)).toBeLessThan(30)
-    // Later the client still passes it over, and sends it probes but no requests.
+    // Later the client still skips the node, and sends it probes but no requests.
     world.pass(60_000)
     expect(durations(world, 'later', 300).every((ms) => ms < 20)).toBe(true)
   })
 
-  it('gets requests again when it answers a probe', () => {
+  it('gets requests again once it responds to a probe', () => {
     const world = startLedWorld({ seed: 2, nodes })
     isolate(world, 2)
     durations(world, 'during', 30)
@@ -67,7 +71,7 @@ describe.each([3, 5])('one of %i nodes is isolated', (nodes) => {
   })
 })
 
-it('a node that only the client can reach is passed over for ever longer times', () => {
+it('a node that only the client can reach is skipped for longer and longer periods', () => {
   const world = startLedWorld({ seed: 5, nodes: 3 })
   for (const other of [1, 3]) separate(world, other, 2)
   const isSlow = (ms: number) => ms > 1_000
@@ -83,7 +87,7 @@ it('a node that only the client can reach is passed over for ever longer times',
   expect(ledBy(world, () => durations(world, 'after', 15))).toContain(2)
 })
 
-it('a dead node is passed over, and its next life is not', () => {
+it('a dead node is skipped, and used again after its restart', () => {
   const world = startLedWorld({ seed: 3, nodes: 5 })
   world.kill(4)
   expect(durations(world, 'during', 15).every((ms) => ms < 20)).toBe(true)
@@ -91,7 +95,7 @@ it('a dead node is passed over, and its next life is not', () => {
   expect(ledBy(world, () => durations(world, 'after', 15))).toContain(4)
 })
 
-it('when no node answers, the client tries all in turn, and uses the first that it can reach', () => {
+it('a client that got no response from any node recovers once the links are repaired', () => {
   const world = startLedWorld({ seed: 4, nodes: 3 })
   for (const node of [1, 2, 3]) separate(world, 0, node)
   for (let i = 0; i < 4; i++) ask(world, 'k', 'lost', 1_000)

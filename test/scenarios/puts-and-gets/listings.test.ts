@@ -1,11 +1,11 @@
-// A listing has every key that exists from its beginning to its end, whichever replicas answer its pages.
+// A listing returns every key that exists for its whole duration, whichever replicas serve its pages.
 
 import { describe, expect, it } from 'vitest'
 import { internalKey } from '../../../src/lab/sim/client.js'
 import { askVnode, mustPut, partitionOfKey, preference, startWorld } from '../../lab/sim/helpers.js'
 
 describe('a page of a listing', () => {
-  it('has the keys that are in memory only, also when another replica answered the first page', () => {
+  it('includes unflushed keys, even if another replica served the first page', () => {
     const world = startWorld({ seed: 3, nodes: 3, partitions: 4 })
     const keys = Array.from({ length: 30 }, (_, index) => `k${100 + index}`)
     for (const key of keys) mustPut(world, key, 'v', { w: 3 })

@@ -1,5 +1,5 @@
-// The path of one put and one get, Dynamo 4.5 and 6.4: through the gateway of the client's thread or of any node,
-// always to a coordinator from the key's preference list.
+// The path of one put and one get (Dynamo 4.5 and 6.4). A request goes through the gateway of the client's
+// thread or of any node, and a put's coordinator always comes from the key's preference list.
 
 import { describe, expect, it } from 'vitest'
 import type { Put } from '../../../src/core/protocol/write.js'
@@ -17,7 +17,7 @@ import {
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
 
-describe('client-driven', () => {
+describe('with client-driven coordination', () => {
   it('a put reaches all n replicas, a get reads it, and the messages are those of the paper', () => {
     const world = startWorld({ seed: 1, nodes: 5 })
     const key = keyLedBy(world, 2)
@@ -58,7 +58,7 @@ describe('client-driven', () => {
   })
 })
 
-describe('server-driven', () => {
+describe('with server-driven coordination', () => {
   it.each([1, 2, 3, 4, 5])('the gateway of node %i serves puts and gets of any key', (via) => {
     const world = startWorld({ seed: 4, nodes: 5 })
     for (let i = 0; i < 10; i++) {
@@ -93,7 +93,7 @@ describe('server-driven', () => {
 })
 
 describe('the coordinator', () => {
-  it('is the replica that the client names, for example the first to answer its last read', () => {
+  it('is the replica that the client names, for example the fastest in its last read', () => {
     const world = startLedWorld({ seed: 6, nodes: 5 })
     const key = keyLedBy(world, 1)
     mustPut(world, key, 'one', { w: 3 })
@@ -121,8 +121,8 @@ describe('the coordinator', () => {
   })
 })
 
-describe('a damaged request', () => {
-  it('with a value that was changed on its way is refused and leaves no trace', () => {
+describe('a corrupt request', () => {
+  it('whose value changed in transit is refused and leaves no trace', () => {
     const world = startWorld({ seed: 8, nodes: 3 })
     const request = world.client.put('k', 'sent')
     const message = request.message as Put
@@ -147,8 +147,8 @@ describe('a damaged request', () => {
   })
 })
 
-describe('a stamp', () => {
-  it('is an integer in every life of its vnode, although the wall clock is not', () => {
+describe('a timestamp', () => {
+  it('is an integer across restarts, although the wall clock is fractional', () => {
     const world = startWorld({ seed: 10, nodes: 3 })
     for (let i = 0; i < 6; i++) {
       world.wallOffset += 0.37

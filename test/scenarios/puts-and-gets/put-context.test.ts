@@ -1,4 +1,4 @@
-// The context in the answer of a put: with it a writer replaces the versions that it has seen, and no others.
+// The context that a put returns. With it, a writer replaces the versions that it has seen, and no others.
 
 import { describe, expect, test } from 'vitest'
 import type { Context } from '../../../src/core/versions/object.js'
@@ -22,14 +22,14 @@ function valuesNow(world: World): string[] {
 }
 
 describe('the context of a put', () => {
-  test('a writer uses it for write after write, and never makes siblings of its own', () => {
+  test('lets a writer chain writes without creating siblings', () => {
     const world = new World({ seed: 1, nodes: 3 }).start()
     let context = put(world, 'one')
     for (const value of ['two', 'three', 'four']) context = put(world, value, context)
     expect(valuesNow(world)).toEqual(['four'])
   })
 
-  test('a sibling that the writer has not read survives the write', () => {
+  test('does not cover a sibling that the writer has not read', () => {
     const world = new World({ seed: 2, nodes: 3 }).start()
     put(world, 'alice')
     const context = put(world, 'bob')
@@ -38,7 +38,7 @@ describe('the context of a put', () => {
     expect(valuesNow(world)).toContain('bob again')
   })
 
-  test('a writer that has read all siblings replaces them all, and goes on with the new context', () => {
+  test('can be used for the next write after the put has replaced all siblings', () => {
     const world = new World({ seed: 3, nodes: 3 }).start()
     put(world, 'alice')
     put(world, 'bob')

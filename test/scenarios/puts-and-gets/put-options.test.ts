@@ -1,5 +1,5 @@
-// Options of a write: to return the previous value, and to keep the expiry. The previous version comes from a quorum,
-// not only from the coordinator's own copy.
+// The write options `returnPrevious` and `keepExpiry`. The previous version comes from a quorum, not only
+// from the coordinator's own replica.
 
 import { describe, expect, it } from 'vitest'
 import type { PutAnswered } from '../../../src/core/protocol/write.js'
@@ -12,14 +12,14 @@ import { mustPut, preference, put, sendAway, startWorld, takeDown, values } from
 const latest = 'last-write-wins' as const
 const seeds = [1, 2, 3]
 
-/** The previous values in the answer; undefined when the key did not exist. */
+/** Returns the previous values in the response, or undefined if the key did not exist. */
 function previousOf(world: World, key: string, answer: PutAnswered): string[] | undefined {
   const { previous } = answer
   return previous && textsOf(decodeObject(previous, hashOf(world.ring, internalKey(key))))
 }
 
 describe('the previous value', () => {
-  it.each(seeds)('is in the answer only when the option is set (%i)', (seed) => {
+  it.each(seeds)('is returned only when the option is set (%i)', (seed) => {
     const world = startWorld({ seed, nodes: 3 })
     const first = mustPut(world, 'k', 'one', { returnPrevious: true, conflicts: latest })
     expect(first).toMatchObject({ existed: false, previous: undefined })
@@ -34,7 +34,7 @@ describe('the previous value', () => {
     expect(previousOf(world, 'k', again) ?? []).toEqual([])
   })
 
-  it.each(seeds)('is all siblings, when there are several (%i)', (seed) => {
+  it.each(seeds)('includes all siblings (%i)', (seed) => {
     const world = startWorld({ seed, nodes: 3 })
     mustPut(world, 'k', 'one')
     mustPut(world, 'k', 'other')
@@ -71,7 +71,7 @@ describe('the expiry of the stored version', () => {
     expect(live('plain')).toBe(true)
   })
 
-  it('is none when the key does not exist', () => {
+  it('is not set by keepExpiry when the key does not exist', () => {
     const world = startWorld({ seed: 4, nodes: 3 })
     mustPut(world, 'k', 'one', { keepExpiry: true, conflicts: latest })
     world.pass(120_000)

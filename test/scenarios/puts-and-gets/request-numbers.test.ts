@@ -1,13 +1,13 @@
-// Request numbers have 32 bits. After the last one, a node begins from 1 again.
+// Request numbers have 32 bits. After the last one, a node wraps around to 1.
 
 import { describe, expect, it } from 'vitest'
 import { settle, startWorld } from '../../lab/sim/helpers.js'
 import { firstAfterWrap, wrapSoon } from '../../lab/sim/request-numbers.js'
 import { Workload } from '../../lab/sim/workload.js'
 
-describe('the numbers of requests', () => {
+describe('request numbers', () => {
   it.each([1, 2, 3])(
-    'wrap around under load, and no answer is taken for that of another request (seed %i)',
+    'wrap around under load, and no response is matched to the wrong request (seed %i)',
     (seed) => {
       const world = startWorld({ seed, nodes: 4, partitions: 4, antiEntropyEveryMs: 500, reapAfterMs: 2_000 })
       wrapSoon(world, 20)

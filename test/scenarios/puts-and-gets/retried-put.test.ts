@@ -117,7 +117,7 @@ describe('a retry of a put whose first attempt was read', () => {
   })
 })
 
-describe('the entries that cover retries', () => {
+describe('the clock entries that cover retries', () => {
   it('add one entry to a clock, however many times one gateway updates the key', () => {
     const world = startLedWorld({ seed: 1, nodes: 3 })
     let object: StoredObject | undefined

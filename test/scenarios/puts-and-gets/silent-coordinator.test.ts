@@ -1,5 +1,5 @@
-// A coordinator falls silent during a put, and a second one coordinates the same put. The put makes one version,
-// whichever coordinator finishes first, and however late the first one wakes up.
+// A coordinator becomes unresponsive during a put, and a second coordinator retries the same put. The put
+// creates one version, whichever coordinator finishes first, and however late the first one resumes.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -21,7 +21,7 @@ import { attemptsOf } from '../../lab/sim/looks.js'
 
 const client: NodeId = 0
 
-/** Sends a put to a coordinator whose links are clogged for so long. */
+/** Sends a put to a coordinator whose links are clogged for `ms` milliseconds. */
 function sendToSilent(world: World, key: string, value: string, ms: number, options: SimWrite = {}) {
   const [first] = preference(world, key) as [NodeId]
   for (const other of [client, ...world.nodes.keys()]) {
@@ -32,22 +32,22 @@ function sendToSilent(world: World, key: string, value: string, ms: number, opti
   return world.client.put(key, value, { w: 2, coordinator: first, ...options })
 }
 
-/** The same, with the answer. */
+/** Like `sendToSilent`, but waits for the response, and returns it with the time waited. */
 function putToSilent(world: World, key: string, value: string, ms: number, options: SimWrite = {}) {
   const begun = world.now()
   const answer = answerOf(world, sendToSilent(world, key, value, ms, options))
   return { answer, waited: world.now() - begun }
 }
 
-describe('a silent coordinator', () => {
-  it.each(['siblings', 'last-write-wins'] as const)('costs no put its deadline (%s)', (conflicts) => {
+describe('an unresponsive coordinator', () => {
+  it.each(['siblings', 'last-write-wins'] as const)('does not make a put time out (%s)', (conflicts) => {
     for (let seed = 1; seed <= 10; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
       const { answer, waited } = putToSilent(world, key, 'v', 1_500, { conflicts })
       expect(answer, `seed ${seed}`).toMatchObject({ type: 'put-answered' })
       expect(waited).toBeLessThan(1_000)
-      // The first coordinator wakes up, and coordinates the old put.
+      // The first coordinator resumes, and coordinates the old put.
       world.pass(3_000)
       settle(world)
       expect(values(world, key, { r: 3, conflicts }), `seed ${seed}`).toEqual(['v'])
@@ -55,7 +55,7 @@ describe('a silent coordinator', () => {
     }
   })
 
-  it('wakes up after the next put of the same writer: only the value of the next put is there', () => {
+  it('that resumes after the next put of the same writer does not bring back the old value', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
@@ -68,7 +68,7 @@ describe('a silent coordinator', () => {
     }
   })
 
-  it('wakes up after a later last-write-wins put: the later one stays', () => {
+  it('that resumes after a later last-write-wins put does not overwrite it', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
@@ -82,7 +82,7 @@ describe('a silent coordinator', () => {
     }
   })
 
-  it('costs no put its deadline when the next coordinator dies with it', () => {
+  it('does not make a put time out, even if the second coordinator dies', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
@@ -99,7 +99,7 @@ describe('a silent coordinator', () => {
     }
   })
 
-  it('has its many puts coordinated by others, some at a time', () => {
+  it('has its puts retried on other coordinators, at most 64 at a time', () => {
     const world = startLedWorld({ seed: 1, nodes: 5 })
     const key = keyLedBy(world, 1)
     const begun = world.now()
@@ -116,7 +116,7 @@ describe('a silent coordinator', () => {
     expect(world.now() - begun).toBeLessThan(1_500)
   })
 
-  it('hides no last-write-wins put behind the previous one, though the clock was set back', () => {
+  it('does not make a last-write-wins put lose to the previous one, even if the clock moved backwards', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
@@ -133,7 +133,7 @@ describe('a silent coordinator', () => {
     }
   })
 
-  it('a conditional put is not coordinated twice', () => {
+  it('does not cause a conditional put to be applied twice', () => {
     const world = startLedWorld({ seed: 3, nodes: 5 })
     const key = keyLedBy(world, 1)
     const { answer } = putToSilent(world, key, 'v', 10_000, { condition: 'absent', timeoutMs: 2_000 })
@@ -144,8 +144,8 @@ describe('a silent coordinator', () => {
   })
 })
 
-describe('writers that go on with the contexts of their own puts', () => {
-  it('never make more siblings than there are writers, through whichever coordinators', () => {
+describe('writers that chain the contexts of their own puts', () => {
+  it('never create more siblings than there are writers, whichever nodes coordinate', () => {
     for (let seed = 1; seed <= 6; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const writers = 2 + (seed % 3)

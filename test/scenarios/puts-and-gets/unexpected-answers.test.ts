@@ -1,5 +1,5 @@
-// Answers to open requests from nodes that were not asked, and answers to requests that do not exist (any more): an
-// actor counts none of them and uses none of their content.
+// Responses from nodes that were not asked, and responses to requests that do not exist or have already
+// completed. An actor neither counts them nor uses their content.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -37,7 +37,7 @@ function say(world: World, to: Address, from: Address, request: number, message:
 const openMax = 300
 
 describe('a node that was not asked', () => {
-  it.each([1, 2])('cannot answer in place of a replica of a read or a listing (seed %i)', (seed) => {
+  it.each([1, 2])('cannot respond in place of a replica to a read or a listing (seed %i)', (seed) => {
     const world = startWorld({ seed, nodes: 5 })
     const key = keyLedBy(world, 1)
     const partition = partitionOfKey(world, key)
@@ -114,7 +114,7 @@ describe('a node that was not asked', () => {
   })
 })
 
-describe('answers without a request', () => {
+describe('responses without a request', () => {
   it('change nothing at any vnode or other actor, whatever their content', () => {
     const world = startWorld({
       seed: 5,

@@ -1,5 +1,5 @@
-// The usage patterns of Dynamo 6: (3,2,2) with the application merging (carts), (3,2,2) with the last write
-// winning (sessions), and the read engine with R=1 and W=N (catalogues).
+// The usage patterns of Dynamo 6: (3,2,2) with merging by the application (carts), (3,2,2) with
+// last-write-wins (sessions), and the read engine with R=1 and W=N (catalogs).
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -34,7 +34,7 @@ function readCart(
   return { items, context: object && contextOf(object), versions: texts.length }
 }
 
-describe('a cart, (3,2,2), siblings merged by the application', () => {
+describe('in a (3,2,2) cart whose siblings the application merges', () => {
   it('no added item is lost while clients race', () => {
     let diverged = 0
     for (const seed of seeds(1, 40)) {
@@ -42,7 +42,7 @@ describe('a cart, (3,2,2), siblings merged by the application', () => {
       const random = seededRandom(seed, 8)
       const added = new Set<string>()
       for (let round = 0; round < 15; round++) {
-        // Some clients have read the same cart when each adds its item.
+        // Several clients read the same cart, and then each adds its item.
         const racers = 1 + randomBelow(random, 3)
         const carts = Array.from({ length: racers }, () => readCart(world, 'cart'))
         const requests = carts.map(({ items, context, versions }, racer) => {
@@ -97,7 +97,7 @@ describe('a cart, (3,2,2), siblings merged by the application', () => {
   })
 })
 
-describe('a session, (3,2,2), the last write wins', () => {
+describe('in a (3,2,2) session store with last-write-wins', () => {
   it('a read returns one value, the last that was written, whichever node coordinated', () => {
     for (const seed of seeds(1, 20)) {
       const world = startWorld({ seed: 300 + seed, nodes: 4 })
@@ -106,7 +106,7 @@ describe('a session, (3,2,2), the last write wins', () => {
         const coordinator = 1 + randomBelow(random, 4)
         mustPut(world, 's', `v${i}`, { w: 2, dw: 1, conflicts: 'last-write-wins', coordinator })
         expect(values(world, 's', { r: 2, conflicts: 'last-write-wins' }), `seed ${seed}`).toEqual([`v${i}`])
-        // A millisecond, so that the clocks of two coordinators order the writes.
+        // Wait a millisecond, so that the clocks of two coordinators order the writes.
         world.pass(1)
       }
       settle(world, 100)
@@ -114,7 +114,7 @@ describe('a session, (3,2,2), the last write wins', () => {
     }
   })
 
-  it('racing writes leave the same one on every replica', () => {
+  it('racing writes leave the same value on every replica', () => {
     for (const seed of seeds(1, 40)) {
       const world = startWorld({ seed: 400 + seed, nodes: 3 })
       setNetwork(world, { reordering: true, delayMsMax: 3 })
@@ -131,7 +131,7 @@ describe('a session, (3,2,2), the last write wins', () => {
   })
 })
 
-describe('a read engine, R=1 and W=N', () => {
+describe('in a read engine with R=1 and W=N', () => {
   it('a read of any one replica sees the last write, even when only one is left', () => {
     const world = startWorld({ seed: 60, nodes: 4 })
     const key = keyLedBy(world, 2)

@@ -1,6 +1,7 @@
-// Dynamo 6, "(N, R, W)": with a strict quorum (pr, pw) an operation succeeds exactly when enough of the n replicas can
-// be reached, with a sloppy one when enough nodes can, for every n, r, w, dw and every number of nodes down. A refused
-// put reports how many replicas it needed and how many there were, and has had no effect at any node.
+// Availability under (N, R, W) (Dynamo 6), for every n, r, w, dw and number of nodes down. With a strict
+// quorum (pr, pw), an operation succeeds exactly when enough of the n primaries are reachable. With a sloppy
+// quorum, it succeeds when enough nodes are. A refused put reports how many replicas it needed and how many
+// were available, and has no effect on any node.
 
 import { describe, expect, it } from 'vitest'
 import type { PutFailed } from '../../../src/core/protocol/write.js'
@@ -32,7 +33,7 @@ function cells(): Cell[] {
   return all
 }
 
-/** Five nodes. Of the key's n primaries, the last `down` are down. */
+/** Returns a world of five nodes, in which the last `down` of the key's n primaries are down. */
 function worldWith(n: number, down: number, key: (world: World) => string): World {
   const world = startWorld({ seed: n * 10 + down, nodes: 5, n: 5, partitions: 8 })
   const list = preference(world, key(world)).slice(0, n)
@@ -40,57 +41,60 @@ function worldWith(n: number, down: number, key: (world: World) => string): Worl
   return world
 }
 
-describe.each(['strict', 'sloppy'])('the matrix of n, r, w, dw and nodes down, %s', (kind) => {
-  const isStrict = kind === 'strict'
-  for (let n = 1; n <= 5; n++) {
-    for (let down = 0; down <= n; down++) {
-      it(`n=${n}, ${down} of them down`, () => {
-        const key = (world: World) => keyLedBy(world, 1)
-        const world = worldWith(n, down, key)
-        // Each of the five nodes that is no primary can be a fallback.
-        const up = isStrict ? n - down : Math.min(n, 5 - down)
-        for (const { quorum } of cells().filter((cell) => cell.n === n && cell.down === down)) {
-          for (let dw = 0; dw <= quorum; dw++) {
-            const name = `${key(world)}`
-            const before = world.transcript.lines.length
-            const answer = put(world, name, `w${quorum} dw${dw}`, {
-              n,
-              w: quorum,
-              dw,
-              pw: isStrict ? quorum : 0,
-              conflicts: 'last-write-wins',
-              level: dw % 2 === 0 ? 'disk' : 'os',
-            })
-            if (up >= quorum) {
-              expect(answer).toMatchObject({ type: 'put-answered' })
-              if (answer.type !== 'put-answered') continue
-              expect(answer.stored).toBeGreaterThanOrEqual(quorum)
-              expect(answer.durable).toBeGreaterThanOrEqual(dw)
-            } else {
-              expect(answer).toMatchObject({
-                type: 'put-failed',
-                code: 'unavailable',
+describe.each(['strict', 'sloppy'])(
+  'with a %s quorum, a request succeeds exactly when enough nodes are up',
+  (kind) => {
+    const isStrict = kind === 'strict'
+    for (let n = 1; n <= 5; n++) {
+      for (let down = 0; down <= n; down++) {
+        it(`for n=${n} with ${down} primaries down`, () => {
+          const key = (world: World) => keyLedBy(world, 1)
+          const world = worldWith(n, down, key)
+          // Any of the five nodes that is not a primary can be a fallback.
+          const up = isStrict ? n - down : Math.min(n, 5 - down)
+          for (const { quorum } of cells().filter((cell) => cell.n === n && cell.down === down)) {
+            for (let dw = 0; dw <= quorum; dw++) {
+              const name = `${key(world)}`
+              const before = world.transcript.lines.length
+              const answer = put(world, name, `w${quorum} dw${dw}`, {
+                n,
+                w: quorum,
+                dw,
+                pw: isStrict ? quorum : 0,
+                conflicts: 'last-write-wins',
+                level: dw % 2 === 0 ? 'disk' : 'os',
               })
-              const { needed, reached, pw, atHome } = (answer as PutFailed).details
-              if (pw !== undefined) expect({ pw, atHome }).toEqual({ pw: quorum, atHome: up })
-              else expect(reached).toBeLessThan(needed as number)
-              expect(world.transcript.lines.slice(before).join()).not.toContain('replicate')
+              if (up >= quorum) {
+                expect(answer).toMatchObject({ type: 'put-answered' })
+                if (answer.type !== 'put-answered') continue
+                expect(answer.stored).toBeGreaterThanOrEqual(quorum)
+                expect(answer.durable).toBeGreaterThanOrEqual(dw)
+              } else {
+                expect(answer).toMatchObject({
+                  type: 'put-failed',
+                  code: 'unavailable',
+                })
+                const { needed, reached, pw, atHome } = (answer as PutFailed).details
+                if (pw !== undefined) expect({ pw, atHome }).toEqual({ pw: quorum, atHome: up })
+                else expect(reached).toBeLessThan(needed as number)
+                expect(world.transcript.lines.slice(before).join()).not.toContain('replicate')
+              }
             }
+            const pr = isStrict ? quorum : 0
+            const read = get(world, key(world), { n, r: quorum, pr, conflicts: 'last-write-wins' })
+            if (up >= quorum) expect(read.type).toBe('get-answered')
+            else
+              expect(read).toMatchObject({
+                type: 'get-failed',
+                code: 'unavailable',
+                ...(!isStrict && { details: { needed: quorum, reached: up } }),
+              })
           }
-          const pr = isStrict ? quorum : 0
-          const read = get(world, key(world), { n, r: quorum, pr, conflicts: 'last-write-wins' })
-          if (up >= quorum) expect(read.type).toBe('get-answered')
-          else
-            expect(read).toMatchObject({
-              type: 'get-failed',
-              code: 'unavailable',
-              ...(!isStrict && { details: { needed: quorum, reached: up } }),
-            })
-        }
-      })
+        })
+      }
     }
-  }
-})
+  },
+)
 
 describe('a refused put', () => {
   it.each([1, 2])('leaves no trace when only %i of 3 replicas are up and w is 3', (up) => {
@@ -106,13 +110,13 @@ describe('a refused put', () => {
     }
     world.pass(2_000)
     expectNoTrace(world, key)
-    // Nor after all nodes are up again.
+    // No trace appears after all nodes are up again, either.
     world.start()
     world.runUntil(() => world.whole)
     expectNoTrace(world, key)
   })
 
-  it('is answered at once, not at its deadline', () => {
+  it('fails immediately, not at its deadline', () => {
     const world = startWorld({ seed: 63, nodes: 3 })
     takeDown(world, preference(world, 'k').slice(1))
     const request = world.client.put('k', 'v', { w: 2, timeoutMs: 5_000 })
@@ -122,7 +126,7 @@ describe('a refused put', () => {
     expect((request.answeredAt ?? 0) - begun).toBeLessThan(5)
   })
 
-  it('a read with r=1 succeeds while any replica is up, whichever it is', () => {
+  it('is avoided with w = 1, and a read with r = 1 succeeds, while any one replica is up', () => {
     for (let alive = 0; alive < 3; alive++) {
       const world = startWorld({ seed: 64 + alive, nodes: 3 })
       put(world, 'k', 'v', { w: 3 })
@@ -136,7 +140,7 @@ describe('a refused put', () => {
   })
 })
 
-it('a hint does not count for pw when a primary falls silent after it was asked', () => {
+it('a hint does not count toward pw when a primary stops responding after it was asked', () => {
   const world = startWorld({ seed: 1, nodes: 5, n: 3, partitions: 8 })
   const key = keyLedBy(world, 1)
   const last = preference(world, key)[2] as number
@@ -144,7 +148,7 @@ it('a hint does not count for pw when a primary falls silent after it was asked'
   const wakesAt = world.now() + silentMs
   world.pause(last, silentMs)
   expect(put(world, key, 'value', { n: 3, w: 3, pw: 3 })).toMatchObject({ type: 'put-answered' })
-  // A fallback has its hint long before.
+  // The put waited for the primary, although a fallback had the hint much earlier.
   expect(world.now()).toBeGreaterThanOrEqual(wakesAt)
   expect(copyAt(world, last, key)).toBeDefined()
 })

@@ -1,11 +1,11 @@
-// The copies behind an answer (Dynamo 4.5): r, w and dw of each request, checked against the copies on each node and
-// their durability.
+// Per-request quorums (Dynamo 4.5) on real threads: how many replicas stand behind a response for each r, w
+// and dw, and how durable they are.
 
 import { describe, expect, test } from 'vitest'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 describe('a write', () => {
-  test('stands for at least w copies, dw of them on disk', async () => {
+  test('is acknowledged by at least w replicas, dw of them on disk', async () => {
     const cluster = await openCluster({ dir: temporary() })
     const bucket = cluster.bucket<string>('quorums')
     for (const [w, dw] of [
@@ -25,7 +25,7 @@ describe('a write', () => {
     }
   })
 
-  test('of all copies is seen by a read of any one copy', async () => {
+  test('to all replicas is seen by a read of any one replica', async () => {
     const cluster = await openCluster()
     const bucket = cluster.bucket<number>('quorums')
     for (let i = 0; i < 100; i++) {
@@ -34,7 +34,7 @@ describe('a write', () => {
     }
   })
 
-  test('of one copy is seen by a read of all copies', async () => {
+  test('to one replica is seen by a read of all replicas', async () => {
     const cluster = await openCluster({ routing: 'server' })
     const bucket = cluster.bucket<number>('quorums')
     for (let i = 0; i < 100; i++) {
@@ -49,7 +49,7 @@ describe('a write', () => {
     expect(written).toMatchObject({ level: 'memory', w: 3 })
   })
 
-  test('of level os is answered without an fsync of its own', async () => {
+  test('at level os is acknowledged at that level by all dw replicas', async () => {
     const cluster = await openCluster({ dir: temporary() })
     const bucket = cluster.bucket('logged', { durability: 'os' })
     const written = await bucket.put('k', 'v', { w: 3, dw: 3 })
@@ -58,7 +58,7 @@ describe('a write', () => {
 })
 
 describe('a read', () => {
-  test('times out when the nodes do not answer, without an effect', async () => {
+  test('times out when the nodes do not respond, and a put then is indeterminate', async () => {
     const cluster = await openCluster({ routing: 'server', memory: 4 * 1024 * 1024 })
     const bucket = cluster.bucket<string>('quorums')
     await bucket.put('k', 'v', { w: 3 })

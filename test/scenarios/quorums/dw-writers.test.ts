@@ -1,5 +1,5 @@
-// The dw writers: the replicas that the coordinator asks to write through to disk. It chooses them once, in ring order.
-// When one of them does not answer, no other replica takes its part, except a new fallback.
+// The dw writers are the replicas that the coordinator asks to make a write durable. It chooses them once, in
+// ring order. If one of them does not respond, no other replica takes over its role, except a new fallback.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -14,8 +14,8 @@ import {
   untilFlushed,
 } from '../../lab/sim/helpers.js'
 
-describe('dw 2 of three nodes', () => {
-  it('one node is slow: the other two write through', () => {
+describe('a put with dw 2', () => {
+  it('succeeds on three nodes while one is slow', () => {
     const world = startWorld({ seed: 1, nodes: 3 })
     const key = keyLedBy(world, 1)
     const [, second] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -25,7 +25,7 @@ describe('dw 2 of three nodes', () => {
     expect(put(world, key, 'v', { w: 2, dw: 2 })).toMatchObject({ type: 'put-answered', durable: 2 })
   })
 
-  it('one node is suspected', () => {
+  it('succeeds on three nodes while one is suspected', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     const key = keyLedBy(world, 1)
     const [first, second] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -35,7 +35,7 @@ describe('dw 2 of three nodes', () => {
     expect(put(world, key, 'v', { w: 2, dw: 2 })).toMatchObject({ type: 'put-answered', durable: 2 })
   })
 
-  it('one node dies during the write', () => {
+  it('succeeds on three nodes when one dies during the write', () => {
     const world = startWorld({ seed: 3, nodes: 3, network: { delayMsMin: 1, delayMsMax: 1.5 } })
     const key = keyLedBy(world, 1)
     const [first, second] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -48,7 +48,7 @@ describe('dw 2 of three nodes', () => {
     expect(world.now() - begun).toBeLessThan(1_000)
   })
 
-  it('with pw 2 the copies on disk are at primaries: after a power cut a read of the primaries alone finds the write', () => {
+  it('and pw 2 is made durable on primaries, not on fallbacks', () => {
     const world = startWorld({ seed: 4, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]

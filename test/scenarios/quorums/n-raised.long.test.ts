@@ -1,5 +1,5 @@
-// A bucket, or the whole cluster, gets a larger n: older values are copied to the new number of nodes in the
-// background, also when the process ends in the middle.
+// The n of a bucket, or of the whole cluster, is raised. Existing values are copied to the additional nodes
+// in the background, even if the process exits partway through.
 
 import { expect, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
@@ -8,13 +8,16 @@ import { openCluster, quick, temporary, until } from '../../runtime/threads/clus
 const keys = Array.from({ length: 300 }, (_, index) => `k${index}`)
 const four = { nodes: 4, conflicts: 'last-write-wins' } as const
 
-/** Fills buckets with values that have one copy each. */
+/** Fills buckets with values that have one replica each. */
 async function fill(cluster: Pick<Cluster, 'bucket'>, ...names: string[]): Promise<void> {
   for (const name of names)
     await cluster.bucket<string>(name).putMany(keys.map((key) => [key, `${name} ${key}`]))
 }
 
-/** The number of keys with n copies in memory. It reads the buffers, since a read of the cluster would mend them. */
+/**
+ * Returns the number of keys with n replicas in memory. It reads the buffers directly, because a get would
+ * repair them.
+ */
 function keysOn(cluster: Pick<Cluster, 'bucket'>, name: string, n: number): number {
   const bucket = cluster.bucket<string>(name)
   return keys.filter((key) => bucket.getSync(key, { r: n })?.values[0] === `${name} ${key}`).length
@@ -30,7 +33,7 @@ test('values of a bucket whose n is raised are copied to all n nodes, and other 
   expect((await cluster.verify()).equal).toBe(true)
 })
 
-test('the n of a cluster is raised at its next opening, and raised again before the copying is complete', async () => {
+test('the n of a cluster can be raised on reopening, and raised again before the copying is complete', async () => {
   const dir = temporary()
   const first = await Cluster.open({ ...quick, ...four, dir, n: 1 })
   await fill(first, 'usual')

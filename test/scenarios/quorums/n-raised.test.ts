@@ -1,5 +1,5 @@
-// When the n of a bucket is raised, older values are copied to the new number of nodes in the background, and stay
-// there.
+// When the n of a bucket is raised, existing values are copied to the additional nodes in the background, and
+// stay there.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -31,7 +31,10 @@ function filled(seed: number, options: object = {}): World {
   return world
 }
 
-/** The copies of a key at its nodes, each with the number of copies that it asks for. */
+/**
+ * Returns the replica count that the key's object records at each of its first n nodes, or undefined where
+ * the object is missing.
+ */
 function toldAt(world: World, key: string, n: number): (number | undefined)[] {
   const nodes = preference(world, key).slice(0, n)
   return nodes.map((node) => {
@@ -51,7 +54,7 @@ describe('values of a bucket whose n is raised', () => {
     ['siblings', 'disk'],
     ['last-write-wins', 'disk'],
     ['last-write-wins', 'memory'],
-  ] as const)('survive the nodes that held them (%s, %s)', (conflicts, level) => {
+  ] as const)('survive the loss of the nodes that first held them (%s, %s)', (conflicts, level) => {
     const world = startWorld({ seed: 3, nodes: 4, n: 1, antiEntropyEveryMs: 20 })
     for (const key of keys) mustPut(world, key, `value of ${key}`, { ...one, conflicts, level })
     world.wantCopies(3)
@@ -63,7 +66,7 @@ describe('values of a bucket whose n is raised', () => {
     for (const key of keys) expect(values(world, key, { n: 3, r: 1, conflicts })).toEqual([`value of ${key}`])
   })
 
-  it('are the same versions: an older context replaces them, and no sibling comes back', () => {
+  it('keep their versions, so an older context still replaces them, and no sibling comes back', () => {
     const world = filled(4)
     const before = mustPut(world, 'k1', 'another', one)
     const { context } = before
@@ -75,7 +78,7 @@ describe('values of a bucket whose n is raised', () => {
     expect(valuesAtEach(world, 'k1', 3)).toEqual(Array(3).fill(['the last', 'value of k1']))
   })
 
-  it('get there after a crash of the process in the middle, with one node down', () => {
+  it('reach their new replicas despite a power failure partway through, with one node down', () => {
     const world = filled(5)
     untilFlushed(world)
     sendAway(world, [4])
@@ -86,7 +89,7 @@ describe('values of a bucket whose n is raised', () => {
     expectRaised(world, 2)
   })
 
-  it('get there when they come late with the old n, to a node that has just begun a new life', () => {
+  it('reach their new replicas even if they are written late with the old n, to a node that has just restarted', () => {
     const world = startWorld({ seed: 7, nodes: 4, n: 1, antiEntropyEveryMs: 20 })
     world.wantCopies(3)
     world.kill(preference(world, 'late')[0] as number)
@@ -96,11 +99,11 @@ describe('values of a bucket whose n is raised', () => {
     expect(toldAt(world, 'late', 3)).toEqual([3, 3, 3])
   })
 
-  it('stay there, and then the background work ends', () => {
+  it('stay on their new replicas, and the background work then stops', () => {
     const world = filled(6)
     world.wantCopies(2)
     expectRaised(world, 2)
-    // By now surplus copies would have been given back.
+    // By this time, surplus replicas would have been dropped.
     world.pass(200_000)
     expectRaised(world, 2)
     for (const { node } of world.nodes.values())
@@ -137,7 +140,7 @@ describe('values of a bucket whose n is raised', () => {
     expectRaised(world, 3)
     for (const [key, expected] of last)
       expect(valuesAtEach(world, key, 3), key).toEqual([expected, expected, expected])
-    // Deleted objects are reaped in the end: no copy brings them back.
+    // Deleted objects are eventually reaped, and no replica brings them back.
     world.pass(200_000)
     for (const [key, expected] of last) if (expected.length === 0) expectNoTrace(world, key)
     expectTrueTrees(world)

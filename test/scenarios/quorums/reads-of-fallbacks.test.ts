@@ -20,12 +20,12 @@ import {
 } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 
-describe('all primaries of a key are down for a moment, and there is no hint', () => {
+describe('when all primaries of a key are briefly down, and there is no hint', () => {
   it.each([
     { nodes: 3, n: 1, r: 1 },
     { nodes: 4, n: 2, r: 1 },
     { nodes: 6, n: 3, r: 2 },
-  ])('$nodes nodes, n $n: a read does not say that the key does not exist', ({ nodes, n, r }) => {
+  ])('a read does not report the key as absent ($nodes nodes, n $n)', ({ nodes, n, r }) => {
     const world = startWorld({ seed: 1, nodes, n })
     const key = keyLedBy(world, 1)
     mustPut(world, key, 'there', { n, w: n, dw: n })
@@ -37,7 +37,7 @@ describe('all primaries of a key are down for a moment, and there is no hint', (
     else expect(answer).toMatchObject({ type: 'get-failed', code: 'unavailable' })
   })
 
-  it('and an `absent` put does not overwrite the key', () => {
+  it('an `absent` put does not overwrite the key', () => {
     const world = startWorld({ seed: 2, nodes: 3, n: 1 })
     const key = keyLedBy(world, 1)
     mustPut(world, key, 'there', { n: 1, w: 1, dw: 1, conflicts: 'last-write-wins' })
@@ -57,7 +57,7 @@ describe('all primaries of a key are down for a moment, and there is no hint', (
 })
 
 describe('a fallback with a hint for one owner', () => {
-  it('answers with it although the read asks it in place of another primary (nodes die one after the other)', () => {
+  it('returns that hint even if the read asks it in place of another primary', () => {
     const world = startWorld({ seed: 3, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, third, fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
@@ -65,12 +65,12 @@ describe('a fallback with a hint for one owner', () => {
     mustPut(world, key, 'v', { w: 3, dw: 3 })
     expect(hintsOf(world)).toEqual({ [`${fourth}->${second}`]: 1 })
     sendAway(world, [first, third])
-    // The fourth node is up, keeps the value as a hint, and is asked.
+    // The fourth node is up, holds the value as a hint, and is asked.
     expect(get(world, key, { r: 1 })).toMatchObject({ type: 'get-answered' })
     expect(values(world, key, { r: 1 })).toEqual(['v'])
   })
 
-  it('with enough nodes the same read does not say that the key is absent', () => {
+  it('keeps a read with r = 2 from reporting the key as absent, in a cluster of six nodes', () => {
     const world = startWorld({ seed: 4, nodes: 6 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
@@ -80,7 +80,7 @@ describe('a fallback with a hint for one owner', () => {
     expect(values(world, key, { r: 2 })).toEqual(['v'])
   })
 
-  it('r + w > n holds for slots: r filled slots of a read include one of the w filled slots of the write', () => {
+  it('preserves r + w > n for slots: the r slots of a read overlap the w slots of a write', () => {
     const missed: number[] = []
     for (const seed of seeds(1, 40)) {
       const world = startWorld({ seed: 100 + seed, nodes: 5 })
@@ -88,10 +88,10 @@ describe('a fallback with a hint for one owner', () => {
       const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
       // The link between the second and the third fails, and no node has detected it yet.
       separate(world, second, third)
-      // Acknowledged in the slots of the first and the third.
+      // This put is acknowledged in the slots of the first and the third node.
       mustPut(world, key, 'a', { w: 2, dw: 2, coordinator: third })
       sendAway(world, [first])
-      // Acknowledged in the slot of the second, and by a hint in that of the first.
+      // This put is acknowledged in the second node's slot, and by a hint in the first node's slot.
       mustPut(world, key, 'b', { w: 2, coordinator: second })
       const { object } = mustGet(world, key, { r: 2 })
       if (textsOf(object).join() !== 'a,b') missed.push(seed)
@@ -100,8 +100,8 @@ describe('a fallback with a hint for one owner', () => {
   })
 })
 
-describe('only one primary has a write so far, and the reading gateway cannot reach it', () => {
-  it('a fallback answers in its place: a read of r = n misses the write, a read of pr = n and later reads do not', () => {
+describe('when only one primary has a write, and the reading gateway cannot reach it', () => {
+  it('a read with r = n uses a fallback and misses the write, but reads with pr = n and later reads never return the old value', () => {
     const world = startWorld({ seed: 30, nodes: 6, n: 3 })
     const key = keyLedBy(world, 1)
     const latest = { conflicts: 'last-write-wins' } as const
@@ -128,8 +128,8 @@ describe('only one primary has a write so far, and the reading gateway cannot re
   })
 })
 
-describe('a primary is back, and its hints are not', () => {
-  it('a listing goes without them after a moment, and a backup waits for them', () => {
+describe('when a primary is back but has not received its hints', () => {
+  it('a listing proceeds without them after a short wait, but the strict scan of a backup fails until they arrive', () => {
     const world = startWorld({ seed: 31, nodes: 5, n: 3 })
     const key = keyLedBy(world, 1)
     const [first, second, third, fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]

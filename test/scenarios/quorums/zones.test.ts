@@ -1,5 +1,6 @@
-// Dynamo 4.6: "the preference list of a key is constructed such that the storage nodes are spread across multiple
-// data centers", so that the loss of a whole one is a loss of one copy. Three zones of two nodes, n = 3.
+// Dynamo 4.6: "the preference list of a key is constructed such that the storage nodes are spread across
+// multiple data centers", so losing a whole data center loses only one replica. The tests use three zones of
+// two nodes, with n = 3.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -14,7 +15,7 @@ const zones = ['a', 'b', 'c']
 const zoneOf = (node: NodeId) => zones[(node - 1) % 3] as string
 const keys = Array.from({ length: 60 }, (_, index) => `k${index}`)
 
-/** Six nodes with zones, which a normal change of the ring has set. */
+/** Returns a world of six nodes whose ring was rebalanced across the zones by an ordinary ring change. */
 function zoned(seed: number): World {
   const world = startWorld({ seed, nodes: 6, partitions })
   for (const key of keys) mustPut(world, key, 'before', { w: 3, conflicts: 'last-write-wins' })
@@ -29,7 +30,7 @@ function zoned(seed: number): World {
   return world
 }
 
-describe('three zones of two nodes, three copies', () => {
+describe('with three zones of two nodes and n = 3', () => {
   it('the replicas of every key are in three zones', () => {
     const world = zoned(1)
     for (let partition = 0; partition < partitions; partition++) {
@@ -39,7 +40,7 @@ describe('three zones of two nodes, three copies', () => {
   })
 
   it.each(zones)(
-    'zone %s is gone: every read and every write succeeds at r = w = 2, and all is equal afterwards',
+    'every read and write succeeds at r = w = 2 while zone %s is down, and the replicas converge afterwards',
     (zone) => {
       const world = zoned(2 + zones.indexOf(zone))
       sendAway(
