@@ -1,4 +1,4 @@
-// Writes and ranges in the simulated world.
+// Helpers for writes and range queries in the simulated world.
 
 import { expect } from 'vitest'
 import { pack } from '../../../src/client/values/pack.js'
@@ -29,7 +29,7 @@ export function ask(world: World, asked: Partial<Range> = {}, timeoutMs?: number
   return answerOf(world, world.client.send(question, timeoutMs))
 }
 
-/** The keys of a range, or the code of its failure. */
+/** Returns the keys of a range, or its error code. */
 export function keys(world: World, asked: Partial<Range> = {}, timeoutMs?: number): string[] | string {
   const answer = ask(world, asked, timeoutMs)
   if (answer.type !== 'range-answered') return (answer as { readonly code: string }).code
@@ -42,7 +42,7 @@ export function expectRight(world: World): void {
   for (const node of world.nodes.values()) expect(wrongList(node, world.ring)).toBeUndefined()
 }
 
-/** Replaces limits of the lists on all running nodes. */
+/** Overrides the memory limits of the lists on all running nodes. */
 export function limitLists(
   world: World,
   limits: { pinnedBytesMax?: number; pendingBytesMax?: number },

@@ -1,5 +1,6 @@
-// Ranges propose each key that a get would find: while nodes are down, restart or are missing writes, after
-// expiries, evictions and clears, and while lists are built. The lists of all nodes are compared with their objects.
+// A range query proposes every key that a get would find: while nodes are down, restart or are missing
+// writes, after expiries, evictions and clears, and while lists are being built. The tests also compare each
+// node's lists with its objects.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -22,7 +23,7 @@ import { runs } from '../../support/runs.js'
 import { ask, byPlace, expectRight, keys, latest, limitLists, place } from './helpers.js'
 
 describe('a range', () => {
-  it('has keys in order, by key or by a field, between bounds and in both directions', () => {
+  it('returns keys in order, by key or by a field, between bounds and in both directions', () => {
     const world = startWorld({ seed: 1, nodes: 5 })
     for (let i = 0; i < 40; i++) place(world, `key-${10 + i}`, 99 - i)
     mustPut(world, 'text', 'has no fields', latest)
@@ -37,7 +38,7 @@ describe('a range', () => {
     expectRight(world)
   })
 
-  it('goes on while a node is away, and when it is back without its writes', () => {
+  it('works while a node is down, and while it catches up on the writes that it missed', () => {
     const world = startWorld({ seed: 2, nodes: 3 })
     place(world, 'a', 1)
     expect(keys(world, byPlace)).toEqual(['a'])
@@ -46,7 +47,7 @@ describe('a range', () => {
     place(world, 'a', 3)
     expect(keys(world, byPlace)).toEqual(expect.arrayContaining(['a', 'b']))
     world.start()
-    // At any moment of its catching up.
+    // Query at every stage of the catch-up.
     for (let step = 0; step < 30; step++) {
       expect(keys(world, { ...byPlace, from: termsOf([2]) as string })).toEqual(['b', 'a'])
       world.pass(5)
@@ -55,7 +56,7 @@ describe('a range', () => {
     expectRight(world)
   })
 
-  it('fails when too few replicas are up, and waits for those that lack what others keep for them', () => {
+  it('fails when too few replicas are up, and waits for replicas that have hints pending', () => {
     const world = startWorld({ seed: 4, nodes: 6 })
     const key = keyLedBy(world, 1)
     expect(keys(world)).toEqual([])
@@ -76,7 +77,7 @@ describe('a range', () => {
     expect(keys(world, {}, 30_000)).toEqual([key])
   })
 
-  it('leaves out what has expired, also after the clock was set back', () => {
+  it('omits expired keys, and returns them again if the clock moves backwards', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
     expect(keys(world, byPlace)).toEqual([])
     for (let i = 0; i < 20; i++) place(world, `key-${i}`, i, { expires: world.wall() + 500 * (1 + (i % 2)) })
@@ -89,7 +90,7 @@ describe('a range', () => {
     expect(keys(world, byPlace)).toHaveLength(21)
   })
 
-  it('has nothing of a bucket that was cleared, and everything that was written since', () => {
+  it('returns no key from before a clear, and every key written since', () => {
     const world = startWorld({ seed: 5, nodes: 3 })
     for (let i = 0; i < 9; i++) place(world, `key-${i}`, i)
     expect(keys(world, byPlace)).toHaveLength(9)
@@ -109,7 +110,7 @@ describe('a count', () => {
     return answer.type === 'range-answered' ? answer.count : answer
   }
 
-  it.each([3, 6])('is what the lists of %i nodes agree on', (nodes) => {
+  it.each([3, 6])('is computed from the lists of %i nodes when they agree', (nodes) => {
     const world = startWorld({ seed: 8, nodes })
     for (let i = 0; i < 60; i++) place(world, `key-${i}`, i, { w: 3 })
     const bounds = { ...byPlace, from: termsOf([10]) as string, to: termsOf([30]) as string }
@@ -119,7 +120,7 @@ describe('a count', () => {
     place(world, 'key-11', 99, { w: 3 })
     expect([count(world), count(world, bounds)]).toEqual([59, 19])
     sendAway(world, [2])
-    // With more nodes than copies, the others have some keys once, and some twice.
+    // With more nodes than replicas, the remaining nodes hold some keys twice and others three times.
     expect(count(world, bounds)).toBe(nodes === 3 ? 19 : -1)
   })
 
@@ -144,7 +145,7 @@ describe('a list', () => {
     expect(keys(world, byPlace)).toEqual(['a'])
   })
 
-  it('lacks nothing that memory has evicted, and has nothing that is gone with it', () => {
+  it('keeps evicted keys that are on disk, and drops evicted memory-only keys', () => {
     const world = startWorld({ seed: 7, nodes: 2, memoryBytes: 1024 * 1024 })
     expect(keys(world)).toEqual([])
     const value = 'v'.repeat(9_000)
@@ -161,10 +162,10 @@ describe('a list', () => {
   })
 
   it.each(Array.from({ length: runs(8) }, (_, seed) => seed + 1))(
-    'is made from rows while clients write (seed %i)',
+    'is built from rows while clients write (seed %i)',
     { timeout: 60_000 },
     (seed) => {
-      // Memory has room for half of the objects.
+      // Half of the objects fit in memory.
       const world = new World({ seed, nodes: 2, partitions: 2, memoryBytes: 1024 * 1024 }).start()
       const random = seededRandom(seed, 9)
       const text = 'v'.repeat(8_000)
@@ -209,7 +210,7 @@ describe('a list', () => {
   )
 })
 
-it('lists without rows that would fill the heap are dropped, the largest first, and writes go on', () => {
+it('memory-only lists that would fill the heap are dropped, largest first, and writes continue', () => {
   const world = startWorld({ seed: 10, nodes: 1 })
   limitLists(world, { pinnedBytesMax: 90_000 })
   const alone = { r: 1, limit: 1 }

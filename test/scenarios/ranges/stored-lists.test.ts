@@ -1,5 +1,5 @@
-// Lists are stored with their objects: they survive restarts without a read of the bucket, take a bounded heap,
-// are built in the background, and are rebuilt whenever they might be stale.
+// Lists are stored alongside their objects. They survive restarts without a scan of the bucket, use a bounded
+// amount of heap, are built in the background, and are rebuilt whenever they might be stale.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -93,7 +93,7 @@ describe('a declared index', () => {
     expectRight(world)
   })
 
-  it('names its progress in the error of a range that cannot wait', () => {
+  it('reports its build progress in the error of a range that times out', () => {
     const world = startWorld({ seed: 3, nodes: 3, partitions: 1024 })
     fill(world, 1_500)
     untilFlushed(world)
@@ -117,7 +117,7 @@ describe('a declared index', () => {
 })
 
 describe('a stored list', () => {
-  it('takes a bounded heap, and is paged and counted beyond it', () => {
+  it('uses a bounded amount of heap, and can be paged and counted although it is larger', () => {
     const memoryBytes = 1024 * 1024
     const { world, walks } = watchedWorld({ seed: 5, nodes: 2, memoryBytes })
     const padding = '.'.repeat(200)
@@ -134,7 +134,7 @@ describe('a stored list', () => {
     expectBounded()
     walks.lists = 0
     expect(count()).toMatchObject({ count: 3_990 })
-    // The tallies are kept, so at most the piece at the bound is loaded again.
+    // The counts stay in memory, so at most the piece that contains the bound is loaded again.
     expect(walks.lists).toBeLessThanOrEqual(6)
     const last = Array.from({ length: 1_000 }, (_, at) => `key-${3_999 - at}${padding}`)
     expect(keys(world, { ...byPlace, isReverse: true })).toEqual(last)
@@ -152,7 +152,7 @@ describe('a stored list', () => {
     expect(walks.bucket).toBe(0)
   })
 
-  it('does not search the front of a queue in the store again and again', () => {
+  it('does not repeatedly search the store for the head of a queue', () => {
     const { world, walks } = watchedWorld({ seed: 6, nodes: 2 })
     declare(world)
     fill(world, 300)

@@ -1,5 +1,6 @@
-// Deletes, network partitions, clock jumps, handoff, repair, deaths and reaping, in any order: an object whose deletion
-// was acknowledged never comes back, to a reader or in any store, and in the end no tombstone is left.
+// Deletes, network partitions, clock jumps, handoff, repair, node deaths and reaping, in random order. An
+// object whose deletion was acknowledged never comes back, either to a reader or in any store, and no
+// tombstone remains at the end.
 
 import { describe, expect, it } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -23,7 +24,9 @@ interface Bait {
   put: SimRequest
 }
 
-/** Puts keys, and deletes what the put's context covers, again and again until that is acknowledged. */
+/**
+ * Puts keys, and then deletes each with the context of its put. A delete is retried until it is acknowledged.
+ */
 class Baits {
   readonly all: Bait[] = []
   private readonly world: World
@@ -50,7 +53,7 @@ class Baits {
     const { random } = this
     const { answer } = bait.request
     if (bait.stage === 'putting' && answer !== undefined) {
-      // A put with an unknown outcome may take effect after the delete: it is no bait.
+      // An indeterminate put may take effect after the delete, so its key cannot be checked.
       bait.stage = answer.type === 'put-answered' ? 'put' : 'spoilt'
     } else if (bait.stage === 'put' && random() < 0.3) this.remove(bait)
     else if (bait.stage === 'deleting' && answer !== undefined) {
@@ -67,14 +70,14 @@ class Baits {
       conflicts: bait.conflicts,
       change: 'delete',
       context: put.context,
-      // The power may be cut, and then only durable writes are promised.
+      // The power may fail, and then only durable writes are guaranteed to survive.
       dw: 1,
       w: 1 + randomBelow(this.random, 3),
       timeoutMs: 2_000,
     })
   }
 
-  /** The values that a read of all three replicas finds for deleted keys. */
+  /** Asserts that a read of all three replicas finds no value for any deleted key. */
   expectGone(): void {
     const { world } = this
     const reads = this.all
@@ -160,7 +163,7 @@ function story(seed: number): World {
   }
   baits.expectGone()
   const deleted = baits.all.filter(({ stage }) => stage === 'deleted')
-  // The clock may have been minutes ahead at a deletion, and is behind now.
+  // The clock may have been minutes ahead at the time of a deletion, and have moved backwards since.
   for (let i = 0; i < 200 && deleted.some(({ key }) => isSomewhere(world, key)); i++) world.pass(10_000)
   baits.expectGone()
   expect(deleted.length).toBeGreaterThan(actions)
@@ -176,7 +179,7 @@ function isSomewhere(world: World, key: string): boolean {
   )
 }
 
-describe('whatever happens', () => {
+describe('under any sequence of faults', () => {
   it.each(seeds(1, 12))('deleted objects stay deleted, and leave no trace (%i)', (seed) => {
     story(seed)
   })

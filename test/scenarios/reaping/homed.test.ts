@@ -1,4 +1,5 @@
-// Deleted objects of buckets with a home: their tombstones stay until the home has them, or the old values would come back from other hosts.
+// In a bucket with a home, a tombstone is kept until the home has it. Otherwise the old value could come back
+// from another host.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -20,7 +21,7 @@ function reapingWorld(seed: number): World {
   return startWorld({ seed, nodes: 4, reapAfterMs: 2_000, antiEntropyEveryMs: 2_000 })
 }
 
-/** Answers the stamp of the tombstone. */
+/** Writes and then deletes the key. Returns the timestamp of the tombstone. */
 function remove(world: World, key: string): number {
   mustPut(world, key, 'old', { ...latest, w: 3 })
   return mustPut(world, key, '', { ...latest, change: 'delete', w: 3 }).context.stamp
@@ -31,7 +32,7 @@ function hasTombstone(world: World, key: string): boolean {
 }
 
 describe('a tombstone of a bucket with a home', () => {
-  it('stays until the home has it, and also while nodes begin new lives', () => {
+  it('is kept until the home has it, even across node restarts', () => {
     const world = reapingWorld(1)
     world.homes.set(simBucket, true)
     const stamp = remove(world, 'a')
@@ -47,7 +48,7 @@ describe('a tombstone of a bucket with a home', () => {
     expectNoTrace(world, 'a')
   })
 
-  it('stays after a restart until the carrier has said what the home has', () => {
+  it('is kept after a process restart until the replicator has reported what the home has', () => {
     const world = reapingWorld(2)
     world.homes.set(simBucket, true)
     const stamp = remove(world, 'a')
@@ -62,7 +63,7 @@ describe('a tombstone of a bucket with a home', () => {
     expectNoTrace(world, 'a')
   })
 
-  it('stays when the bucket gets its home after the nodes have agreed to forget it', () => {
+  it('is kept if the bucket gets its home after the nodes have agreed to reap it', () => {
     const world = reapingWorld(3)
     remove(world, 'a')
     expect(world.runUntil(() => isForgetting(world), 60_000)).toBe(true)
@@ -72,7 +73,7 @@ describe('a tombstone of a bucket with a home', () => {
   })
 })
 
-it('a tombstone of another bucket is forgotten as ever', () => {
+it('a tombstone of a bucket without a home is reaped as usual', () => {
   const world = reapingWorld(4)
   world.homes.set('other', true)
   remove(world, 'a')

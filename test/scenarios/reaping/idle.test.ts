@@ -28,7 +28,7 @@ function coldWorld(expiresInMs: (index: number) => number) {
   return metered
 }
 
-it('nothing is read while no key is due, even with entries of a cache', () => {
+it('nothing is read from the store while no key is due, even when cache entries expire', () => {
   const { world, meter } = coldWorld(() => 100 * minute)
   world.start()
   mustPut(world, 'cached', 'value', { ...latest, level: 'memory', dw: 0, expires: world.wall() + 1_000 })

@@ -1,5 +1,6 @@
-// Reaping on threads and RocksDB: a deleted object leaves the memory and disk of every node when all replicas hold its
-// tombstone, and not while one of them is cut off. Tombstones are kept for two seconds only.
+// Reaping on real threads and RocksDB. A deleted object is removed from the memory and disk of every node
+// once all replicas hold its tombstone, and not while one of them is isolated. The tests keep tombstones for
+// only two seconds.
 
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
@@ -13,8 +14,8 @@ function sum(cluster: LocalCluster, what: 'reaped' | 'objects' | 'hints'): numbe
 }
 
 /**
- * Repeats the delete until it is acknowledged: its coordinator may be the node that was just cut off, and then the
- * outcome is unknown.
+ * Retries the delete until it is acknowledged. Its coordinator may be the node that was just isolated, which
+ * makes it indeterminate.
  */
 async function removeSurely(bucket: Bucket<string>, key: string): Promise<void> {
   for (let attempt = 0; attempt < 10; attempt++) {
@@ -28,7 +29,7 @@ async function removeSurely(bucket: Bucket<string>, key: string): Promise<void> 
   throw new Error(`${key} could not be deleted`)
 }
 
-test('deleted and expired objects leave all nodes, and do not come back after a restart', async () => {
+test('deleted and expired objects are removed from all nodes, and do not come back after a restart', async () => {
   const dir = temporary()
   const cluster = await openCluster({ nodes: 4, dir, reapAfterMs: 2_000 })
   const bucket = cluster.bucket<string>('kept', { conflicts: 'last-write-wins' })
@@ -50,7 +51,7 @@ test('deleted and expired objects leave all nodes, and do not come back after a 
   expect(await again.bucket<string>('sessions').get('k0')).toMatchObject({ values: [] })
 }, 120_000)
 
-test('no tombstone is reaped while a node is cut off, or killed and wiped; afterwards all are', async () => {
+test('no tombstone is reaped while a node is isolated, and all are reaped afterwards despite a kill and a wipe', async () => {
   const cluster = await openCluster({ nodes: 4, dir: temporary(), reapAfterMs: 2_000 })
   const bucket = cluster.bucket<string>('kept', { conflicts: 'last-write-wins' })
   await bucket.putMany(keys.map((key) => [key, 'old'] as const))

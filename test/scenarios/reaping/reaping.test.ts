@@ -1,6 +1,6 @@
-// Deleted objects stay deleted (the paper does not cover this; Riak and Cassandra had such bugs). A tombstone is reaped
-// when all its replicas hold it and nothing can bring back the values that it replaced: no replica that is down, no
-// hint, no message on its way. The passing of time alone never suffices.
+// Deleted objects stay deleted. The paper does not cover this, and Riak and Cassandra have had such bugs. A
+// tombstone is reaped when all its replicas hold it and nothing can bring back the values that it replaced:
+// no replica that is down, no hint, and no message in flight. The passage of time alone is never enough.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -32,11 +32,14 @@ import {
 import { runs } from '../../support/runs.js'
 
 const hour = 3_600_000
-/** Far more than any tombstone or message lasts here: an hour in the long run. */
+/** Far longer than any tombstone or message lives in these tests. It is an hour in the long test run. */
 const ages = Math.max(hour / 10, runs(hour))
 const latest = { conflicts: 'last-write-wins' } as const
 
-/** Tombstones are kept for at least two seconds, the longest time that a copy travels. */
+/**
+ * Returns a world that keeps tombstones for at least two seconds, the longest time that a replicated write
+ * can be in flight.
+ */
 function reapingWorld(seed: number, nodes = 5): World {
   return startWorld({ seed, nodes, reapAfterMs: 2_000, antiEntropyEveryMs: 2_000 })
 }
@@ -45,7 +48,7 @@ function reaped(world: World): number {
   return [...world.nodes.values()].reduce((sum, { host }) => sum + (host?.reaped ?? 0), 0)
 }
 
-/** Deletes the versions that the context covers. */
+/** Reads the key, and deletes the versions that it found. */
 function remove(world: World, key: string, w = 2): void {
   const read = mustGet(world, key, latest)
   const clock = read.object?.clock ?? []
@@ -98,7 +101,7 @@ describe('a deleted object', () => {
     expect(values(world, 'a', { ...latest, r: 3 })).toEqual(['new'])
   })
 
-  it('with siblings is reaped too; a sibling that the delete did not cover keeps the whole object', () => {
+  it('in a bucket with siblings is also reaped, unless a sibling survived the delete', () => {
     const world = reapingWorld(2)
     const first = mustPut(world, 'a', 'seen', { w: 3 })
     mustPut(world, 'b', 'seen', { w: 3 })
@@ -114,7 +117,7 @@ describe('a deleted object', () => {
     expect(values(world, 'b', { r: 3 })).toEqual(['unseen'])
   })
 
-  it('is kept for the configured time, and for ever without that option', () => {
+  it('is kept for the configured time, and forever without that option', () => {
     const world = startWorld({ seed: 3, nodes: 4, reapAfterMs: ages })
     mustPut(world, 'a', 'old', { ...latest, w: 3 })
     remove(world, 'a', 3)
@@ -130,7 +133,7 @@ describe('a deleted object', () => {
     expect(isTombstone(forEver, preference(forEver, 'a')[0] as NodeId, 'a')).toBe(true)
   })
 
-  it('is forgotten by the new owner of its partition, though its reaper has already searched that partition', () => {
+  it('is reaped by the new owner of its partition, although that reaper has already scanned the partition', () => {
     const world = startWorld({ seed: 6, nodes: 5, reapAfterMs: 120_000, antiEntropyEveryMs: 2_000 })
     mustPut(world, 'a', 'old', { ...latest, w: 3 })
     remove(world, 'a', 3)
@@ -164,7 +167,7 @@ describe('an expired object', () => {
     expectNoTrace(world, 'a')
   })
 
-  it('comes back when only a wrong clock had made it expire, and the clock is right again', () => {
+  it('comes back if only a wrong clock made it expire, once the clock is corrected', () => {
     const world = startWorld({ seed: 6, nodes: 4, reapAfterMs: 60_000 })
     mustPut(world, 'a', 'for an hour', { ...latest, w: 3, expires: world.wall() + hour })
     world.pass(130_000)
@@ -177,7 +180,7 @@ describe('an expired object', () => {
 })
 
 describe('a tombstone is not reaped', () => {
-  it('while one of its replicas is down, however long; that replica comes back with the old value', () => {
+  it('while one of its replicas is down with the old value, however long that lasts', () => {
     const world = reapingWorld(7)
     const [first, second, third] = preference(world, 'a') as [NodeId, NodeId, NodeId]
     mustPut(world, 'a', 'old', { ...latest, w: 3 })
@@ -207,7 +210,7 @@ describe('a tombstone is not reaped', () => {
     expectNoTrace(world, 'a')
   })
 
-  it('while a node keeps a hint, which may be older: forgetting by time would bring the value back', () => {
+  it('while a node holds a possibly older hint, which would resurrect the value if reaping went by time alone', () => {
     const story = (byTime: boolean) => {
       const world = reapingWorld(9)
       const key = keyLedBy(world, 1)
@@ -234,7 +237,7 @@ describe('a tombstone is not reaped', () => {
     expect(values(other.world, other.key, { ...latest, r: 3 })).toEqual(['zombie'])
   })
 
-  it('in a hint: a new value that is written before the delivery survives it', () => {
+  it('while it is in a hint, and a value written before the delivery survives it', () => {
     const world = reapingWorld(10)
     const key = keyLedBy(world, 2)
     const [, , third, fourth] = preference(world, key) as [NodeId, NodeId, NodeId, NodeId]
@@ -253,7 +256,7 @@ describe('a tombstone is not reaped', () => {
 })
 
 describe('late messages', () => {
-  it('a copy of the old value that was on its way for a long time is refused', () => {
+  it('a replicated write of the old value is refused if it was in flight for too long', () => {
     const world = reapingWorld(11)
     const [first] = preference(world, 'a') as [NodeId]
     mustPut(world, 'a', 'old', { ...latest, w: 3 })
@@ -272,7 +275,7 @@ describe('late messages', () => {
     expectNoTrace(world, 'a')
   })
 
-  it('a write with an earlier stamp does not lose to a tombstone that some nodes have already reaped', () => {
+  it('a write with an earlier timestamp does not lose to a tombstone that has been reaped', () => {
     const world = reapingWorld(12)
     const [first, second] = preference(world, 'a') as [NodeId, NodeId]
     world.wallOffset += 5_000

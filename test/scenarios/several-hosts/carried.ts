@@ -1,4 +1,5 @@
-// Shared by scenarios with two hosts, which are two simulated worlds: carries an object from one to the other, without a home between them.
+// Helpers for scenarios with two hosts, each a simulated world. They copy an object directly from one host to
+// the other, without a home.
 
 import { hashOf } from '../../../src/core/ring/ring.js'
 import type { StoredObject } from '../../../src/core/versions/object.js'
@@ -7,18 +8,18 @@ import { internalKey, type SimWrite } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import { answerOf, mustGet } from '../../lab/sim/helpers.js'
 
-/** The object as a host encodes it. The checksum belongs to the keys of that host. */
+/** Encodes the object for a host. The checksum depends on that host's hash of the key. */
 export function encodedFor(world: World, key: string, { clock, siblings }: StoredObject): Uint8Array {
   return encodeObject({ clock, siblings }, hashOf(world.ring, internalKey(key)))
 }
 
-/** Has a host merge this object with its own. */
+/** Makes a host merge this object into its own. */
 export function merge(world: World, key: string, object: StoredObject, options: SimWrite = {}) {
   const value = encodedFor(world, key, object)
   return answerOf(world, world.client.put(key, value, { ...options, change: 'merge' }))
 }
 
-/** Has `to` merge what `from` holds. */
+/** Makes `to` merge the object that `from` holds for the key. */
 export function carry(from: World, to: World, key: string, options: SimWrite = {}): void {
   const { conflicts = 'siblings' } = options
   const { object } = mustGet(from, key, { conflicts })

@@ -1,5 +1,6 @@
-// Two hosts write the same keys and exchange them now and then: in the end both hold the same, and every value that no writer had seen before
-// it wrote. Then the same with faults, where the simulated clients of one host write beside another host.
+// Two hosts write the same keys and sync them occasionally. Both end up with the same values: exactly those
+// that no later writer had seen. The second test adds faults, while the simulated clients of one host write
+// concurrently with another host.
 
 import { describe, expect, it } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -14,7 +15,10 @@ import { carry } from './carried.js'
 
 const keys = ['a', 'b', 'c']
 
-/** Writes beside what a host holds, or in place of it. Answers the values that were replaced. */
+/**
+ * Writes either a sibling or a replacement for the values that the host holds. Returns the values that were
+ * replaced.
+ */
 function write(world: World, key: string, value: string, random: Random): readonly string[] {
   const { object } = random() < 0.6 ? mustGet(world, key) : { object: undefined }
   const isDelete = object !== undefined && random() < 0.2
@@ -27,7 +31,7 @@ function write(world: World, key: string, value: string, random: Random): readon
 }
 
 describe('two hosts', () => {
-  it.each(seeds(1, 40))('hold the same values after they have exchanged them (%i)', (seed) => {
+  it.each(seeds(1, 40))('hold the same values after syncing in both directions (%i)', (seed) => {
     const hosts = [startWorld({ seed, nodes: 3 }), startWorld({ seed: seed + 1_000, nodes: 3 })] as const
     const random = seededRandom(seed, 31)
     const written = new Map(keys.map((key) => [key, [] as string[]]))
@@ -57,8 +61,8 @@ describe('two hosts', () => {
   })
 })
 
-describe('a host that takes in versions of another, under faults,', () => {
-  it.each(seeds(1, 40))('loses no value of either (%i)', (seed) => {
+describe('a host that merges the versions of another host under faults', () => {
+  it.each(seeds(1, 40))('loses no value of either host (%i)', (seed) => {
     const conflicts = seed % 2 === 0 ? 'siblings' : 'last-write-wins'
     const { violations, outcomes } = runPlan(planOf(seed, { style: 'merging', bucket: { conflicts } }))
     expect(violations.map(({ check, text }) => `${check}: ${text}`)).toEqual([])

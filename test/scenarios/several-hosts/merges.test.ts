@@ -1,5 +1,5 @@
-// An object that another host has made is merged with the stored one, and is then on all replicas like a put: whatever coordinator does it, how
-// often it is done, and which nodes are away.
+// An object from another host is merged with the stored one, and then reaches all replicas like a put. This
+// holds whichever node coordinates, however often the merge is repeated, and whichever nodes are down.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -30,8 +30,8 @@ function objectOf(world: ReturnType<typeof startWorld>, key: string, options = {
   return mustGet(world, key, options).object as StoredObject
 }
 
-describe('an object of another host', () => {
-  it('stands beside the values of this host, and the next put with a context replaces it on both', () => {
+describe('an object from another host', () => {
+  it('becomes a sibling of the local values, and the next put with a context replaces it on both hosts', () => {
     const [here, there] = twoHosts(1)
     mustPut(here, 'a', 'here')
     mustPut(there, 'a', 'there')
@@ -45,7 +45,7 @@ describe('an object of another host', () => {
     expect([values(here, 'a'), values(there, 'a')]).toEqual([['both'], ['both']])
   })
 
-  it('may come again, in any state of the key: the replicas stay equal to the byte', () => {
+  it('can be merged again after it was replaced, and the replicas stay byte-identical', () => {
     const [here, there] = twoHosts(2)
     mustPut(there, 'a', 'first')
     const first = objectOf(there, 'a')
@@ -67,7 +67,7 @@ describe('an object of another host', () => {
     expect(bytes()).toEqual(before)
   })
 
-  it('reaches a replica that was away by a hint', () => {
+  it('reaches a replica that was down through a hint', () => {
     const [here, there] = twoHosts(3)
     mustPut(there, 'a', 'there')
     const [first] = preference(here, 'a') as [NodeId]
@@ -78,7 +78,7 @@ describe('an object of another host', () => {
     expect(valuesAtEach(here, 'a')).toEqual([['there'], ['there'], ['there']])
   })
 
-  it('is merged by another coordinator when the first is silent', () => {
+  it('is merged by another coordinator when the first is unresponsive', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const [here, there] = twoHosts(seed)
       const key = keyLedBy(here, 1)
@@ -99,7 +99,7 @@ describe('an object of another host', () => {
     }
   })
 
-  it('that is damaged, or of another key, or larger than a node can hold, is refused', () => {
+  it('is refused if it is corrupt, belongs to another key, or is too large for a node', () => {
     const [here, there] = twoHosts(4)
     mustPut(there, 'a', 'v')
     const object = objectOf(there, 'a')
@@ -120,8 +120,8 @@ describe('an object of another host', () => {
   })
 })
 
-describe('where the last write wins', () => {
-  it('the later one of two hosts stays on both', () => {
+describe('with last-write-wins', () => {
+  it('the later of two writes wins on both hosts', () => {
     const [here, there] = twoHosts(5)
     mustPut(here, 'a', 'earlier', latest)
     there.pass(1_000)
@@ -144,7 +144,7 @@ describe('where the last write wins', () => {
     expect(values(there, 'a', latest)).toEqual(values(here, 'a', latest))
   })
 
-  it('on one host only, the last write says how both resolve conflicts', () => {
+  it('on one host only, the latest write determines how conflicts are resolved', () => {
     const [here, there] = twoHosts(7)
     mustPut(here, 'a', 'one')
     mustPut(here, 'a', 'two')

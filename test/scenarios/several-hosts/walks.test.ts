@@ -1,5 +1,5 @@
-// The walk by which a host finds what its home may lack: it has every key with a late version, deleted or not, while nodes die and partitions
-// move.
+// The walk that a host uses to find the writes that its home may be missing. It returns every key with a
+// recent version, deleted or not, even while nodes die and partitions move.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -14,7 +14,7 @@ import { seeds } from '../../support/runs.js'
 
 const nodes = 5
 
-/** As client/home/local-copies.ts: a page that fails is asked for again. */
+/** Walks all partitions as the replicator does, and retries any page that fails. */
 function walk(world: World, since: Timestamp, between: () => void): string[] {
   const found: string[] = []
   for (let partition = 0; partition < world.ring.partitions; partition++) {
@@ -49,7 +49,7 @@ function walk(world: World, since: Timestamp, between: () => void): string[] {
 }
 
 describe('a walk', () => {
-  it.each(seeds(1, 30))('has each key with a version of this stamp or later (%i)', (seed) => {
+  it.each(seeds(1, 30))('returns every key with a version at or after the given timestamp (%i)', (seed) => {
     const world = startWorld({ seed, nodes, n: 3, partitions: 8, antiEntropyEveryMs: 500 })
     const random = seededRandom(seed, 13)
     const write = (name: string, count: number) =>
@@ -66,7 +66,7 @@ describe('a walk', () => {
     // Timestamps from different coordinators are not ordered within one millisecond.
     world.pass(2)
     const late = ['first', ...write('late', 40)]
-    // An early key that is written again is late.
+    // An early key that is written again counts as late.
     for (const key of early.splice(0, 5)) {
       mustPut(world, key, 'again')
       late.push(key)

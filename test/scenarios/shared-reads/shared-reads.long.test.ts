@@ -1,5 +1,6 @@
-// Reads without messages on real threads (docs/internals/shared-reads.md): they see acknowledged writes at once,
-// `getSync` too, while writers race, buffers evict and nodes die. They do not block the event loop.
+// Shared-memory reads on real threads (docs/internals/shared-reads.md). They see acknowledged writes
+// immediately, including through `getSync`, while writers race, buffers evict and nodes die. They do not
+// block the event loop.
 
 import { expect, test } from 'vitest'
 import { RingspunError } from '../../../dist/index.js'
@@ -7,7 +8,7 @@ import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { some } from '../../support/runs.js'
 
-test('a key in memory is read at once, and an absent key has a result too', async () => {
+test('getSync returns a key that is in memory, and an empty result for a deleted or expired key', async () => {
   const cluster = await openCluster()
   const bucket = cluster.bucket<string>('default')
   await bucket.put('k', 'one', { w: 3 })
@@ -17,7 +18,7 @@ test('a key in memory is read at once, and an absent key has a result too', asyn
   )
   const found = bucket.getSync('k')
   expect([found?.value, found?.values, found?.expiresAt]).toEqual(['one', ['one'], 0])
-  // Its context is valid.
+  // The context from `getSync` is valid for a put.
   await bucket.put('k', 'two', { context: found?.context as string, w: 3 })
   expect(bucket.getSync('k')?.value).toBe('two')
   expect(bucket.getSync('k', { r: 1 })?.value).toBe('two')
@@ -30,7 +31,7 @@ test('a key in memory is read at once, and an absent key has a result too', asyn
   expect(() => bucket.getSync('k')).toThrow('closed')
 })
 
-test('soon after a start, reads of shared memory know whether the directory has a key', async () => {
+test('soon after startup, shared-memory reads know whether a key is stored', async () => {
   const dir = temporary()
   const open = async () => {
     const cluster = await openCluster({ dir, dw: 0 })
@@ -57,7 +58,7 @@ test('soon after a start, reads of shared memory know whether the directory has 
   }
 })
 
-test('with one copy, all keys are read at once again after the next life of a thread has begun', async () => {
+test('with n = 1, getSync finds all keys again after a node has restarted', async () => {
   const cluster = await openCluster({ n: 1, r: 1, w: 1, dw: 0, durability: 'memory' })
   const bucket = cluster.bucket<number>('one', { conflicts: 'last-write-wins' })
   const keys = Array.from({ length: 200 }, (_, at) => `k${at}`)
@@ -71,7 +72,7 @@ test('with one copy, all keys are read at once again after the next life of a th
   expect(found()).toEqual(wanted)
 })
 
-test('every kind of value comes back equal, and in memory of its own', async () => {
+test('every kind of value is returned unchanged, in a private copy', async () => {
   const cluster = await openCluster()
   const bucket = cluster.bucket<unknown>('default')
   const list = ['text', 'ä€', Buffer.from([0, 1, 255]), { a: [1, { b: 'c' }] }, Buffer.alloc(70_000, 7), '']
@@ -85,7 +86,7 @@ test('every kind of value comes back equal, and in memory of its own', async () 
   expect(read()).toEqual(list)
 })
 
-test('siblings are merged, and a read with their context replaces them', async () => {
+test('getSync returns all siblings, and a put with its context replaces them', async () => {
   const cluster = await openCluster()
   const bucket = cluster.bucket<string>('lists')
   await Promise.all([bucket.put('k', 'a', { w: 3 }), bucket.put('k', 'b', { w: 3 })])
@@ -124,7 +125,7 @@ test('an acknowledged write is never missed, while memory evicts and nodes die',
         await bucket.put(`k${i}`, `${number} ${filler}`)
         last[i] = number
       } catch (error) {
-        // The put may have taken effect; the next one has a later stamp.
+        // The put may have taken effect. The next one has a later timestamp.
         expect(error).toBeInstanceOf(RingspunError)
         last[i] = number
         await bucket.put(`k${i}`, `${number} ${filler}`).catch(() => {
@@ -141,7 +142,7 @@ test('an acknowledged write is never missed, while memory evicts and nodes die',
     }
   }
   const killer = async () => {
-    // A busy machine looks less often.
+    // A busy machine performs fewer reads, so continue until there have been enough.
     while (kills < 4 || glances <= 1_000) {
       await new Promise((resolve) => setTimeout(resolve, 700))
       cluster.faults.kill(1 + (kills++ % 4))

@@ -1,6 +1,7 @@
-// Reads without messages (Dynamo 4.5; docs/internals/shared-reads.md): a read of shared memory answers when r replicas
-// have the key in memory and nothing forbids it; otherwise the read goes on by messages. Each test has one such
-// obstacle. The races at the end check that no such read misses a write that was acknowledged before it.
+// Shared-memory reads (Dynamo 4.5; docs/internals/shared-reads.md). Such a read, called a glance in these
+// tests, succeeds when r replicas have the key in memory and nothing rules it out. Otherwise the get falls
+// back to messages. Each test sets up one such obstacle. The races at the end check that no shared-memory
+// read misses a write that was acknowledged before it.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -19,13 +20,16 @@ import {
 import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'
 
-/** Starts every vnode, and lets hinted handoff find that there are no hints: shared memory can be read from here on. */
+/**
+ * Starts every vnode, and lets hinted handoff establish that there are no hints. Shared memory can be read
+ * from then on.
+ */
 function settled(world: World, key: string): void {
   values(world, key, { r: world.copies })
   world.pass(2_000)
 }
 
-describe('a glance', () => {
+describe('a shared-memory read', () => {
   it('sees an acknowledged write at once, with any r', () => {
     const world = startWorld({ seed: 1, nodes: 4 })
     settled(world, 'k')
@@ -38,7 +42,7 @@ describe('a glance', () => {
     for (const r of [1, 2, 3]) expect(glance(world, 'k', { r })).toEqual(['one'])
   })
 
-  it('knows that a key is not there, or was deleted', () => {
+  it('reports an absent or deleted key as empty', () => {
     const world = startWorld({ seed: 2, nodes: 4 })
     settled(world, 'k')
     expect(glance(world, 'k')).toEqual([])
@@ -48,7 +52,7 @@ describe('a glance', () => {
     expect(glance(world, 'k', { conflicts: 'last-write-wins' })).toEqual([])
   })
 
-  it('needs no message before it, and answers nothing while a node may keep a hint', () => {
+  it('needs no earlier message, and gives no result while a node may hold a hint', () => {
     const world = startWorld({ seed: 3, nodes: 4 })
     world.pass(2_000)
     expect(glance(world, 'k')).toEqual([])
@@ -56,12 +60,12 @@ describe('a glance', () => {
     expect(glance(world, 'k')).toBeUndefined()
   })
 
-  it('leaves copies that differ to a read by messages, which mends them', () => {
+  it('leaves differing replicas to a read by messages, which repairs them', () => {
     const world = startWorld({ seed: 4, nodes: 3 })
     settled(world, 'k')
     mustPut(world, 'k', 'old', { w: 3, conflicts: 'last-write-wins' })
     const [first, second, third] = preference(world, 'k') as [number, number, number]
-    // Only the second copy is newer.
+    // Only the second replica gets the newer value.
     world.network.cutLink(second, first)
     world.network.cutLink(second, third)
     mustPut(world, 'k', 'new', { w: 1, coordinator: second, conflicts: 'last-write-wins' })
@@ -72,7 +76,7 @@ describe('a glance', () => {
     expect(values(world, 'k', { r: 3, conflicts: 'last-write-wins' })).toEqual(['new'])
   })
 
-  it('passes over a dead node from the instant of its death, and over its next life until that is complete', () => {
+  it('skips a node from the instant of its death until its next incarnation has caught up', () => {
     const world = startWorld({ seed: 5, nodes: 3 })
     settled(world, 'k')
     mustPut(world, 'k', 'one', { w: 3 })
@@ -87,7 +91,7 @@ describe('a glance', () => {
     expect(glance(world, 'k', { r: 3 })).toEqual(['one'])
   })
 
-  it('of the only copy works again when its node has restarted, without a message to it', () => {
+  it('of the only replica works again after its node has restarted, without a message to it', () => {
     const world = startWorld({ seed: 13, nodes: 3 })
     settled(world, 'k')
     mustPut(world, 'k', 'one', { n: 1, w: 1, conflicts: 'last-write-wins' })
@@ -114,8 +118,8 @@ describe('a glance', () => {
     expect(glance(world, 'k', { r: 3, conflicts: 'last-write-wins' })).toEqual(['new'])
   })
 
-  it('is never of two replicas that both lack a write for which a hint exists', () => {
-    // [a read as in the product, a read that ignores hints]
+  it('never uses two replicas that are both missing a write for which a hint exists', () => {
+    // The first run reads as the product does, and the second ignores hints.
     const stale = [false, true].map((isBlind) => {
       const world = startWorld({ seed: 9, nodes: 5 })
       settled(world, 'k')
@@ -137,7 +141,7 @@ describe('a glance', () => {
     expect(stale).toEqual([false, true])
   })
 
-  it('of a group uses the ring as it was at the start of the group; a key that is missing later may have moved', () => {
+  it('in a batch uses the state from the start of the batch, and distrusts a missing key once that state has changed', () => {
     const world = startWorld({ seed: 12, nodes: 4 })
     settled(world, 'k')
     settled(world, 'none')
@@ -162,7 +166,7 @@ describe('a glance', () => {
     expect(glance(world, 'k', { r: 3 })).toEqual(['one'])
   })
 
-  it('answers nothing while the ring changes, and reads the new owners afterwards', () => {
+  it('gives no result while the ring changes, and reads the new owners afterwards', () => {
     const world = startWorld({ seed: 8, nodes: 4, partitions: 8 })
     settled(world, 'k')
     mustPut(world, 'k', 'one', { w: 3 })
@@ -177,8 +181,8 @@ describe('a glance', () => {
   })
 })
 
-describe('glances among racing writers never miss an acknowledged write', () => {
-  it('while messages are late, repeated and reordered', () => {
+describe('shared-memory reads never miss an acknowledged write of racing writers', () => {
+  it('while messages are delayed, duplicated and reordered', () => {
     let glances = 0
     for (const seed of seeds(1, 40)) {
       const world = startWorld({ seed: 5_000 + seed, nodes: 4 })
@@ -192,7 +196,10 @@ describe('glances among racing writers never miss an acknowledged write', () => 
     expect(glances, 'nothing was answered without messages').toBeGreaterThan(runs(500))
   })
 
-  /** Nodes die, links fail and fallbacks take writes; answers the number of answered glances. */
+  /**
+   * Runs a workload while nodes die, links fail and fallbacks take writes. Returns the number of successful
+   * shared-memory reads.
+   */
   function troubled(seed: number, prepare: (world: World) => void): number {
     const random = seededRandom(seed, 77)
     const world = startWorld({ seed: 6_000 + seed, nodes: 5 })

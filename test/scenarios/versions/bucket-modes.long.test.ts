@@ -1,5 +1,5 @@
-// The first use of a bucket decides whether it keeps siblings. That mode stays, whatever `conflicts` the cluster is
-// opened with later, also when the mode was never recorded.
+// The first use of a bucket decides whether it keeps siblings. That mode persists whatever `conflicts` option
+// the cluster is later opened with, even if the mode was never recorded.
 
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import { openCluster, quick, temporary } from '../../runtime/threads/cluster-hel
 
 const last = { conflicts: 'last-write-wins' } as const
 
-/** Puts twice without a context, and answers the number of values that a read returns. */
+/** Puts twice without a context, and returns the number of values that a read then finds. */
 async function valuesAfterTwoPuts(
   cluster: Pick<Cluster, 'bucket'>,
   name: string,
@@ -22,7 +22,7 @@ async function valuesAfterTwoPuts(
   return (await bucket.get(key)).values.length
 }
 
-/** Opens, uses and closes a cluster; answers its warnings. */
+/** Opens, uses and closes a cluster. Returns the warnings that it logged. */
 async function life(options: ClusterOptions, use: (cluster: Cluster) => Promise<void>): Promise<string[]> {
   const said: string[] = []
   const log = (level: string, text: string) => (level === 'info' ? undefined : said.push(text))
@@ -31,7 +31,7 @@ async function life(options: ClusterOptions, use: (cluster: Cluster) => Promise<
   return said
 }
 
-test('put, put, get: one value in a last-write-wins cluster, two in any other', async () => {
+test('two blind puts leave one value in a last-write-wins cluster, and two otherwise', async () => {
   const latest = await openCluster(last)
   expect(latest.options.conflicts).toBe('last-write-wins')
   expect(await valuesAfterTwoPuts(latest, 'users')).toBe(1)
@@ -40,14 +40,14 @@ test('put, put, get: one value in a last-write-wins cluster, two in any other', 
   const usual = await openCluster()
   expect(usual.options.conflicts).toBe('siblings')
   expect(await valuesAfterTwoPuts(usual, 'users')).toBe(2)
-  // Redis clients have this mode only.
+  // The default bucket is always last-write-wins, the only mode that Redis clients support.
   expect(await valuesAfterTwoPuts(await openCluster({ conflicts: 'siblings' }), 'default')).toBe(1)
   await expect(Cluster.open({ conflicts: 'newest' as 'siblings' })).rejects.toMatchObject({
     code: 'option-invalid',
   })
 })
 
-test('existing buckets keep their mode, recorded or not, and so do new ones', async () => {
+test('a bucket keeps its mode, recorded or not, when the default of the cluster changes', async () => {
   const dir = temporary()
   await life({ dir }, async (cluster) => {
     expect(await valuesAfterTwoPuts(cluster, 'plain')).toBe(2)
@@ -69,7 +69,8 @@ test('existing buckets keep their mode, recorded or not, and so do new ones', as
   expect(said[0]).toContain('shaped')
   expect(said[0]).not.toContain('latest')
 
-  // Opened with the first default again: buckets made in between keep their mode, and so do those made now.
+  // Reopen with the original default. Buckets created in the previous run keep their mode, and so will those
+  // created in this one.
   await life({ dir }, async (cluster) => {
     expect(await valuesAfterTwoPuts(cluster, 'fresh')).toBe(1)
     expect(cluster.bucket('fresh-and-shaped').properties).toMatchObject({ ...last, r: 1 })
@@ -82,7 +83,7 @@ test('existing buckets keep their mode, recorded or not, and so do new ones', as
   expect(again).toEqual([])
 })
 
-test('without buckets.json the objects tell the mode', async () => {
+test('without buckets.json, the mode is recovered from the stored objects', async () => {
   const dir = temporary()
   await life({ dir }, async (cluster) => {
     const [latest, carts] = [cluster.bucket('latest', last), cluster.bucket('carts', { n: 1, r: 1, w: 1 })]
@@ -95,7 +96,7 @@ test('without buckets.json the objects tell the mode', async () => {
   })
 })
 
-test('the log names a bucket whose mode is changed, and both modes', async () => {
+test('a change of mode is logged with the bucket and both modes', async () => {
   const said = await life({}, async (cluster) => {
     cluster.bucket('carts', { conflicts: 'siblings' })
     cluster.bucket('users', last)
@@ -147,7 +148,7 @@ test('another thread has the same modes, and the mode of a bucket that it uses f
   })
 })
 
-test('a thread learns that its properties of a bucket could not be stored, and the cluster goes on', async () => {
+test('an attached thread gets an error if its bucket properties cannot be stored, and the cluster keeps working', async () => {
   const dir = temporary()
   await life({ dir }, async (cluster) => {
     mkdirSync(join(dir, 'buckets.json'))

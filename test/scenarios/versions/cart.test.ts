@@ -1,5 +1,5 @@
-// Dynamo 1 and 4.4: the shopping cart. A network partition splits the nodes into two halves. Customers go on adding
-// items on both sides, and every acknowledged addition is in the cart when the halves are connected again.
+// The shopping cart of Dynamo 1 and 4.4. A network partition splits the nodes into two sides. Customers keep
+// adding items on both, and every acknowledged addition is in the cart once the partition heals.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -31,8 +31,9 @@ function itemsOf(texts: readonly string[]): Set<string> {
 }
 
 /**
- * Reads the cart through a node, adds an item, and writes it back; true when the write was acknowledged. When the cart
- * cannot be read, because none of its nodes is on this side, it writes the item without a context.
+ * Reads the cart through a node, adds an item, and writes it back. Returns true if the write was
+ * acknowledged. If the cart cannot be read, because none of its nodes is on this side, the item is written
+ * without a context.
  */
 function add(world: World, via: NodeId, key: string, item: string): boolean {
   const read = get(world, key, { r: 1, via, timeoutMs: 300 })
@@ -45,13 +46,13 @@ function add(world: World, via: NodeId, key: string, item: string): boolean {
 }
 
 describe('a cart during a network partition', () => {
-  it('takes additions on both sides, and has them all afterwards', () => {
+  it('accepts additions on both sides, and has them all afterwards', () => {
     for (const seed of seeds(1, 20)) {
       const world = startWorld({ seed, nodes: 5 })
       const keys = ['ann', 'bob', 'cy']
       for (const key of keys) mustPut(world, key, 'start', { w: 3 })
       split(world)
-      // Each side detects the partition by missing answers.
+      // Each side detects the partition through missing responses.
       for (const via of [...left, ...right]) {
         for (let i = 0; i < 20; i++) world.client.get(`some ${i}`, { r: 3, via })
       }
@@ -75,8 +76,8 @@ describe('a cart during a network partition', () => {
         const items = itemsOf(textsOf(object))
         for (const item of added.get(key) ?? [])
           expect(items.has(item), `${item} of ${key}, seed ${seed}`).toBe(true)
-        // The later cart of a side has replaced its earlier ones: one value for each side, and those of writes without
-        // an answer.
+        // On each side, later carts have replaced earlier ones. That leaves one sibling per side, plus those
+        // of writes that got no response.
         expect(object?.siblings.length).toBeLessThanOrEqual(8)
         const [first, second, third] = valuesAtEach(world, key)
         expect(second).toEqual(first)

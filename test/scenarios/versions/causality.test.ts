@@ -1,6 +1,7 @@
-// Dynamo 4.4 with dotted version vectors: a read of all replicas returns exactly the values that no other write has
-// replaced. Three clients write three keys at once while messages are repeated, reordered and lost. An oracle outside
-// of the cluster, which knows only the values and what each writer had read, decides what is right.
+// Causality (Dynamo 4.4) with dotted version vectors: a read of all replicas returns exactly the values that
+// no other write has replaced. Three clients write three keys concurrently, while messages are duplicated,
+// reordered and lost. An oracle outside the cluster, which knows only the values and what each writer had
+// read, decides which results are correct.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -9,7 +10,7 @@ import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'
 
 describe('causality is exact', () => {
-  it('with messages that are repeated and reordered', () => {
+  it('when messages are duplicated and reordered', () => {
     let siblings = 0
     for (const seed of seeds(1, 60)) {
       const random = seededRandom(seed, 3)
@@ -31,7 +32,7 @@ describe('causality is exact', () => {
     expect(siblings, 'the runs were no test without concurrent writers').toBeGreaterThan(2)
   })
 
-  it('with messages that are lost: never a wrong value, and no acknowledged write is missing', () => {
+  it('when messages are lost: no read returns a wrong value or misses an acknowledged write', () => {
     let indeterminate = 0
     for (const seed of seeds(1, 60)) {
       const random = seededRandom(seed, 4)
@@ -60,7 +61,7 @@ describe('causality is exact', () => {
 })
 
 describe('the oracle', () => {
-  it('the check finds faults: with r + w <= n some reads miss an acknowledged write', () => {
+  it('detects that with r + w <= n some reads miss an acknowledged write', () => {
     const missed = Array.from({ length: 20 }, (_, index) => index + 1).filter((seed) => {
       const world = startWorld({ seed: 2_000 + seed, nodes: 4 })
       setNetwork(world, { loss: 0.2, delayMsMax: 3 })

@@ -1,5 +1,5 @@
-// A clock entry of an actor covers all its events up to that number. A coordinator that lost a copy without a restart
-// does not hold all its events any more, so it continues as another actor.
+// An actor's clock entry covers all its events up to that counter. A coordinator that loses an object without
+// restarting no longer holds all its own events, so it continues under a new actor ID.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -22,8 +22,8 @@ import {
 } from '../../lab/sim/helpers.js'
 import { memoryAt } from '../../lab/sim/looks.js'
 
-describe('a coordinator that lost its copy of a key without a restart', () => {
-  it('because one read of the disk failed: its next blind write loses no acknowledged one', () => {
+describe('a coordinator that lost its replica of a key without a restart', () => {
+  it('through a failed disk read loses no acknowledged write with its next blind write', () => {
     let plan: Store | undefined
     let isRotten = false
     let world!: World
@@ -52,13 +52,13 @@ describe('a coordinator that lost its copy of a key without a restart', () => {
     const key = keyLedBy(world, 1)
     row = objectRow(partitionOfKey(world, key), internalKey(key))
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
-    // All in one life of the first node: it coordinates 'a', which the third does not get.
+    // The first node does not restart in this test. It coordinates 'a', which the third node misses.
     separate(world, first, third)
     mustPut(world, key, 'a', { w: 2, dw: 2, coordinator: first })
     world.pass(10_000)
     world.network.healAll()
     world.pass(10_000)
-    // Other objects fill its memory, so the copy is on the disk only.
+    // Fill its memory with other objects, so that the key is only on disk.
     const memory = memoryAt(world, first)
     let i = 0
     while (memory.hasAllRows) {
@@ -70,13 +70,14 @@ describe('a coordinator that lost its copy of a key without a restart', () => {
       if (more % 20 === 0) world.pass(50)
     }
     world.pass(5_000)
-    // One read of a bad block.
+    // Make one read hit a bad block.
     isRotten = true
-    // The copy of a write that the third coordinates replaces the unreadable copy.
+    // A write that the third node coordinates replaces the unreadable object.
     mustPut(world, key, 'b', { w: 3, coordinator: third })
     isRotten = false
     expect(valuesAtEach(world, key)[0]).toContain('b')
-    // The comment there: "the clock that came has not seen it, so repair brings it back". Before that:
+    // The clock of 'b' does not cover 'a', so a repair would bring 'a' back. The first node coordinates a
+    // blind write before that happens.
     mustPut(world, key, 'c', { w: 3, coordinator: first })
     const { object } = mustGet(world, key, { r: 3 })
     const texts = object?.siblings.map(({ value }) => `${Buffer.from(value)}`).sort()
@@ -84,12 +85,12 @@ describe('a coordinator that lost its copy of a key without a restart', () => {
     expect(copyAt(world, second, key)).toBeDefined()
   })
 
-  it('because the buffer evicted it: its next blind write replaces nothing at the others', () => {
+  it('through eviction replaces nothing at the other replicas with its next blind write', () => {
     const world = startWorld({ seed: 4, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
     mustPut(world, key, 'a', { w: 3, level: 'memory', coordinator: first })
-    // The first node's buffer fills with keys whose other replicas are not the second and the third.
+    // Fill the first node's buffer with keys that the second node does not store.
     let i = 0
     for (let filled = 0; filled < 2_000; i++) {
       const other = `fill ${i}`

@@ -1,6 +1,7 @@
-// A trap of Dynamo 4.4 with buffered writes (riak_kv#679): a coordinator that lost its last writes and continues its
-// counter from the disk issues the same dots again. The other replicas have seen these dots, and silently drop the new
-// values. A new incarnation in every life prevents this. Each test also runs with the bug planted, and must fail then.
+// A trap in Dynamo 4.4 with buffered writes (riak_kv#679). A coordinator that lost its last writes and
+// continues its counter from disk issues the same dots again. The other replicas have already seen those
+// dots, and silently drop the new values. A new incarnation number for every run prevents this. The scenarios
+// also run with the bug planted, to show that they detect it.
 
 import { describe, expect, it } from 'vitest'
 import type { Context } from '../../../src/core/versions/object.js'
@@ -43,7 +44,7 @@ function forgotten(seed: number, sameIncarnation: boolean): Story {
   // Its log was written but never fsynced, so the power cut deletes it.
   const node = nodeOf(world, 1)
   node.disk = node.disk.crash('power')
-  // It receives no answers, so it does not recover its lost writes; the others receive its messages.
+  // Node 1 gets no responses, so it cannot recover its lost writes. The others still receive its messages.
   const others = preference(world, key).slice(1, 3)
   for (const other of others) world.network.cutLink(other, 1)
   world.start()
@@ -72,29 +73,35 @@ describe('a coordinator that lost its writes', () => {
     for (const values of valuesAtEach(story.world, story.key)) expect(values).toEqual(['v5', 'v6'])
   })
 
-  it.each([1, 2, 3, 4, 5])('makes a write with a context from another replica (seed %i)', (seed) => {
-    const story = forgotten(seed, false)
-    const { world, key, others } = story
-    const other = copyAt(world, others[0] as number, key)
-    if (other === undefined) throw new Error('the other replica has the key')
-    mustPut(world, key, 'v6', { w: 1, coordinator: 1, context: contextOf(other) })
-    world.pass(10)
-    healed(story)
-    for (const values of valuesAtEach(world, key)) expect(values).toEqual(['v6'])
-  })
+  it.each([1, 2, 3, 4, 5])(
+    'replaces them with a write whose context comes from another replica (seed %i)',
+    (seed) => {
+      const story = forgotten(seed, false)
+      const { world, key, others } = story
+      const other = copyAt(world, others[0] as number, key)
+      if (other === undefined) throw new Error('the other replica has the key')
+      mustPut(world, key, 'v6', { w: 1, coordinator: 1, context: contextOf(other) })
+      world.pass(10)
+      healed(story)
+      for (const values of valuesAtEach(world, key)) expect(values).toEqual(['v6'])
+    },
+  )
 
-  it.each([1, 2, 3])('with the bug planted, the blind write is lost on the others (seed %i)', (seed) => {
-    const story = forgotten(seed, true)
-    mustPut(story.world, story.key, 'v6', { w: 1, coordinator: 1 })
-    story.world.pass(10)
-    healed(story)
-    for (const node of story.others) {
-      const values = copyAt(story.world, node, story.key)?.siblings.map((each) => `${each.value}`)
-      expect(values).toEqual(['v5'])
-    }
-  })
+  it.each([1, 2, 3])(
+    'has its blind write dropped by the other replicas, with the bug planted (seed %i)',
+    (seed) => {
+      const story = forgotten(seed, true)
+      mustPut(story.world, story.key, 'v6', { w: 1, coordinator: 1 })
+      story.world.pass(10)
+      healed(story)
+      for (const node of story.others) {
+        const values = copyAt(story.world, node, story.key)?.siblings.map((each) => `${each.value}`)
+        expect(values).toEqual(['v5'])
+      }
+    },
+  )
 
-  it('with the bug planted, a context from another replica reveals it: it covers writes that were never made', () => {
+  it('refuses a context from another replica as invalid, with the bug planted', () => {
     const { world, key, others } = forgotten(1, true)
     const other = copyAt(world, others[0] as number, key)
     if (other === undefined) throw new Error('the other replica has the key')
@@ -141,7 +148,7 @@ function stormyRun(seed: number, sameIncarnation: boolean): ReturnType<typeof wa
       world.start()
     },
   })
-  // The planted bug makes the oracle fail; here only the dots count.
+  // The planted bug makes the oracle fail, but only the dots matter here.
   try {
     workload.run()
   } catch (error) {
@@ -151,7 +158,7 @@ function stormyRun(seed: number, sameIncarnation: boolean): ReturnType<typeof wa
 }
 
 describe('dots', () => {
-  it('are never issued twice, through all failures', () => {
+  it('are never issued twice, despite kills and power failures', () => {
     let issued = 0
     for (const seed of seeds(1, 40)) {
       const dots = stormyRun(seed, false)
@@ -161,12 +168,12 @@ describe('dots', () => {
     expect(issued).toBeGreaterThan(runs(500))
   })
 
-  it('are issued twice when a life keeps the incarnation of the last one', () => {
+  it('are issued twice if a restarted node reuses its incarnation number', () => {
     const found = [1, 2, 3, 4, 5, 6, 7, 8].filter((seed) => stormyRun(seed, true).twice.size > 0)
     expect(found.length).toBeGreaterThan(0)
   })
 
-  it(`have actors that never repeat: 8 nodes, ${restarts} restarts`, () => {
+  it(`never reuse an actor ID in ${restarts} restarts of 8 nodes`, () => {
     const world = startWorld({ seed: 9, nodes: 8 })
     const actors = new Set<number>()
     for (let restart = 0; restart <= restarts; restart++) {

@@ -1,5 +1,6 @@
-// A merge of concurrent writes may be larger than a client may write (`objectBytesMax`, an eighth of a node's memory). Replicas
-// store it all the same: repair is never refused for its size. Each value here is within `valueBytesMax`.
+// Merging concurrent writes can produce a larger object than a client may write (`objectBytesMax`, an eighth
+// of a node's memory). Replicas still store it, because a repair is never refused for its size. Each single
+// value here is within `valueBytesMax`.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -9,7 +10,7 @@ import { copyAt, keyLedBy, mustGet, nodeOf, preference, startWorld } from '../..
 const memoryBytes = 1024 * 1024
 const large = memoryBytes / 16 - 100
 
-describe('two clients put at once, 64 KB each', () => {
+describe('after two concurrent puts of 64 KB each', () => {
   function together(seed: number) {
     const world = startWorld({ seed, nodes: 3, memoryBytes, network: { delayMsMin: 2, delayMsMax: 3 } })
     const key = keyLedBy(world, 1)
@@ -22,7 +23,7 @@ describe('two clients put at once, 64 KB each', () => {
     return { world, key, third }
   }
 
-  it('and a node that loses its disk catches up completely', () => {
+  it('a node that loses its disk catches up completely', () => {
     const { world, third } = together(1)
     nodeOf(world, third).wipe()
     world.tellSupervisor({
@@ -36,7 +37,7 @@ describe('two clients put at once, 64 KB each', () => {
     expect(world.whole).toBe(true)
   })
 
-  it('and a read repairs the replica that lacks a copy', () => {
+  it('a wiped replica gets both siblings back', () => {
     const { world, key, third } = together(2)
     nodeOf(world, third).wipe()
     world.tellSupervisor({

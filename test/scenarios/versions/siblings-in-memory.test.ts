@@ -1,5 +1,5 @@
-// Siblings of a bucket that is kept in memory only: a node may evict its copy when memory is full, while other replicas
-// still hold values that it coordinated. Its next writes must not claim to have replaced them.
+// Siblings in a memory-only bucket. A node may evict its replica when memory is full, while other replicas
+// still hold values that it coordinated. Its next writes must not claim to replace those values.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -16,7 +16,7 @@ import {
 } from '../../lab/sim/helpers.js'
 import { memoryAt } from '../../lab/sim/looks.js'
 
-describe('a coordinator that has evicted its copy', () => {
+describe('a coordinator that has evicted its replica', () => {
   it('loses no value that others hold, however many writes it coordinates afterwards', () => {
     const world = startLedWorld({ seed: 5, nodes: 3 })
     const key = keyLedBy(world, 1)

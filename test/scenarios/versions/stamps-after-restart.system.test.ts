@@ -1,5 +1,5 @@
-// The wall clock was set back while the cluster was closed. In the next process all nodes and gateways make later
-// stamps than any stored one, also a node that has lost its store.
+// The wall clock moved backwards while the cluster was closed. In the next process, all nodes and gateways
+// issue timestamps later than any stored one, including a node that has lost its store.
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js
 
 const hour = 3_600_000
 
-test('one node has a stamp of an hour from now, and all others continue from there', async () => {
+test('all nodes and the gateway adopt the timestamp floor of a node that is an hour ahead', async () => {
   const dir = temporary()
   const before = await openCluster({ dir })
   await before.bucket('default').put('k', 'before')

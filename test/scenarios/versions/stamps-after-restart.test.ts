@@ -1,5 +1,5 @@
-// Last-write-wins after a restart: new writes have later stamps than all stored ones, also when the wall clock was set
-// back meanwhile. All writes are sequential.
+// Last-write-wins after a restart. New writes get later timestamps than all stored ones, even if the wall
+// clock has moved backwards in between. All writes in these tests are sequential.
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
@@ -20,14 +20,14 @@ import {
 
 const latest = { conflicts: 'last-write-wins' } as const
 
-it('three nodes, w 2 and r 2: a write of another coordinator is not lost at once', () => {
+it('a write by a restarted coordinator does not hide a later write through another coordinator', () => {
   const world = startWorld({ seed: 1, nodes: 3 })
   const key = keyLedBy(world, 1)
   const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
   mustPut(world, key, 'v0', { ...latest, w: 3 })
   world.kill(first)
   world.pass(1_000)
-  // The first and the second node lose their link; then the first loses its links to all.
+  // The first node loses its link to the second, and then to all others.
   separate(world, first, second)
   mustPut(world, key, 'v1', { ...latest, w: 2, coordinator: first })
   for (const other of [0, third]) separate(world, first, other)
@@ -38,7 +38,7 @@ it('three nodes, w 2 and r 2: a write of another coordinator is not lost at once
   expect(values(world, key, { ...latest, r: 2 })).toEqual(['v2'])
 })
 
-it('the same for a delete: an acknowledged deletion holds', () => {
+it('a write by restarted primaries does not hide a later delete through fallbacks', () => {
   const world = startWorld({ seed: 2, nodes: 5 })
   const key = keyLedBy(world, 1)
   const owners = preference(world, key).slice(0, 3)
@@ -61,7 +61,7 @@ it('the same for a delete: an acknowledged deletion holds', () => {
   expect(values(world, key, { ...latest, r: 3 })).toEqual([])
 })
 
-it('a wall clock that shows the year 2226 for a while costs no write, then or later', () => {
+it('a wall clock that is temporarily 200 years ahead loses no write, then or later', () => {
   const world = startWorld({ seed: 3, nodes: 3 })
   const centuries = 200 * 365 * 24 * 3_600_000
   for (const offset of [0, centuries, -centuries]) {
@@ -76,16 +76,16 @@ it('a wall clock that shows the year 2226 for a while costs no write, then or la
   }
 })
 
-describe('the wall clock was set back by an hour', () => {
+describe('new timestamps stay ahead of stored ones when the wall clock moves back an hour', () => {
   const hour = 3_600_000
 
-  /** The greatest stamp of a key, at any node. */
+  /** Returns the greatest timestamp of a key on any node. */
   const stampOf = (world: World, key: string) =>
     Math.max(
       ...[1, 2, 3].flatMap((node) => copyAt(world, node, key)?.siblings.map(({ stamp }) => stamp) ?? []),
     )
 
-  /** Runs until all are answered. */
+  /** Sends `count` puts, and runs until all are acknowledged. */
   const putMany = (world: World, key: string, count: number, options: SimWrite) => {
     const requests = Array.from({ length: count }, (_, i) => world.client.put(key, `v${i}`, options))
     expect(world.runUntil(() => requests.every(({ answer }) => answer?.type === 'put-answered'))).toBe(true)
@@ -96,12 +96,12 @@ describe('the wall clock was set back by an hour', () => {
     ['gateways stamp', startWorld, 1],
     ['coordinators stamp', startLedWorld, 1],
     ['no batch is waited for', startWorld, 0],
-  ] as const)('while the store was open: puts that %s', (_who, start, dw) => {
+  ] as const)('while the store is open (%s)', (_who, start, dw) => {
     const how = { ...latest, w: 3, dw }
     const world = start({ seed: 7, nodes: 3 })
     mustPut(world, 'a', 'v', how)
     world.wallOffset -= hour
-    // So many stamps that they pass the last time that the clock has shown.
+    // Issue enough timestamps to pass the latest time that the clock has shown.
     putMany(world, 'a', 3_000, how)
     const stored = stampOf(world, 'a')
     world.crashAndRestart('process', 1)
@@ -110,7 +110,7 @@ describe('the wall clock was set back by an hour', () => {
     expect(stampOf(world, 'b')).toBeGreaterThan(stored)
   })
 
-  it('between the stamp of a gateway and the batch that stores it', () => {
+  it('after a gateway has timestamped a put, but before its batch is stored', () => {
     const world = startWorld({ seed: 8, nodes: 3 })
     mustPut(world, 'a', 'v', { ...latest, w: 3 })
     const before = stampOf(world, 'a')
@@ -127,7 +127,7 @@ describe('the wall clock was set back by an hour', () => {
     expect(stampOf(world, 'b')).toBeGreaterThan(stored)
   })
 
-  it('a node that has lost its store coordinates a write that replaces the versions of the others', () => {
+  it('and the coordinator has lost its store, so its write still wins on the other replicas', () => {
     const world = startWorld({ seed: 9, nodes: 3 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]

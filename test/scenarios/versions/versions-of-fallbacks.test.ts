@@ -1,4 +1,4 @@
-// Versions made by fallbacks, and by coordinators that lost a copy without a restart.
+// Versions that fallbacks create while the primaries are down, and large concurrent puts.
 
 import { describe, expect, it } from 'vitest'
 import type { StoredObject } from '../../../src/core/versions/object.js'
@@ -19,7 +19,7 @@ import {
 } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 
-describe('while all three primaries are down', () => {
+describe('while all primaries are down', () => {
   it('a thousand read-modify-writes leave one value with a clock of about ten entries, not of a thousand', () => {
     const world = startWorld({ seed: 1, nodes: 6 })
     const key = keyLedBy(world, 1)
@@ -35,7 +35,7 @@ describe('while all three primaries are down', () => {
     expect(object?.clock.length).toBeLessThanOrEqual(20)
   })
 
-  it('a value that was read, changed twelve times within a second, and deleted is gone', () => {
+  it('a value that is updated twelve times within a second and then deleted stays deleted', () => {
     const back: string[] = []
     for (const seed of seeds(1, 20)) {
       const world = startWorld({ seed, nodes: 6 })
@@ -55,13 +55,13 @@ describe('while all three primaries are down', () => {
       drainHints(world)
       settle(world)
       const later = valuesAtEach(world, key)[0]
-      // 'old' was at the primaries only: no client has read it, so it stays.
+      // 'old' was only on the primaries. No client has read it, so it survives.
       if (now.length > 0 || later?.join() !== 'old') back.push(`seed ${seed}: ${now}; at home: ${later}`)
     }
     expect(back).toEqual([])
   })
 
-  it('the same in a bucket with n = 1, while its only primary is down', () => {
+  it('read-modify-writes also keep the clock small with n = 1', () => {
     const world = startWorld({ seed: 1, nodes: 3, n: 1 })
     const key = keyLedBy(world, 1)
     sendAway(world, [1])
@@ -73,7 +73,7 @@ describe('while all three primaries are down', () => {
     expect(mustGet(world, key, { n: 1, r: 1 }).object?.clock.length).toBeLessThanOrEqual(20)
   })
 
-  it('siblings are limited as always: the 101st blind put is refused', () => {
+  it('the sibling limit still applies to blind puts', () => {
     const world = startWorld({ seed: 1, nodes: 6 })
     const key = keyLedBy(world, 1)
     sendAway(world, preference(world, key).slice(0, 3))
@@ -87,7 +87,7 @@ describe('while all three primaries are down', () => {
     expect(refused).toContain('too-many-siblings')
   })
 
-  it('blind puts of 2 KB, each well within the limits, do not end the threads of the fallbacks', () => {
+  it('many blind puts of 2 KB, each well within the limits, do not crash the fallbacks', () => {
     const world = startWorld({ seed: 1, nodes: 6 })
     const key = keyLedBy(world, 1)
     sendAway(world, preference(world, key).slice(0, 3))
@@ -95,18 +95,19 @@ describe('while all three primaries are down', () => {
     expect(mustGet(world, key, { r: 3 }).object?.siblings.length).toBeGreaterThan(0)
   })
 
-  it('a primary has died once before: reads return the last acknowledged write (with right clocks)', () => {
+  it('a write through a fallback wins over the writes of a primary that had restarted, given correct clocks', () => {
     const world = startWorld({ seed: 2, nodes: 3, n: 1 })
     const key = keyLedBy(world, 1)
     const options = { n: 1, w: 1, dw: 1, conflicts: 'last-write-wins' } as const
     mustPut(world, key, 'first', options)
-    // The stamps of a new life are later than all that the last one stored (docs/internals/versions.md).
+    // A new incarnation's timestamps are later than all that the previous one stored
+    // (docs/internals/versions.md).
     world.kill(1)
     world.pass(1_000)
     mustPut(world, key, 'second', options)
     world.pass(5_000)
     sendAway(world, [1])
-    // The coordinator is a fallback, which takes the stamp from its clock.
+    // The coordinator is a fallback, which takes the timestamp from its clock.
     mustPut(world, key, 'third', options)
     world.pass(1_000)
     world.start()
@@ -115,8 +116,8 @@ describe('while all three primaries are down', () => {
   })
 })
 
-describe('three clients that put at once, through three coordinators', () => {
-  it('a value of 100 KB each (the limit is 112 KB): no node dies of it', () => {
+describe('three concurrent puts through three coordinators', () => {
+  it('crash no node with values of 100 KB each (the limit is 112 KB)', () => {
     const world = startWorld({ seed: 5, nodes: 3, network: { delayMsMin: 2, delayMsMax: 3 } })
     const key = keyLedBy(world, 1)
     for (const coordinator of [1, 2, 3])
