@@ -22,7 +22,7 @@ export interface KnownNodes {
 //                    up    slow, suspected   full   any other
 //     isHealthy      yes   no                no     no
 //     isReadable     yes   no                yes    no
-//     takesWrites    yes   yes               no     no
+//     acceptsWrites  yes   yes               no     no
 //     isAlive        yes   yes               yes    no
 
 /** Whether the node responds at its usual speed and accepts writes. */

@@ -56,7 +56,7 @@ export function nodeIn(word: DeciderWord): NodeId {
   return Number(word & nodeMask)
 }
 
-export function stampIn(word: DeciderWord): Timestamp {
+export function timestampIn(word: DeciderWord): Timestamp {
   return Number(word >> nodeBits)
 }
 

@@ -21,9 +21,9 @@ import { Suspicion } from '../core/membership/suspicion.js'
 import { singleAddress } from '../core/protocol/address.js'
 import type {
   Broadcast,
+  DispatcherMessage,
   Envelope,
   HintedHandoffMessage,
-  HostMessage,
   Message,
   VnodeMessage,
   WatchMessage,
@@ -341,7 +341,7 @@ export class Dispatcher {
       this.countMessage(envelope.message)
       this.vnodes.receive(to.partition, envelope as Envelope<VnodeMessage>)
     } else if (to.kind === 'host') {
-      this.receiveOwn(envelope as Envelope<HostMessage>)
+      this.receiveOwn(envelope as Envelope<DispatcherMessage>)
     } else if (to.kind === 'client' || to.kind === 'machine') {
       this.ports.outside(envelope)
     } else if (!this.actors.receive(envelope)) {
@@ -390,7 +390,7 @@ export class Dispatcher {
     return { ...message, nodes }
   }
 
-  private receiveOwn(envelope: Envelope<HostMessage>): void {
+  private receiveOwn(envelope: Envelope<DispatcherMessage>): void {
     const { message } = envelope
     if (message.type === 'nodes-changed') this.nodesChanged(envelope as Envelope<NodesChanged>)
     else if (message.type === 'ring-changed') this.ringChanged(envelope as Envelope<RingChanged>)

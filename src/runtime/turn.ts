@@ -24,7 +24,7 @@ import { type Envelope, type Message, PlainEnvelope, type Protocol } from '../co
 import { isHintKey } from '../core/protocol/hint.js'
 import { type ReplicaSum, unknownSum } from '../core/protocol/pages.js'
 import type { Level } from '../core/protocol/write.js'
-import { type Located, latestStamp, modeAt, modeOf } from '../core/versions/encoded-object.js'
+import { type Located, latestTimestamp, modeAt, modeOf } from '../core/versions/encoded-object.js'
 import { latestOf } from '../core/versions/merge.js'
 import { isVolatile } from '../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
@@ -272,7 +272,7 @@ export class DispatcherTurn implements Turn {
     level: Level,
     volatile: boolean,
   ): void {
-    this.journal?.noteStamp(latestStamp(encoded))
+    this.journal?.noteStamp(latestTimestamp(encoded))
     this.store(partition, key, hash, encoded, level, volatile)
   }
 

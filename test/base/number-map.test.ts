@@ -65,5 +65,5 @@ test('0 is the number of no request', () => {
   expect(map.get(0)).toBeUndefined()
   expect(map.has(0)).toBe(false)
   expect(map.delete(0)).toBe(false)
-  expect(() => map.set(0, 'x')).toThrow('no request')
+  expect(() => map.set(0, 'x')).toThrow('not a valid request ID')
 })

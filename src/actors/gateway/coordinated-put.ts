@@ -64,7 +64,7 @@ export function putByCoordinator(
   const put: CoordinatedPut = {
     envelope,
     begunAt: turn.now,
-    stamp: stampOf(state, envelope.message, turn),
+    stamp: nextPutTimestamp(state, envelope.message, turn),
     read: earlier.read,
     direct: earlier.direct,
     mayBeStored: earlier.mayBeStored === true,
@@ -86,7 +86,7 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: Turn): void {
  * Returns a timestamp that orders this gateway's last-write-wins puts, even within one millisecond or when
  * the clock moves backwards.
  */
-function stampOf(state: GatewayState, { conflicts, context }: Put, turn: Turn): Timestamp {
+function nextPutTimestamp(state: GatewayState, { conflicts, context }: Put, turn: Turn): Timestamp {
   if (conflicts === 'siblings') return 0
   state.lastStamp = nextWriteTimestamp(undefined, context, state.lastStamp, turn.wall)
   return state.lastStamp

@@ -30,7 +30,7 @@ import {
   type KnownNodes,
 } from '../active-preference.js'
 import { fullAmong, nextRequest, type Turn } from '../actor.js'
-import { inLogOrder, nodeIn, stampIn } from '../deciders.js'
+import { inLogOrder, nodeIn, timestampIn } from '../deciders.js'
 import { sendToDecider } from './ask-decider.js'
 import { noteUnseen } from './coordinated-put.js'
 import { isFinal, readMemory } from './memory-read.js'
@@ -73,7 +73,7 @@ export function decide(
     const details = { needed: w, reached: 0, of: n, ...fullAmong(state, primaries) }
     return fail({ envelope }, 'unavailable', details, turn)
   }
-  const choice = decider === undefined ? undefined : { decider, term: stampIn(word), tries }
+  const choice = decider === undefined ? undefined : { decider, term: timestampIn(word), tries }
   if (choice !== undefined && decider !== named)
     return sendToDecider(state, ring, envelope, choice, undefined, turn)
   if (choice !== undefined && isExact(message)) {

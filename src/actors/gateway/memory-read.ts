@@ -9,7 +9,7 @@
 import { onlyMalformed } from '../../base/bytes.js'
 import type { Get } from '../../core/protocol/read.js'
 import type { PriorRead, Put } from '../../core/protocol/write.js'
-import { latestStamp } from '../../core/versions/encoded-object.js'
+import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { merge } from '../../core/versions/merge.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
@@ -53,6 +53,6 @@ export function readMemory(message: Get | Put, turn: Turn): ReplicaRead | undefi
 export function isFinal({ object, isAgreed }: ReplicaRead, term: SettledTerm, turn: Turn): boolean {
   if (!isAgreed) return false
   if (object === undefined) return turn.now >= term.strayUntil
-  const stamp = latestStamp(object)
+  const stamp = latestTimestamp(object)
   return stamp >= term.since && stamp <= term.until
 }

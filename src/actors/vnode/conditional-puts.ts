@@ -11,7 +11,7 @@ import type { NodeId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
-import { latestStamp } from '../../core/versions/encoded-object.js'
+import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { latestOf } from '../../core/versions/merge.js'
 import { codecOf, withMode } from '../../core/versions/mode.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -201,7 +201,7 @@ function isOfEarlierTerm({ term }: VnodeState, local: StoredObject): boolean {
 /** Whether the gateway found this version on w primaries. */
 function isAgreed({ priorRead }: Put, local: StoredObject): boolean {
   if (priorRead?.object === undefined || !priorRead.isAgreed) return false
-  return latestStamp(priorRead.object) === latestOf(local).stamp
+  return latestTimestamp(priorRead.object) === latestOf(local).stamp
 }
 
 /** Stores the version locally, because the decider must not forget what it has reported. */

@@ -16,7 +16,7 @@ import {
   isVolatileEncoded,
   modeOf,
   replaces,
-  stampOf,
+  timestampOf,
 } from '../../core/versions/encoded-object.js'
 import { isLater as isLaterSibling, latestOf, merge } from '../../core/versions/merge.js'
 import { conflictsOf, isVolatile, withCopies } from '../../core/versions/mode.js'
@@ -163,7 +163,7 @@ function replaceLatest(
   const level = volatile ? 'memory' : copy.level
   const isKnown = isDirect(envelope) && local !== undefined
   const existed = isKnown && isLive(local, turn.wall)
-  const before = isKnown && isTombstone(copy.object) ? stampOf(local) : undefined
+  const before = isKnown && isTombstone(copy.object) ? timestampOf(local) : undefined
   turn.putEncoded(partition, key, copy.hash, copy.object, level, volatile)
   acknowledge(envelope, replicatedMessage(level, existed, false, astray, before), turn)
   return true

@@ -14,7 +14,7 @@ import type { Put } from '../../core/protocol/write.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { nextTimestamp } from '../../core/versions/timestamp.js'
 import type { Turn } from '../actor.js'
-import { type DeciderWord, deciderWord, nodeIn, noneYet, stampIn } from '../deciders.js'
+import { type DeciderWord, deciderWord, nodeIn, noneYet, timestampIn } from '../deciders.js'
 import type { PendingPut } from './pending.js'
 import type { Term, VnodeState } from './state.js'
 
@@ -65,8 +65,8 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
   const { self, term } = state
   const holder = nodeIn(word)
   const isFree = holder === 0 || holder === noneYet
-  if (!isFree && holder !== self.node && priorRead?.term !== stampIn(word)) return
-  const stamp = nextTimestamp(Math.max(state.lastStamp, stampIn(word)), turn.wall)
+  if (!isFree && holder !== self.node && priorRead?.term !== timestampIn(word)) return
+  const stamp = nextTimestamp(Math.max(state.lastStamp, timestampIn(word)), turn.wall)
   const taken = deciderWord(stamp, self.node)
   if (!turn.deciders.replace(self.partition, word, taken)) return
   state.lastStamp = stamp
@@ -171,7 +171,8 @@ function hasOpenDecisions({ pending }: VnodeState): boolean {
  */
 export function releaseWord({ self, term }: VnodeState, turn: Turn): void {
   const word = turn.deciders.read(self.partition)
-  if (nodeIn(word) === self.node) turn.deciders.replace(self.partition, word, deciderWord(stampIn(word), 0))
+  if (nodeIn(word) === self.node)
+    turn.deciders.replace(self.partition, word, deciderWord(timestampIn(word), 0))
   term.word = undefined
   term.leavesSince = 0
 }

@@ -174,16 +174,16 @@ export function readHead(reader: Reader): Head {
   const flags = reader.u8()
   let origin = noOrigin
   if ((flags & originFlag) !== 0) {
-    origin = { stamp: stampOf(reader), actor: stampOf(reader), counter: reader.varint() }
+    origin = { stamp: readTimestamp(reader), actor: readTimestamp(reader), counter: reader.varint() }
   }
   const hasExpiry = (flags & expiryFlag) !== 0
-  const expires = hasExpiry ? stampOf(reader) : 0
-  const expirySet = hasExpiry ? stampOf(reader) : 0
+  const expires = hasExpiry ? readTimestamp(reader) : 0
+  const expirySet = hasExpiry ? readTimestamp(reader) : 0
   const seen: Seen[] = []
   for (let left = countOf(reader, 9); left > 0; left--) {
     const node = reader.u8()
     if (seen.length > 0 && (seen.at(-1) as Seen).node >= node) throw new Malformed('nodes out of order')
-    seen.push({ node, stamp: stampOf(reader) })
+    seen.push({ node, stamp: readTimestamp(reader) })
   }
   return { origin, isExact: (flags & exactFlag) !== 0, expires, expirySet, seen }
 }
@@ -210,7 +210,7 @@ export function readItem(reader: Reader): Item {
   const kind = reader.u8()
   if (kind > kinds.once) throw new Malformed('unknown kind of item')
   const node = reader.u8()
-  const stamp = stampOf(reader)
+  const stamp = readTimestamp(reader)
   const part = kind === kinds.member || kind === kinds.once ? reader.latin1(reader.varint()) : ''
   if (kind === kinds.value) {
     const value = reader.raw(reader.varint())
@@ -218,7 +218,16 @@ export function readItem(reader: Reader): Item {
     return { name, kind, part, node, stamp, value, amount: 0n, base: 0 }
   }
   if (kind === kinds.member) return { name, kind, part, node, stamp, value: nothing, amount: 0n, base: 0 }
-  return { name, kind, part, node, stamp, value: nothing, amount: readInteger(reader), base: stampOf(reader) }
+  return {
+    name,
+    kind,
+    part,
+    node,
+    stamp,
+    value: nothing,
+    amount: readInteger(reader),
+    base: readTimestamp(reader),
+  }
 }
 
 /** Skips the rest of an item whose name has been read. */
@@ -229,7 +238,7 @@ export function skipRest(reader: Reader): void {
   if (kind === kinds.sum || kind === kinds.once) reader.skip(16)
 }
 
-function stampOf(reader: Reader): number {
+function readTimestamp(reader: Reader): number {
   const stamp = reader.f64()
   if (!(stamp >= 0 && stamp <= Number.MAX_SAFE_INTEGER)) throw new Malformed('a timestamp out of range')
   return stamp

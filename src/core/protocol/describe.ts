@@ -44,7 +44,7 @@ export function describeMessage(message: Message): string {
     case 'range':
     case 'fetch-entries': {
       const { type, prefix, fields, limit } = message
-      return `${type} ${printable(prefix)} by ${fields.join(', ') || 'key'}, ${limit === 0 ? 'their number' : `${limit} at most`}`
+      return `${type} ${printable(prefix)} by ${fields.join(', ') || 'key'}, ${limit === 0 ? 'count only' : `${limit} at most`}`
     }
     case 'range-answered':
     case 'entries-fetched':

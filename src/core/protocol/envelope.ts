@@ -131,7 +131,7 @@ export type WatchMessage =
   | ChannelMessageRefused
   | CountSubscribers
 
-export type HostMessage =
+export type DispatcherMessage =
   | Broadcast
   | Probe
   | Probed
@@ -289,7 +289,7 @@ export interface Protocol {
   readonly client: ClientMessage
   readonly supervisor: SupervisorMessage
   readonly machine: MachineMessage
-  readonly host: HostMessage
+  readonly host: DispatcherMessage
   readonly 'hinted-handoff': HintedHandoffMessage
   readonly 'anti-entropy': AntiEntropyMessage
   readonly claimant: ClaimantMessage

@@ -8,7 +8,7 @@ import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Partition } from '../../base/units.js'
 
 /** A request for one page of a list. core/indexing/terms.ts defines the entries. */
-export interface EntriesWanted {
+export interface EntriesQuery {
   /** The prefix of all keys in the bucket. */
   readonly prefix: string
   /** The fields by which the list is sorted. If empty, it is sorted by key. */
@@ -24,7 +24,7 @@ export interface EntriesWanted {
 }
 
 /** Client to gateway. The response is `range-answered` or `range-failed`. */
-export interface Range extends EntriesWanted {
+export interface Range extends EntriesQuery {
   readonly type: 'range'
   readonly r: number
 }
@@ -46,7 +46,7 @@ export interface RangeFailed {
 }
 
 /** Gateway to a node's dispatcher. The response is `entries-fetched` or `entries-failed`. */
-export interface FetchEntries extends EntriesWanted {
+export interface FetchEntries extends EntriesQuery {
   readonly type: 'fetch-entries'
 }
 

@@ -110,14 +110,14 @@ export interface Located {
 /** Whether both objects are single last-write-wins values and `newer` has the greater timestamp. */
 export function replaces(newer: Uint8Array, { bytes, start, end }: Located): boolean {
   if (!isLatest(newer, 0, newer.length) || !isLatest(bytes, start, end)) return false
-  return stampOfLatest(newer, 0) > stampOfLatest(bytes, start)
+  return timestampOfLatest(newer, 0) > timestampOfLatest(bytes, start)
 }
 
 function isLatest(bytes: Uint8Array, start: number, end: number): boolean {
   return bytes[start] === format && bytes[start + 1] === latestKind && end - start >= stampAt + 8
 }
 
-function stampOfLatest(bytes: Uint8Array, start: number): number {
+function timestampOfLatest(bytes: Uint8Array, start: number): number {
   return float64At(bytes, start + stampAt)
 }
 
@@ -127,13 +127,13 @@ export function isTombstone(bytes: Uint8Array): boolean {
 }
 
 /** Returns the timestamp of a single last-write-wins value. */
-export function stampOf({ bytes, start }: Located): Timestamp {
-  return stampOfLatest(bytes, start)
+export function timestampOf({ bytes, start }: Located): Timestamp {
+  return timestampOfLatest(bytes, start)
 }
 
 /** Returns the greatest timestamp in an object whose checksum has been verified. */
-export function latestStamp(encoded: Uint8Array): Timestamp {
-  if (encoded[1] === latestKind) return stampOfLatest(encoded, 0)
+export function latestTimestamp(encoded: Uint8Array): Timestamp {
+  if (encoded[1] === latestKind) return timestampOfLatest(encoded, 0)
   if (findOnly(encoded, 0, encoded.length)) return float64At(encoded, found.stampAt)
   return latestOf(decodeVerified(encoded)).stamp
 }

@@ -191,7 +191,7 @@ export function decodeVerified(bytes: Uint8Array): StoredObject {
 function decodeLatest(reader: Reader, bytes: Uint8Array): StoredObject {
   const flags = flagsOf(reader, mortalFlags)
   const encoding = reader.u8()
-  const stamp = stampOf(reader)
+  const stamp = readTimestamp(reader)
   const dot = { actor: actorOf(reader), counter: counterOf(reader) }
   const time = reader.u32()
   const expires = (flags & expiresFlag) !== 0 ? expiryOf(reader) : 0
@@ -206,7 +206,7 @@ function decodeSibling(reader: Reader, clock: VersionVector): Sibling {
   if (at > 0 && entry === undefined) throw new Malformed('a dot of an unknown actor')
   const actor = entry === undefined ? actorOf(reader) : entry.actor
   const counter = counterOf(reader)
-  const stamp = stampOf(reader)
+  const stamp = readTimestamp(reader)
   const flags = flagsOf(reader, mortalFlags | lineFlag | attemptFlag | typeFlags)
   const encoding = reader.u8()
   const dot = dotOf(reader, actor, counter, flags)
@@ -232,7 +232,7 @@ function dotOf(reader: Reader, actor: number, counter: number, flags: number): D
   return createDot(actor, counter, back === undefined ? undefined : counter - back, attempt)
 }
 
-function stampOf(reader: Reader): number {
+function readTimestamp(reader: Reader): number {
   const stamp = reader.f64()
   if (!Number.isSafeInteger(stamp) || stamp < 0) throw new Malformed('a timestamp out of range')
   return stamp

@@ -66,7 +66,7 @@ export interface Sibling {
   readonly expires: Millis
   /** Whether this is a tombstone, which is a version with an empty value. */
   readonly deleted: boolean
-  /** How the client encoded the value (client/codec), and the object's mode (mode.ts). 0 to 255. */
+  /** A byte that holds the codec of the value (client/values/codec.ts) and the mode (mode.ts). */
   readonly encoding: number
   readonly value: Uint8Array
   /**

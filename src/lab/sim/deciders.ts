@@ -4,7 +4,7 @@
 // and may even die while it is stalled.
 
 import type { Deciders, DeciderWord, SettledTerm } from '../../actors/deciders.js'
-import { deciderWord, stampIn } from '../../actors/deciders.js'
+import { deciderWord, timestampIn } from '../../actors/deciders.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import type { Timestamp } from '../../core/versions/object.js'
 
@@ -53,6 +53,6 @@ export class InterruptedDeciders implements Deciders {
     if (what === undefined) return
     if (what.kind === 'thread-stalled') return this.stall(what.ms)
     const word = this.table.read(partition)
-    this.table.replace(partition, word, deciderWord(stampIn(word) + 1, what.by))
+    this.table.replace(partition, word, deciderWord(timestampIn(word) + 1, what.by))
   }
 }

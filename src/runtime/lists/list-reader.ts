@@ -9,7 +9,7 @@ import type { Slots } from '../../core/indexing/counts.js'
 import type { Bounds } from '../../core/indexing/pages.js'
 import type { Gap } from '../../core/indexing/sorted-list.js'
 import { listOf } from '../../core/protocol/key-list.js'
-import type { EntriesFailed, EntriesFetched, EntriesWanted } from '../../core/protocol/range.js'
+import type { EntriesFailed, EntriesFetched, EntriesQuery } from '../../core/protocol/range.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { entryBounds, entryOfRow } from '../../storage/list-rows.js'
@@ -28,7 +28,7 @@ const loadRowsMin = 64
 const loadRowsMax = 4096
 
 export interface EntriesRequest {
-  readonly wanted: EntriesWanted
+  readonly wanted: EntriesQuery
   /** 0 means no deadline. */
   readonly deadline: Millis
   readonly answer: (message: EntriesFetched | EntriesFailed) => void
@@ -106,13 +106,13 @@ export class ListReader {
     return preferenceList(ring, partition).slice(0, n).indexOf(this.ports.thread)
   }
 
-  private page({ sorted }: List, wanted: EntriesWanted): Found | Gap {
+  private page({ sorted }: List, wanted: EntriesQuery): Found | Gap {
     const page = sorted.page(wanted, limits.walkBytesMax, this.ports.wall())
     return 'gap' in page ? page : { entries: listOf(page.entries), isCut: page.isCut, tally: [] }
   }
 
   /** Returns undefined if the count needs further calls. */
-  private count(list: List, wanted: EntriesWanted): Found | Gap | undefined {
+  private count(list: List, wanted: EntriesQuery): Found | Gap | undefined {
     const { ring } = this.replica()
     const { n } = wanted
     const name = `${ring.epoch} ${n}`

@@ -8,7 +8,7 @@
 import { copyBytes, Malformed } from '../../base/bytes.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
-import { latestStamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
+import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'

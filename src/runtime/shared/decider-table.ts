@@ -10,7 +10,7 @@ import {
   deciderWord,
   noneYet,
   type SettledTerm,
-  stampIn,
+  timestampIn,
 } from '../../actors/deciders.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis, Partition } from '../../base/units.js'
@@ -82,7 +82,7 @@ export class DeciderTable implements Deciders {
     // These may belong to a later term already, which only makes the reader more cautious.
     const since = Number(Atomics.load(words, at + sinceOffset))
     const strayUntil = Number(Atomics.load(words, at + strayUntilOffset))
-    return { since, until: stampIn(word), strayUntil }
+    return { since, until: timestampIn(word), strayUntil }
   }
 
   /**

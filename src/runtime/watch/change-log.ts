@@ -12,7 +12,7 @@ import { type Signature, signAt } from '../../core/merkle/tree.js'
 import { type ReportedChange, writeChange, writeCopy } from '../../core/protocol/changes-codec.js'
 import { isHintKey, keyOfHint, ownerOfHint } from '../../core/protocol/hint.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'
-import { latestStamp, modeOf } from '../../core/versions/encoded-object.js'
+import { latestTimestamp, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import type { EntryPlace } from '../../storage/buffer/live-entries.js'
@@ -103,7 +103,7 @@ export class ChangeLog {
     const own = isHint ? keyOfHint(key) : key
     const { events, copies } = this.matchesOf(own)
     if (events.length + copies.length === 0) return
-    const stamp = latestStamp(object)
+    const stamp = latestTimestamp(object)
     const isOld = wall - timestampMillis(stamp) > this.oldAfterMs
     // A repair counts as a change only if several replicas report it, which only the client can determine.
     if (!isOld)
@@ -135,7 +135,7 @@ export class ChangeLog {
       replica: this.node,
       copies: modeOf(object).copies,
       isOld: false,
-      stamp: latestStamp(object),
+      stamp: latestTimestamp(object),
       ...this.signature,
     })
   }

@@ -1,7 +1,7 @@
 // One word for each partition says which node decides: of two that take it one wins, and no value of it comes twice.
 
 import { expect, it } from 'vitest'
-import { deciderWord, nodeIn, noneYet, stampIn } from '../../../src/actors/deciders.js'
+import { deciderWord, nodeIn, noneYet, timestampIn } from '../../../src/actors/deciders.js'
 import { createDeciderTable, DeciderTable } from '../../../src/runtime/shared/decider-table.js'
 
 const stamp = 1_700_000_000_000 * 2048
@@ -16,7 +16,7 @@ it('holds the greatest stamps and node numbers', () => {
   for (const each of [0, 1, stamp, Number.MAX_SAFE_INTEGER]) {
     for (const node of [0, 1, 64, 127]) {
       const word = deciderWord(each, node)
-      expect([stampIn(word), nodeIn(word)]).toEqual([each, node])
+      expect([timestampIn(word), nodeIn(word)]).toEqual([each, node])
       expect(BigInt.asIntN(64, word)).toBe(word)
     }
   }
@@ -26,7 +26,7 @@ it('begins with no node, above every stored stamp', () => {
   const deciders = table()
   for (const partition of [0, 7]) {
     expect(nodeIn(deciders.read(partition))).toBe(noneYet)
-    expect(stampIn(deciders.read(partition))).toBeGreaterThan(stamp)
+    expect(timestampIn(deciders.read(partition))).toBeGreaterThan(stamp)
   }
 })
 

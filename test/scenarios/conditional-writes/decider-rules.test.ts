@@ -3,7 +3,7 @@
 // Each scenario fails if its rule is removed.
 
 import { expect, it } from 'vitest'
-import { inLogOrder, nodeIn, stampIn } from '../../../src/actors/deciders.js'
+import { inLogOrder, nodeIn, timestampIn } from '../../../src/actors/deciders.js'
 import { crc32 } from '../../../src/base/crc.js'
 import { limits } from '../../../src/base/limits.js'
 import type { NodeId } from '../../../src/base/units.js'
@@ -68,7 +68,7 @@ class Story {
   /** Returns the result that a gateway would get by reading these replicas. */
   look(...nodes: readonly NodeId[]): PriorRead {
     const { world } = this
-    const term = stampIn(world.deciders.read(this.partition))
+    const term = timestampIn(world.deciders.read(this.partition))
     let found: StoredObject | undefined
     for (const node of nodes) {
       const copy = copyAt(world, node, key)
@@ -143,7 +143,7 @@ class Story {
   /** Makes the node take the ownership word, even if the previous decider is still alive. */
   take(node: NodeId): void {
     const { world, partition } = this
-    const term = stampIn(world.deciders.read(partition))
+    const term = timestampIn(world.deciders.read(partition))
     const wish = { object: undefined, travelEnd: 0, term, isAgreed: false }
     expect(this.put(node, '', wish)).toMatchObject({ code: 'decider-changed' })
     expect(nodeIn(world.deciders.read(partition))).toBe(node)

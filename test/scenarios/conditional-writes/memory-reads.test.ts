@@ -3,7 +3,7 @@
 // out.
 
 import { describe, expect, it } from 'vitest'
-import { deciderWord, nodeIn, stampIn } from '../../../src/actors/deciders.js'
+import { deciderWord, nodeIn, timestampIn } from '../../../src/actors/deciders.js'
 import type { NodeId } from '../../../src/base/units.js'
 import { textsOf } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
@@ -45,7 +45,7 @@ function requestsDuring(world: World, act: () => void): string[] {
 function appoint(world: World, node: NodeId): void {
   const partition = partitionOfKey(world, 'k')
   const word = world.deciders.read(partition)
-  world.deciders.replace(partition, word, deciderWord(stampIn(word) + 1, node))
+  world.deciders.replace(partition, word, deciderWord(timestampIn(word) + 1, node))
 }
 
 /** Returns another key of the same partition as 'k'. */

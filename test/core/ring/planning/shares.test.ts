@@ -11,12 +11,12 @@ function sharesOf(
   counts: readonly number[] = [],
   copies = 1,
 ): number[] {
-  const crew = memberSetOf(members, copies, partitions)
+  const memberSet = memberSetOf(members, copies, partitions)
   return [
     ...chooseShares(
-      crew,
+      memberSet,
       partitions,
-      Int32Array.from(crew.nodes, (_, i) => counts[i] ?? 0),
+      Int32Array.from(memberSet.nodes, (_, i) => counts[i] ?? 0),
     ),
   ]
 }
