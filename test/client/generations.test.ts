@@ -1,4 +1,5 @@
-// The opener's side of clears: what is written, when, and what a failure of the disk leaves.
+// Tests how the owning thread handles clears: what it writes to disk and when, and the state after a failed
+// write.
 
 import { expect, test } from 'vitest'
 import { limits } from '../../src/base/limits.js'
@@ -7,7 +8,7 @@ import { createGenerations, Generations } from '../../src/runtime/shared/generat
 
 function start(inMemory: readonly string[] = []) {
   const shared = new Generations(createGenerations())
-  /** What each write to disk had, and what shared memory said at that time. */
+  /** For each write to disk: its contents, and the generation in shared memory at that time. */
   const writes: [stored: Record<string, number>, shared: number][] = []
   const disk = { fails: 0 }
   const buckets: BucketGenerations = new BucketGenerations({
@@ -22,7 +23,7 @@ function start(inMemory: readonly string[] = []) {
   return { shared, writes, disk, buckets }
 }
 
-test('clears that are called together share one write, and shared memory follows the disk', async () => {
+test('concurrent clears share one write, and shared memory is updated only after the disk', async () => {
   const { shared, writes, buckets } = start()
   expect(await Promise.all(['a', 'b', 'a'].map((bucket) => buckets.begin(bucket)))).toEqual([
     true,
@@ -35,11 +36,11 @@ test('clears that are called together share one write, and shared memory follows
   expect(writes.at(-1)).toEqual([{ a: 2, b: 1 }, 1])
 })
 
-test('a bucket in memory alone is written once for many clears, and exactly when it becomes durable', async () => {
+test('an in-memory bucket needs one write for many clears, and stores its exact generation when it becomes durable', async () => {
   const { shared, writes, buckets } = start(['a'])
   for (let count = 0; count < 900; count++) await buckets.begin('a')
   expect([writes.length, shared.of('a')]).toEqual([1, 900])
-  // A restart begins with the number of the file, which no key has yet.
+  // A restart starts from the generation in the file, which no key has used yet.
   expect(buckets.stored.get('a')).toBeGreaterThan(900)
   for (let count = 0; count < 200; count++) await buckets.begin('a')
   expect(writes.length).toBe(2)
@@ -47,13 +48,13 @@ test('a bucket in memory alone is written once for many clears, and exactly when
   expect(buckets.stored.get('a')).toBe(1_100)
 })
 
-test('a bucket with a home is not cleared by a number', async () => {
+test('a bucket with a home is not cleared by starting a new generation', async () => {
   const { shared, writes, buckets } = start()
   expect(await Promise.all([buckets.begin('homed'), buckets.begin('a')])).toEqual([false, true])
   expect([shared.of('homed'), writes.length]).toEqual([0, 1])
 })
 
-test('when the disk fails nothing is cleared, and the next write has the old generations', async () => {
+test('a failed disk write clears nothing, and the next write stores the old generations', async () => {
   const { shared, writes, disk, buckets } = start()
   await buckets.begin('a')
   disk.fails = 1
@@ -63,7 +64,7 @@ test('when the disk fails nothing is cleared, and the next write has the old gen
   expect([await buckets.begin('a'), shared.of('a')]).toEqual([true, 2])
 })
 
-test('without room in shared memory a bucket is not cleared, and those that have room are', async () => {
+test('when the shared table is full, only buckets that already have an entry get a new generation', async () => {
   const { shared, buckets } = start()
   for (let at = 1; at < limits.clearedBucketsMax; at++) shared.set(`b${at}`, 1)
   const begun = ['last', 'more', 'b7'].map((bucket) => buckets.begin(bucket))

@@ -1,5 +1,5 @@
-// Results belong to the caller: bytes in a value, at any depth, are copies that begin at a multiple of 8. Changing or
-// transferring them changes no replica and no other value.
+// Results belong to the caller. Byte arrays in a value, at any depth, are copies aligned to 8 bytes.
+// Modifying or transferring them affects no replica and no other value.
 
 import { once } from 'node:events'
 import { MessageChannel, Worker } from 'node:worker_threads'
@@ -15,7 +15,7 @@ interface Photo {
 let cluster: Cluster
 let photos: Bucket<Photo>
 let raw: Bucket<Uint8Array>
-/** Of every length, so that what lies before and behind them has every length too. */
+/** A range of lengths, so that the surrounding data has varied offsets too. */
 const lengths = [0, 1, 8, 31, 100, 1000, 1537, 3000, 20_000]
 const bytesOf = (length: number) => Buffer.from(Array.from({ length }, (_, i) => (i * 7 + length) & 0xff))
 
@@ -24,7 +24,7 @@ beforeAll(async () => {
   photos = cluster.bucket('photos', { conflicts: 'last-write-wins' })
   raw = cluster.bucket('raw', { conflicts: 'last-write-wins' })
   for (const length of lengths) {
-    // Keys of other lengths too, and values that expire, which are read in another way.
+    // The keys also vary in length. Some values expire, because those take a different read path.
     const ttl = length % 2 === 0 ? {} : { ttl: 600_000 }
     await photos.put(`${length}`, { who: 'ann', pixels: bytesOf(length) }, { w: 3, ...ttl })
     await raw.put(`${length}`, bytesOf(length), { w: 3, ...ttl })
@@ -58,8 +58,8 @@ const reads: readonly (readonly [string, Read])[] = [
   ],
 ]
 
-describe.each(reads)('bytes out of %s', (_name, read) => {
-  test('are aligned, and a copy', async () => {
+describe.each(reads)('bytes returned by %s', (_name, read) => {
+  test('are aligned copies', async () => {
     for (const length of lengths) {
       const [[photo], [bytes]] = [await read(photos, `${length}`), await read(raw, `${length}`)] as [
         Photo[],
@@ -78,7 +78,7 @@ describe.each(reads)('bytes out of %s', (_name, read) => {
   })
 })
 
-test('a context that is asked for after the value was changed is the right one', async () => {
+test('a context that is read after the caller modified the value is still correct', async () => {
   const siblings = cluster.bucket<Uint8Array>('siblings', { conflicts: 'siblings' })
   for (const length of lengths) {
     await siblings.put('k', bytesOf(length), { context: (await siblings.get('k')).context })
@@ -89,7 +89,7 @@ test('a context that is asked for after the value was changed is the right one',
   }
 })
 
-test('a merge function may change what it is given', async () => {
+test('a merge function may modify its arguments', async () => {
   const merged = cluster.bucket<Photo>('merged', {
     conflicts: 'siblings',
     merge: (a, b) => {
@@ -127,13 +127,13 @@ test('bytes are copies in an attached thread too', async () => {
   expect((await photos.get('100', { r: 3 })).value?.pixels).toEqual(bytesOf(100))
 })
 
-test('memory that several values share stays on its thread, and theirs', async () => {
+test('transferring a buffer that several values share leaves the other values intact', async () => {
   const [first, second] = [raw.getSync('100'), raw.getSync('31')].map((result) => result?.value as Uint8Array)
   const { port1, port2 } = new MessageChannel()
   try {
     port1.postMessage(first, [(first as Uint8Array).buffer as ArrayBuffer])
   } catch (error) {
-    // Later versions of Node say so, others copy.
+    // Newer versions of Node throw, and older ones copy the buffer.
     expect(error).toMatchObject({ name: 'DataCloneError' })
   }
   port2.close()

@@ -1,4 +1,5 @@
-// The open requests of a thread: while the process with the nodes has ended and another has not begun, and at their limit.
+// Tests a thread's pending requests between the exit of one holder process and the start of the next, and at
+// the in-flight limit.
 
 import { expect, test } from 'vitest'
 import { limits } from '../../src/base/limits.js'
@@ -35,7 +36,7 @@ const send = ({ requests }: ReturnType<typeof open>, message: object, timeoutMs 
   )
 const keysOf = (sent: readonly Envelope[]) => sent.map(({ message }) => (message as { key?: string }).key)
 
-test('a write that was sent may have happened; everything else goes to the next nodes, in order', async () => {
+test('a write that was sent is indeterminate, and all other requests go to the new nodes in order', async () => {
   const [last, next] = [open(70), open(71)]
   const written = send(last, put('sent'))
   const read = send(last, get('read'))
@@ -47,7 +48,7 @@ test('a write that was sent may have happened; everything else goes to the next 
   expect(await written).toBe('coordinator-lost')
   last.requests.moveTo(next.requests, (message) => message)
   expect(keysOf(next.sent)).toEqual(['b\0first', 'b\0second', 'b\0read'])
-  // A listing or a batch that has begun before goes on.
+  // A listing or batch that started earlier continues with the new nodes.
   waiting.push(send(last, get('late')))
   expect(keysOf(next.sent)).toHaveLength(4)
   for (const { from, to, request } of next.sent) {
@@ -57,13 +58,13 @@ test('a write that was sent may have happened; everything else goes to the next 
   expect(await Promise.all([read, ...waiting])).toEqual(Array(4).fill('answered'))
 })
 
-test('when no nodes come in time, a request that was never sent is refused', async () => {
+test('an unsent request is refused if no nodes become available in time', async () => {
   const last = open(70)
   last.requests.hold()
   expect(await send(last, put('k'), 1)).toBe('expired')
 })
 
-test('the end of the cluster ends what waits, as refused', async () => {
+test('closing the cluster refuses the held requests', async () => {
   const last = open(70)
   last.requests.hold()
   const waiting = send(last, put('k'))
@@ -71,7 +72,7 @@ test('the end of the cluster ends what waits, as refused', async () => {
   expect(await waiting).toBe('closed')
 })
 
-test('one request too many is refused, and the error says how to write many', async () => {
+test('a request beyond the in-flight limit is refused, and the error suggests putMany', async () => {
   const last = open(70)
   const waiting = Array.from({ length: limits.requestsInFlightMax }, () => send(last, put('k')))
   const refused = last.requests.send(put('k') as never, 5_000, undefined)

@@ -1,26 +1,30 @@
-// Shared by the tests of the client: a small cluster in memory, and the check of a refusal: its code, its outcome and its remedy.
+// Helpers for the client tests: a small in-memory cluster, and an assertion on a refusal's code, outcome and
+// remedy.
 
 import { afterAll, expect, onTestFinished } from 'vitest'
 import { Cluster, type ClusterOptions, RingspunError } from '../../dist/index.js'
 
-/** Three nodes, few partitions, no disk: begins in a moment. */
+/** Three nodes, few partitions and no disk, so that the cluster starts quickly. */
 export const small: ClusterOptions = { nodes: 3, partitions: 8, memory: 32 * 1024 * 1024, log: () => {} }
 
-/** A cluster that is closed when the test is over. */
+/** Opens a cluster that is closed when the test finishes. */
 export async function openSmall(options: ClusterOptions = {}): Promise<Cluster> {
   const cluster = await Cluster.open({ ...small, ...options })
   onTestFinished(() => cluster.close())
   return cluster
 }
 
-/** A cluster for all tests of a file, each with buckets of its own. It is closed after the last of them. */
+/**
+ * Opens one cluster for all tests in a file, each of which uses its own buckets. It is closed after the last
+ * test.
+ */
 export async function openShared(options: ClusterOptions = {}): Promise<Cluster> {
   const cluster = await Cluster.open({ ...small, ...options })
   afterAll(() => cluster.close())
   return cluster
 }
 
-/** The error that comes back, wherever it comes from; undefined when none did. */
+/** Returns the error that `act` throws or rejects with, or undefined if it succeeds. */
 export async function errorOf(act: () => unknown): Promise<unknown> {
   try {
     await act()
@@ -30,7 +34,7 @@ export async function errorOf(act: () => unknown): Promise<unknown> {
   return undefined
 }
 
-/** Asserts a refusal with this code, and answers it. */
+/** Asserts that `act` is refused with this code, and returns the error. */
 export async function expectRefused(act: () => unknown, code: string): Promise<RingspunError> {
   const error = await errorOf(act)
   expect(error, `expected ${code}`).toBeInstanceOf(RingspunError)

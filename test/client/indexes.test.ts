@@ -1,4 +1,5 @@
-// Indexes of a bucket are kept beside buckets.json, so that versions that know none open the directory.
+// Index definitions are stored outside buckets.json, so that versions without indexes can still open the
+// directory.
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -23,7 +24,7 @@ function use<R>(act: (buckets: Buckets) => R): R {
 
 const storedIn = (file: string) => JSON.parse(readFileSync(join(dir, file), 'utf8')) as object
 
-it('indexes outlive the process, in a file of their own', () => {
+it('index definitions are stored in their own file and survive a restart', () => {
   const indexes = { byCustomer: ['customer', 'date'] }
   use((buckets) => buckets.set('orders', checkBucketOptions({ conflicts: 'last-write-wins', indexes })))
   expect(storedIn('buckets.json')).toMatchObject({ orders: { conflicts: 'last-write-wins' } })
@@ -32,7 +33,7 @@ it('indexes outlive the process, in a file of their own', () => {
   expect(use((buckets) => buckets.isChange('orders', checkBucketOptions({ indexes })))).toBe(false)
 })
 
-it('a bucket to which an earlier version has given siblings is opened without them', () => {
+it('a bucket that an earlier version switched to siblings is opened without its indexes', () => {
   const stored = join(dir, 'buckets.json')
   const earlier = readFileSync(stored, 'utf8').replace('"last-write-wins"', '"siblings"')
   replaceFile(stored, earlier)

@@ -1,5 +1,5 @@
-// Changes the globals of this thread as jsdom does: timers are numbers, typed arrays and signals come from another
-// realm. Then it uses the library, and throws any error.
+// Replaces this thread's globals as jsdom does: timers are numbers, and typed arrays and signals come from
+// another realm. It then uses the library, and throws on any error.
 
 import assert from 'node:assert/strict'
 import { createContext, runInContext } from 'node:vm'
@@ -16,7 +16,7 @@ const { Cluster } = await import(new URL('ringspun.js', dist).href)
 const { Writer } = await import(new URL('base/bytes.js', dist).href)
 const { decodeEnvelope, encodeEnvelope } = await import(new URL('core/protocol/codec.js', dist).href)
 
-// A signal that is no instance of anything known here.
+// A signal that is not an instance of any class known in this realm.
 class Signal {
   aborted = false
   listeners = new Set()
@@ -44,7 +44,7 @@ await assert.rejects(writing, { code: 'aborted-in-flight' })
 assert.equal(signal.listeners.size, 0)
 await cluster.close()
 
-// Hints and histories travel as bytes within other messages.
+// Hints and histories are embedded as bytes in other messages.
 const writer = new Writer()
 const address = (kind, node) => ({ kind, node, partition: 0 })
 const message = {

@@ -1,4 +1,5 @@
-// Requests about many keys at once: prefixes, keys as text, has, deleteMany, expiry by entry, and the default expiry of a bucket.
+// Tests requests on many keys at once: prefixes, string keys, has, deleteMany, per-entry expiry, and a
+// bucket's default expiry.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -42,11 +43,11 @@ describe.each(['disk', 'memory'] as const)('keys with a prefix, durability %s', 
       const bucket = onDisk.bucket<string>(name(prefix), { durability })
       await bucket.putMany(stored.map((key) => [bytes(key), key]))
     }
-    // Rows that are flushed are read from the store, the others from memory.
+    // Flushed rows are read from the store, and the others from memory.
     await onDisk.admin.flush()
   })
 
-  test.each(prefixes)('%j', async (prefix) => {
+  test.each(prefixes)('are listed, counted and cleared for the prefix %j', async (prefix) => {
     const bucket = onDisk.bucket<string>(name(prefix))
     await bucket.put(bytes('ab1'), 'ab1')
     const expected = [...stored, 'ab1'].filter((key) => key.startsWith(prefix)).sort()
@@ -62,7 +63,7 @@ describe.each(['disk', 'memory'] as const)('keys with a prefix, durability %s', 
   })
 })
 
-test('keys come back as text on request, as bytes otherwise', async () => {
+test('keys are returned as bytes by default, and as strings on request', async () => {
   const bucket = cluster.bucket<number>('texts')
   await bucket.put('grün', 1)
   const options = { keyType: 'text' } as const
@@ -74,7 +75,7 @@ test('keys come back as text on request, as bytes otherwise', async () => {
   await expectRefused(() => bucket.count({ prefix: 5 as never }), 'key-invalid')
 })
 
-test('an entry of a listing has the value that get has', async () => {
+test('a listed entry has the same value as a get', async () => {
   const bucket = cluster.bucket<{ price: number }>('priced', { conflicts: 'siblings' })
   await bucket.put('lamp', { price: 9 })
   for await (const { key, value } of bucket.entries({ keyType: 'text' }))
@@ -86,7 +87,7 @@ test('an entry of a listing has the value that get has', async () => {
   await expectRefused(() => entry?.value, 'too-many-siblings')
 })
 
-test('has is true for a live value only', async () => {
+test('has returns true only for a live value', async () => {
   const bucket = cluster.bucket('some')
   await bucket.put('k', null)
   expect([await bucket.has('k'), await bucket.has('never')]).toEqual([true, false])
@@ -94,7 +95,7 @@ test('has is true for a live value only', async () => {
   expect(await bucket.has('k')).toBe(false)
 })
 
-test('deleteMany deletes the keys, and nothing when one key is wrong', async () => {
+test('deleteMany deletes all its keys, or none if one key is invalid', async () => {
   const bucket = cluster.bucket<number>('several')
   await bucket.putMany(Array.from({ length: 20 }, (_, i) => [`k${i}`, i]))
   await expectRefused(() => bucket.deleteMany(['k1', '']), 'key-empty')
@@ -109,7 +110,7 @@ test('deleteMany deletes the keys, and nothing when one key is wrong', async () 
   expect(await bucket.count()).toBe(18)
 })
 
-test('an entry of putMany may have an expiry of its own', async () => {
+test('each entry of putMany can have its own expiry', async () => {
   const bucket = cluster.bucket<number>('entries', { conflicts: 'last-write-wins' })
   const at = Date.now() + 3_600_000
   await bucket.putMany(
@@ -129,7 +130,7 @@ test('an entry of putMany may have an expiry of its own', async () => {
   await expectRefused(() => bucket.putMany([['k', 1, { context: 'x' } as object]]), 'option-unknown')
 })
 
-test('a bucket has a default expiry, also after a restart', async () => {
+test("a bucket's default expiry applies to puts, and survives a restart", async () => {
   const dir = temporary()
   const first = await Cluster.open({ ...small, dir })
   const bucket = first.bucket<number>('sessions', { ttl: 60_000 })

@@ -1,4 +1,4 @@
-// What an application can see of its own requests.
+// Tests how an application can observe its own requests.
 
 import { tracingChannel } from 'node:diagnostics_channel'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -8,7 +8,7 @@ import { errorOf, expectRefused, openShared } from './helpers.js'
 const cluster = await openShared({ conflicts: 'last-write-wins' })
 
 describe('the channel ringspun:request', () => {
-  /** Each event of the channel, as one line, until the test is over. */
+  /** Records each event on the channel as one line, until the test finishes. */
   function listen(): string[] {
     const lines: string[] = []
     const note = (step: string) => (message: object) => {
@@ -22,7 +22,7 @@ describe('the channel ringspun:request', () => {
     return lines
   }
 
-  test('tells of each call when it begins and ends', async () => {
+  test('reports the start and end of each call', async () => {
     const orders = cluster.bucket<number>('orders')
     const lines = listen()
     await orders.put('o-1', 1)
@@ -39,7 +39,7 @@ describe('the channel ringspun:request', () => {
     ])
   })
 
-  test('tells of a range, which stays a loop over its entries', async () => {
+  test('reports a range, which remains iterable', async () => {
     const orders = cluster.bucket<number>('ranged-by-key')
     await orders.put('o-1', 1)
     const lines = listen()
@@ -58,7 +58,7 @@ describe('the channel ringspun:request', () => {
     expect(unhandled).not.toHaveBeenCalled()
   })
 
-  test('shows what a call does as calls within it', async () => {
+  test("reports a call's inner requests as nested calls", async () => {
     const orders = cluster.bucket<number>('orders')
     await orders.put('o-3', 1)
     const lines = listen()
@@ -68,7 +68,7 @@ describe('the channel ringspun:request', () => {
     expect(lines.at(-1)).toBe('end update orders o-3')
   })
 
-  test('tells of a call of a cache, and not of the buckets behind it', async () => {
+  test('reports a cache call, but not the bucket calls behind it', async () => {
     const lines = listen()
     await cluster.cache<number>('users').getOrSet('ann', () => 1)
     expect(lines).toEqual(['start getOrSet users ann', 'end getOrSet users ann'])
@@ -76,7 +76,7 @@ describe('the channel ringspun:request', () => {
 })
 
 describe('a request with explain', () => {
-  test('tells which nodes were asked, and what each has answered', async () => {
+  test('reports which nodes were queried, and their responses', async () => {
     const orders = cluster.bucket<number>('explained')
     const put = await orders.put('o-1', 1, { explain: true })
     expect(put.explanation?.exchanges.map(({ message }) => message)).toContain(
@@ -91,7 +91,7 @@ describe('a request with explain', () => {
     expect(JSON.stringify(await orders.get('o-1'))).not.toContain('explanation')
   })
 
-  test('tells of a refusal, and of each try of an update', async () => {
+  test('explains a refusal, and each attempt of an update', async () => {
     const orders = cluster.bucket<number>('explained')
     await orders.put('o-2', 1)
     const refusal = await errorOf(() => orders.put('o-2', 2, { condition: 'absent', explain: true }))
@@ -101,7 +101,7 @@ describe('a request with explain', () => {
     expect(explanation?.exchanges.map(({ answer }) => answer?.split(' ')[0])).toContain('put-answered')
   })
 
-  test('tells what a cache had, and whether its loader ran', async () => {
+  test('reports the state of a cache entry, and whether the loader ran', async () => {
     const users = cluster.cache<number>('explained', { ttl: 60_000 })
     const told: string[] = []
     const explain = (explanation: Explanation) => void told.push(explanation.remarks.join('; '))
@@ -110,7 +110,7 @@ describe('a request with explain', () => {
     expect(told[1]).toMatch(/^the cache had a fresh value, \d+ ms old; no loader ran$/)
   })
 
-  test('tells which nodes have proposed the keys of a range', async () => {
+  test('reports which nodes supplied the keys of a range', async () => {
     const orders = cluster.bucket<{ city: string }>('ranged', {
       conflicts: 'last-write-wins',
       indexes: { byCity: ['city'] },
@@ -133,13 +133,13 @@ describe('a request with explain', () => {
     expect(refusal).toMatchObject({ code: 'option-invalid' })
   })
 
-  test('is refused where nothing can be explained', async () => {
+  test('is refused by methods that do not support it, and with an invalid value', async () => {
     await expectRefused(() => cluster.bucket('explained').getMany(['a'], { explain: true }), 'option-unknown')
     await expectRefused(() => cluster.bucket('explained').get('a', { explain: 1 as never }), 'option-invalid')
   })
 })
 
-test('the status tells what the nodes have decided, and why', async () => {
+test("the verbose status lists the cluster's decisions and their reasons", async () => {
   const decisions = () => (cluster.status({ verbose: true }).decisions ?? []).map(({ text }) => text)
   cluster.faults.kill(2)
   await vi.waitFor(() => expect(decisions()).toContain('node 2 is up, start 2'), 10_000)

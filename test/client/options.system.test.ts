@@ -1,5 +1,5 @@
-// Options: a wrong value, type, name or combination is refused with one sentence before anything happens. Defaults fit the
-// options that are given.
+// Tests option validation. An invalid value, type, name or combination is refused with a one-line message
+// before anything happens. Defaults adapt to the options that are given.
 
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,7 @@ import { expectRefused, openSmall, small } from './helpers.js'
 
 const MiB = 1024 * 1024
 
-describe('a cluster is not opened', () => {
+describe('Cluster.open refuses invalid options', () => {
   const table: readonly (readonly [string, unknown, string])[] = [
     ['no object', 5, 'option-invalid'],
     ['null', null, 'option-invalid'],
@@ -61,13 +61,13 @@ describe('a cluster is not opened', () => {
     expect(error.message).not.toContain('\n')
   })
 
-  test('and a wrong option makes no directory', async () => {
+  test('without creating a directory', async () => {
     const dir = join(tmpdir(), `ringspun-never-${process.pid}`)
     await expectRefused(() => Cluster.open({ dir, nodes: 3, n: 4 }), 'quorum-invalid')
     expect(existsSync(dir)).toBe(false)
   })
 
-  test('and the sentence names the option, what it got and what it takes', async () => {
+  test('with a message that names the option, the given value and the valid values', async () => {
     const range = await expectRefused(() => Cluster.open({ nodes: 65 }), 'option-invalid')
     expect(range.message).toBe('nodes must be an integer from 1 to 64, got 65')
     expect(range.details).toEqual({ option: 'nodes', min: 1, max: 64 })
@@ -96,14 +96,14 @@ describe('defaults', () => {
     ],
   ]
 
-  test.each(table)('bends to %j', async (options, expected) => {
+  test.each(table)('adapt to %j', async (options, expected) => {
     const cluster = await openSmall(options)
     expect(cluster.options).toMatchObject(expected)
     expect(cluster.options.dir).toBeUndefined()
     expect(Object.keys(cluster.options)).not.toContain('log')
   })
 
-  test('with a directory: fsynced once before the answer', async () => {
+  test('with a directory, one replica is fsynced before a write is acknowledged', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'ringspun-options-'))
     const cluster = await openSmall({ dir })
     expect(cluster.options).toMatchObject({ dir, w: 2, dw: 1, durability: 'disk' })
@@ -128,7 +128,7 @@ describe('buckets', () => {
   })
 
   test.each(['a', 'x'.repeat(64), 'A-Z_0.9:', '__proto__', 'constructor', 'toString'])(
-    'the name %j is a name like any other',
+    'the name %j is accepted',
     async (name) => {
       const bucket = cluster.bucket<string>(name, { r: 1 })
       await bucket.put('k', `in ${name}`)
@@ -171,7 +171,7 @@ describe('buckets', () => {
     expect(listed()).toEqual(before)
   })
 
-  test('defaults: the bucket `default` keeps the last write, every other keeps siblings', () => {
+  test('the bucket `default` is last-write-wins, and all others keep siblings by default', () => {
     expect(cluster.bucket('default').properties.conflicts).toBe('last-write-wins')
     expect(cluster.bucket('other').properties).toEqual({
       conflicts: 'siblings',
@@ -185,7 +185,7 @@ describe('buckets', () => {
     })
   })
 
-  test('properties that are set stay, and defaults fit them', async () => {
+  test('explicit properties are retained, and defaults adapt to them', async () => {
     expect(await cluster.setBucket('bent', { n: 1 })).toMatchObject({ n: 1, r: 1, w: 1 })
     expect(await cluster.setBucket('bent', { conflicts: 'last-write-wins' })).toMatchObject({
       n: 1,
@@ -194,13 +194,13 @@ describe('buckets', () => {
     expect(cluster.bucket('bent').properties).toMatchObject({ n: 1, conflicts: 'last-write-wins' })
   })
 
-  test('an option given as undefined is left out', async () => {
+  test('an option that is undefined is ignored', async () => {
     await cluster.setBucket('undefined', { w: 1 })
     const options = { r: 1, w: undefined } as unknown as BucketOptions<unknown>
     expect(cluster.bucket('undefined', options).properties).toMatchObject({ r: 1, w: 1 })
   })
 
-  test('a quorum that was set and no longer fits is an error, not adjusted', async () => {
+  test('an explicit quorum that no longer fits is refused, not adjusted', async () => {
     await cluster.setBucket('fixed', { n: 3, w: 3 })
     await expectRefused(() => cluster.setBucket('fixed', { n: 2 }), 'quorum-invalid')
     expect(cluster.bucket('fixed').properties).toMatchObject({ n: 3, w: 3 })

@@ -1,11 +1,11 @@
-// `console.log` of a cluster and a bucket shows their options and no secret.
+// `console.log` of a cluster or a bucket shows its options, and no secrets.
 
 import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
 import { small } from './helpers.js'
 
-test('a cluster and a bucket are printed as what they are', async () => {
+test('a cluster prints only its options, and a bucket only its name and properties', async () => {
   const cluster = await Cluster.open(small)
   const bucket = cluster.bucket('carts')
   expect(inspect(bucket)).toBe(inspect({ name: 'carts', properties: bucket.properties }))

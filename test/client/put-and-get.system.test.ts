@@ -1,5 +1,5 @@
-// get returns a value equal to the value that put accepted. A value that could not come back equal is refused before
-// anything is written.
+// `get` returns a value equal to the one that `put` accepted. A value that would not survive the round trip
+// is refused before anything is written.
 
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -22,7 +22,7 @@ afterAll(() => cluster.close())
 const realm = createContext({})
 const foreign = (code: string): unknown => runInContext(code, realm)
 
-/** What is put, and what comes back: `refused`, `hole` for an item that is missing, or a value. */
+/** A value to put, and the expected result: `refused`, `hole` for a missing array item, or a value. */
 interface Case {
   readonly put: unknown
   readonly back: unknown
@@ -132,7 +132,7 @@ function recordOf(parts: Record<string, Case>): Case {
   }
 }
 
-test('whatever put accepts comes back equal, and everything else changes nothing', async () => {
+test('every value that put accepts round-trips, and a refused value changes nothing', async () => {
   const whole = anything.filter(({ put }) => put !== hole && put !== undefined)
   await fc.assert(
     fc.asyncProperty(whole, async ({ put, back }) => {
@@ -152,7 +152,7 @@ test('whatever put accepts comes back equal, and everything else changes nothing
   )
 })
 
-describe('a value that never ends is refused at once', () => {
+describe('an unbounded value is refused promptly', () => {
   const cycle: unknown[] = []
   cycle.push({ cycle })
   let wide: unknown = 1
@@ -168,7 +168,7 @@ describe('a value that never ends is refused at once', () => {
   })
 })
 
-test('a getter that puts a value itself spoils neither', async () => {
+test('a getter that itself calls put corrupts neither value', async () => {
   let inner: Promise<unknown> | undefined
   const outer = {
     first: 'x'.repeat(500),
@@ -184,7 +184,7 @@ test('a getter that puts a value itself spoils neither', async () => {
   expect((await bucket.get('inner')).value).toEqual({ text: 'y'.repeat(1000) })
 })
 
-test('a thread whose globals are those of jsdom uses a cluster like any other', () => {
+test("a cluster works in a thread with jsdom's globals", () => {
   const script = fileURLToPath(new URL('./jsdom-child.mjs', import.meta.url))
   const { status, stderr } = spawnSync(process.execPath, [script], { encoding: 'utf8', timeout: 60_000 })
   expect(stderr).toBe('')

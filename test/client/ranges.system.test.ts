@@ -1,4 +1,4 @@
-// Which values an index holds, and how a range treats its bounds, offset and cursor.
+// Tests which values an index holds, and how a range treats its bounds, offset and cursor.
 
 import { expect, test, vi } from 'vitest'
 import type { Bucket, RangeOptions } from '../../dist/index.js'
@@ -31,14 +31,14 @@ test('an index orders maps and plain values together, and follows changes of a m
   expect(await keysOf(places, {})).toBe('flat nested')
 })
 
-test('an index tells neighboring 64-bit integers apart', async () => {
+test('an index distinguishes adjacent 64-bit integers', async () => {
   const id = 2n ** 62n
   const bucket = await bucketOf('ids', { a: id + 1n, b: id, c: id - 1n })
   expect(await keysOf(bucket, {})).toBe('c b a')
   expect(await keysOf(bucket, { equals: [id + 1n] })).toBe('a')
 })
 
-test('values without an order are in the index, but within no bound', async () => {
+test('unordered values are in the index, but match no bounded range', async () => {
   const bucket = await bucketOf('unordered', { a: 1, list: [1], nan: Number.NaN, none: null })
   expect(await keysOf(bucket, {})).toBe('list nan a')
   expect(await keysOf(bucket, { to: 5 })).toBe('a')

@@ -1,5 +1,5 @@
-// Gets that are called together are read together (src/client/requests/read-group.ts). Each has the result that it would have
-// alone, and its failure does not affect the others.
+// Concurrent gets are read as a batch (src/client/requests/read-group.ts). Each get has the same result as it
+// would alone, and its failure does not affect the others.
 
 import { expect, test } from 'vitest'
 import { until } from '../runtime/threads/cluster-helpers.js'
@@ -7,10 +7,10 @@ import { expectRefused, openShared, openSmall } from './helpers.js'
 
 const cluster = await openShared()
 
-test('each has its own answer, whatever its bucket, key and quorum', async () => {
+test('each batched get has its own result, whatever its bucket, key and quorum', async () => {
   const plain = cluster.bucket<number>('plain', { conflicts: 'last-write-wins' })
   const lists = cluster.bucket<string>('lists')
-  // Longer than the words that keys have room for at first, and characters of more than one byte.
+  // The keys exceed the initial size of the key buffer, and contain multi-byte characters.
   const keyOf = (at: number) => `${at}${'ü'.repeat(at % 90)}`
   const numbers = Array.from({ length: 500 }, (_, at) => at)
   await plain.putMany(
@@ -31,7 +31,7 @@ test('each has its own answer, whatever its bucket, key and quorum', async () =>
   }
 })
 
-test('keys and options are those of the call, whatever becomes of them before the answer', async () => {
+test('modifying the key or options after the call does not affect a get', async () => {
   const bucket = cluster.bucket<string>('taken')
   await bucket.putMany([
     ['a', 'one'],
@@ -46,7 +46,7 @@ test('keys and options are those of the call, whatever becomes of them before th
   expect((await Promise.all([first, bucket.get(key)])).map(({ value }) => value)).toEqual(['one', 'two'])
 })
 
-test('what is refused is refused alone', async () => {
+test('a refused get does not affect the others in its batch', async () => {
   const bucket = cluster.bucket<string>('refused')
   await bucket.put('k', 'v', { w: 3 })
   const controller = new AbortController()
@@ -70,7 +70,7 @@ test('what is refused is refused alone', async () => {
   await Promise.all(refusals)
 })
 
-test('a merge function may read, and one that throws spoils its own key only', async () => {
+test('a merge function may read, and one that throws fails only its own key', async () => {
   const plain = cluster.bucket<string>('plain.read')
   await plain.put('k', 'v', { w: 3 })
   const inner: Promise<unknown>[] = []
@@ -97,7 +97,7 @@ test('a merge function may read, and one that throws spoils its own key only', a
   expect(await Promise.all(inner)).toMatchObject(inner.map(() => ({ values: ['v'] })))
 })
 
-test('a merge function that reads does not lead the others astray', async () => {
+test('a merge function that calls getSync does not corrupt other gets', async () => {
   const bucket = cluster.bucket<string>('merged.sync', {
     merge: (a, b) => {
       bucket.getSync('other')
@@ -109,7 +109,7 @@ test('a merge function that reads does not lead the others astray', async () => 
     ['mine', 'mine'],
   ])
   await Promise.all([bucket.put('m', '1', { w: 3 }), bucket.put('m', '2', { w: 3 })])
-  // One more than are read together.
+  // Together with the next get, this is one more than fits in a batch.
   const many = Array.from({ length: 64 }, () => bucket.get('m'))
   expect((await bucket.get('mine')).value).toBe('mine')
   expect((await Promise.all(many)).every(({ value }) => value === '1,2')).toBe(true)
@@ -127,7 +127,7 @@ test('a get or a delete does not see later writes', async () => {
     const seen = keys.map((key) => bucket.get(key))
     const written = keys.map((key) => bucket.put(key, 'new'))
     const deleted = keys.flatMap((key) => [bucket.delete(key), bucket.put(key, 'new')])
-    // So much to do that the first of them are stored before this thread has made the last.
+    // Adds enough work that the first writes are stored before this thread has issued the last.
     const others = keys.flatMap((key) =>
       Array.from({ length: 10 }, (_, at) => bucket.put(`${key} ${at}`, '')),
     )
@@ -139,7 +139,7 @@ test('a get or a delete does not see later writes', async () => {
   }
 })
 
-test('a result is the same plain data, wherever it comes from', async () => {
+test('a result is the same plain object on every read path', async () => {
   for (const conflicts of ['siblings', 'last-write-wins'] as const) {
     const bucket = cluster.bucket<string>(conflicts, { conflicts })
     await bucket.put('k', 'v', { w: 3 })
@@ -151,13 +151,13 @@ test('a result is the same plain data, wherever it comes from', async () => {
   }
 })
 
-test('a batch that is refused leaves no unhandled rejection', async () => {
+test('a refused batch leaves no unhandled rejection', async () => {
   const cluster = await openSmall()
   const bucket = cluster.bucket<string>('default')
   const unhandled: unknown[] = []
   const note = (error: unknown) => unhandled.push(error)
   process.on('unhandledRejection', note)
-  // The first go by messages, which find no time.
+  // The first keys are requested by message, and those requests time out.
   const keys = [...Array.from({ length: 64 }, (_, at) => `k${at}`), '']
   await expectRefused(() => bucket.getMany(keys, { timeout: 1, r: 3 }), 'key-empty')
   await cluster.close()
@@ -166,7 +166,7 @@ test('a batch that is refused leaves no unhandled rejection', async () => {
   expect(unhandled).toEqual([])
 })
 
-test('a merge function may even close the cluster', async () => {
+test('a merge function may close the cluster', async () => {
   const cluster = await openSmall()
   const ends: Promise<void>[] = []
   const bucket = cluster.bucket<string>('merged', {
@@ -182,7 +182,7 @@ test('a merge function may even close the cluster', async () => {
   expect(await Promise.all(ends)).toEqual([undefined, undefined])
 })
 
-test('what was asked for before the end is answered', async () => {
+test('gets that were called before close still complete', async () => {
   const cluster = await openSmall()
   const bucket = cluster.bucket<string>('default')
   await bucket.put('k', 'v', { w: 3 })
@@ -193,7 +193,7 @@ test('what was asked for before the end is answered', async () => {
   await Promise.all([late, closed])
 })
 
-test('many at once let the event loop turn', async () => {
+test('continuous concurrent gets do not starve the event loop', async () => {
   const bucket = cluster.bucket<string>('turns')
   await bucket.put('k', 'v', { w: 3 })
   let ticks = 0

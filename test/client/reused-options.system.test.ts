@@ -29,7 +29,7 @@ const all: Record<string, Call> = {
   'counter.get': (options) => bucket.counter('c').get(options),
 }
 
-test.each(Object.entries(all))('%s accepts the defaults written out', async (_name, call) => {
+test.each(Object.entries(all))('%s accepts explicit default values', async (_name, call) => {
   for (const value of [false, undefined]) await call({ home: value, explain: value })
   await expectRefused(() => call({ home: true }), 'option-unknown')
 })

@@ -1,4 +1,5 @@
-// Pages of `scan`: as long as asked for, about, in few rounds of requests, with cursors that say where and how the next one begins.
+// Tests the pages of `scan`. They have about the requested length, take few round trips, and have cursors
+// that say where and how the next page starts.
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
@@ -28,20 +29,20 @@ async function pagesOf(options: object, renew = (cursor: string) => cursor) {
   return pages
 }
 
-// 31 keys in a partition, on average, and never more than 64.
+// A partition holds 31 keys on average, and never more than 64.
 test.each([
   [40, true],
   [512, true],
   [512, false],
   [2000, false],
-])('pages of about %i keys have each key once, values: %s', async (limit, values) => {
+])('pages of about %i keys contain each key once (values: %s)', async (limit, values) => {
   const pages = await pagesOf({ limit, values })
   expect(pages.flat().sort()).toEqual(stored)
   for (const page of pages) expect(page.length).toBeLessThan(limit + limit / 2 + 2 * 64)
   for (const page of pages.slice(0, -1)) expect(page.length).toBeGreaterThanOrEqual(limit)
 })
 
-test('a page needs two rounds of requests at most, on average', async () => {
+test('a page takes at most two round trips on average', async () => {
   const { requests } = (cluster as unknown as { core: { requests: { send: (...all: never[]) => unknown } } })
     .core
   const send = requests.send.bind(requests)
@@ -56,19 +57,19 @@ test('a page needs two rounds of requests at most, on average', async () => {
   try {
     const pages = await pagesOf({ limit: 512, values: false })
     expect(pages.length).toBeGreaterThan(5)
-    // One more for the count with which the listing begins.
+    // The extra round trip is for the count that starts the listing.
     expect(rounds).toBeLessThanOrEqual(2 * pages.length + 1)
   } finally {
     requests.send = send
   }
 })
 
-test('a cursor without the number of keys, as earlier versions made it, goes on at the same place', async () => {
+test('a cursor from an earlier version, without the key count, resumes at the same position', async () => {
   const pages = await pagesOf({ limit: 100 }, (cursor) => cursor.split('.').slice(0, 3).join('.'))
   expect(pages.flat().sort()).toEqual(stored)
 })
 
-test('a range has the keys between its bounds in order, a page at a time or in one loop', async () => {
+test('a range returns the keys between its bounds in order, by page or as an iterator', async () => {
   const full = cluster.bucket('full')
   const wanted = stored.filter((key) => key >= 'k:2' && key < 'k:3')
   const { entries, cursor } = await full.range({ from: 'k:2', to: 'k:3', limit: 100, keyType: 'text' })
@@ -85,7 +86,7 @@ test('a range has the keys between its bounds in order, a page at a time or in o
   await expect(full.range({ from: 'k:3', cursor })).rejects.toMatchObject({ code: 'cursor-invalid' })
 })
 
-test('a range over an index has the values in the order of their fields, and no other', async () => {
+test('an index range returns only the matching values, ordered by their fields', async () => {
   interface Order {
     readonly customer: string
     readonly paid?: Date | undefined
@@ -101,7 +102,7 @@ test('a range over an index has the values in the order of their fields, and no 
       to: { city: cities[i % 3] as string },
     })
   }
-  // Declared after the values were written.
+  // The indexes are declared after the values were written.
   const indexes = { byPayment: ['customer', 'paid'], byCity: ['to.city'] } as const
   const indexed = cluster.bucket<Order>('orders', { indexes })
   const payments = { index: 'byPayment', equals: ['ann'], keyType: 'text' } as const
@@ -112,12 +113,12 @@ test('a range over an index has the values in the order of their fields, and no 
   const after = await indexed.range({ ...payments, from: new Date(50_000), reverse: true })
   expect(after.entries.map(({ key }) => key)).toEqual(['o-7', 'o-5'])
   expect(await indexed.count({ index: 'byPayment', equals: ['bob'] })).toBe(20)
-  // Another program knows the index by its name.
+  // A handle that did not declare the index can use it by name.
   const known = await cluster.bucket('orders').range({ index: 'byCity', prefix: 'År' })
   expect(known.entries).toHaveLength(20)
 })
 
-test('a range says what is wrong with its options', async () => {
+test('a range explains why its options are invalid', async () => {
   const indexes = { byName: ['name'] }
   expect(() => cluster.bucket('siblings', { conflicts: 'siblings', indexes })).toThrow(/last-write-wins/)
   expect(() => cluster.bucket('wrong', { indexes: { a: [] } })).toThrow(/1 to 8 fields/)
@@ -135,7 +136,7 @@ test('a range says what is wrong with its options', async () => {
     await expect(bucket.range(options as never)).rejects.toThrow(reason)
 })
 
-test('a range waits for its first entry, of any thread, and passes over others', async () => {
+test('a range can wait for its first matching entry, and can skip entries with an offset', async () => {
   const indexes = { byState: ['state'] } as const
   const jobs = cluster.bucket<{ state: string }>('jobs', { conflicts: 'last-write-wins', indexes })
   const waiting = { index: 'byState', equals: ['waiting'], keyType: 'text' } as const

@@ -14,7 +14,7 @@ async function startWaits(name: string, signal: AbortSignal) {
   const subscriptions = await Promise.all(many(() => cluster.subscribe(name, { signal })))
   const streams = [...subscriptions, ...many(() => bucket.watch({ signal }))]
   const calls = [
-    // Each object loads for itself, so all but the first wait for the lease of the key.
+    // Each cache handle loads separately, so all but the first wait for the key's lease.
     ...many(() => cluster.cache<number>(name).getOrSet('one', () => gate.promise, { signal })),
     ...many((index) => cluster.cache<number>(name).getOrSet(`k${index}`, () => gate.promise, { signal })),
     ...many(() => bucket.update('hot', async (value = 0) => value + (await gate.promise), { signal })),

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
 import { small } from './helpers.js'
 
-test('siblings come in the order in which they were written', async () => {
+test('siblings are returned in the order in which they were written', async () => {
   const cluster = await Cluster.open(small)
   const bucket = cluster.bucket<number>('siblings')
   const written = Array.from({ length: 9 }, (_, index) => index)

@@ -1,4 +1,4 @@
-// The default sizes in a container of 512 MiB on a host with 16 cores.
+// Tests the default sizes in a 512 MiB container on a machine with 16 cores.
 
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

@@ -1,5 +1,7 @@
 // Runs a cluster with default sizes while Node.js reports 16 cores and a limit of 512 MiB. No real limit is
-// set. Usage: small-container.mjs DIR VALUES. Prints what it has seen as JSON.
+// set. Prints its measurements as JSON.
+//
+// Usage: small-container.mjs DIR VALUES
 
 import { randomBytes } from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
@@ -19,7 +21,7 @@ const write = async () => {
   while (next < Number(values)) await bucket.put(`k${next++}`, value, { timeout: 60_000 })
 }
 await Promise.all(Array.from({ length: 16 }, write))
-// A budget may count on half of the container, although the nodes have less.
+// A budget may assume half of the container's memory, even though the nodes have less.
 await cluster.cache('large', { memory: 190 * 2 ** 20 }).getOrSet('k', () => 1)
 const { value: kept } = await bucket.get('kept', { timeout: 60_000 })
 await cluster.close()

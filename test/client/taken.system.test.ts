@@ -1,5 +1,5 @@
-// Arguments are copied at the call: the caller may change arrays, bytes and options as soon as a method has returned. Results
-// belong to the caller.
+// Arguments are copied at the call: the caller may change arrays, bytes and options as soon as a method has
+// returned. Results belong to the caller.
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster } from '../../dist/index.js'
@@ -8,7 +8,7 @@ import { errorOf, small } from './helpers.js'
 let cluster: Cluster
 let bucket: Bucket<unknown>
 
-/** More than are read or written at once, so that most of them are looked at after the call. */
+/** More keys than are processed at once, so that most are used after the call has returned. */
 const count = 2500
 const names = Array.from({ length: count }, (_, i) => `key ${i}`)
 const waits = { timeout: 60_000 }
@@ -23,8 +23,8 @@ beforeAll(async () => {
 })
 afterAll(() => cluster.close())
 
-describe('at the call are taken', () => {
-  test('the keys of getMany, in text and in bytes', async () => {
+describe('arguments are copied at the call', () => {
+  test('the keys of getMany, as strings and as bytes', async () => {
     const texts = [...names]
     const bytes = names.map((name) => Buffer.from(name))
     const asked = [bucket.getMany(texts, waits), bucket.getMany(bytes, waits)]
@@ -48,7 +48,7 @@ describe('at the call are taken', () => {
     expect(results.map(({ value }) => String(value))).toEqual(names)
   })
 
-  test('key and options of a delete that reads first', async () => {
+  test('the key and options of a delete that reads first', async () => {
     const carts = cluster.bucket('taken.siblings', { conflicts: 'siblings' })
     await carts.putMany([
       ['ann', 1],
@@ -75,7 +75,7 @@ describe('at the call are taken', () => {
   })
 })
 
-test('wrong options of a listing are an error of its first entry', async () => {
+test('a listing with invalid options throws when its first entry is requested', async () => {
   for (const listing of [
     bucket.entries({ limit: 0 }),
     bucket.keys(5 as never),
@@ -86,7 +86,7 @@ test('wrong options of a listing are an error of its first entry', async () => {
   }
 })
 
-test('an entry that is missing refuses its batch', async () => {
+test('a batch with a missing entry is refused', async () => {
   const entries = [['a', 1]] as [string, number][]
   entries[2] = ['c', 3]
   const error = await errorOf(() => bucket.putMany(entries))
@@ -94,7 +94,7 @@ test('an entry that is missing refuses its batch', async () => {
   expect((await bucket.get('a')).values).toEqual([])
 })
 
-test('reports and properties do not lead into the cluster', async () => {
+test('modifying a report or the properties does not affect the cluster', async () => {
   const { preferences } = cluster.admin.ring()
   for (const list of preferences) (list as number[]).length = 0
   expect(cluster.admin.ring().preferences[0]).toHaveLength(3)

@@ -1,4 +1,5 @@
-// Compiled, never run: the names of indexes are checked if a program gives them as a type.
+// This file is compiled but never run. Index names are type-checked if the program passes them as a type
+// argument.
 
 import type { Bucket, Cluster } from '../../dist/index.js'
 

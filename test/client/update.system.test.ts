@@ -1,4 +1,5 @@
-// Updates of one key that wait in one thread run in call order and share a write. Each keeps its own outcome.
+// Updates of one key that are queued in one thread run in call order and share a write. Each has its own
+// outcome.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { tracingChannel } from 'node:diagnostics_channel'
@@ -10,7 +11,7 @@ const cluster = await openShared({ conflicts: 'last-write-wins' })
 const numbers = cluster.bucket<number>('numbers')
 const increment = (value = 0) => value + 1
 
-/** A function for `update` that returns when the test tells it to. */
+/** Creates a function for `update` that returns only when the test releases it. */
 function gated<T>() {
   let finish = (_value: T) => {}
   let started = () => {}
@@ -50,7 +51,7 @@ test.each(['last-write-wins', 'siblings'] as const)(
   },
 )
 
-test('a modified argument reaches neither the result nor another update', async () => {
+test('modifying the argument affects neither the result nor another update', async () => {
   const stock = cluster.bucket<{ left: number }>('stock')
   await stock.put('lamp', { left: 4 })
   const take = (item = { left: 0 }) => {

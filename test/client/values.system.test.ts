@@ -1,5 +1,5 @@
-// Keys are bytes, values keep their type, and no decoded value changes a prototype. Rows 3 to 6 and 33 to 37 of the table of bad
-// inputs.
+// Keys are bytes, values keep their type, and decoding never modifies a prototype. This covers rows 3 to 6
+// and 33 to 37 of the table of bad inputs.
 
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -43,7 +43,7 @@ describe('keys', () => {
     'k'.repeat(65_536),
   ]
 
-  test('that look strange are keys like any other', async () => {
+  test('with unusual contents work like any other', async () => {
     const odd = cluster.bucket<string>('strange')
     await odd.putMany(strange.map((key, i) => [key, `value ${i}`] as const))
     const results = await odd.getMany(strange)
@@ -52,26 +52,26 @@ describe('keys', () => {
     expect(({} as Record<string, unknown>)['polluted']).toBeUndefined()
   })
 
-  test('of text that UTF-8 cannot hold are refused: two of them would be one', async () => {
+  test('with a lone surrogate are refused, since two of them could collide in UTF-8', async () => {
     for (const key of ['\ud800', 'a\udfffb']) {
       await expect(bucket.put(key, 'v')).rejects.toMatchObject({ code: 'key-invalid', outcome: 'refused' })
     }
   })
 
-  test('of text and of its UTF-8 bytes are the same key', async () => {
+  test('are the same whether given as a string or as its UTF-8 bytes', async () => {
     await bucket.put('schlüssel', 1)
     expect((await bucket.get(Buffer.from('schlüssel'))).value).toBe(1)
     expect((await bucket.get(new Uint8Array(Buffer.from('schlüssel')))).value).toBe(1)
   })
 
-  test('of bytes that are not text stay apart from what would replace them', async () => {
+  test('that are invalid UTF-8 stay distinct from the replacement character', async () => {
     await bucket.put(Buffer.from([0xc3, 0x28]), 'broken')
     await bucket.put(Buffer.from([0xef, 0xbf, 0xbd]), 'replacement')
     expect((await bucket.get(Buffer.from([0xc3, 0x28]))).value).toBe('broken')
     expect((await bucket.get('\ufffd')).value).toBe('replacement')
   })
 
-  test('come back as the bytes that went in', async () => {
+  test('round-trip byte for byte', async () => {
     const raw = cluster.bucket<number>('bytes')
     const keys = Array.from({ length: 256 }, (_, byte) => Buffer.from([byte, 255 - byte, 0, byte]))
     await raw.putMany(keys.map((key, i) => [key, i] as const))
@@ -80,7 +80,7 @@ describe('keys', () => {
     expect(found.sort()).toEqual(keys.map((key) => key.toString('hex')).sort())
   })
 
-  test('100,000 that look like integers are all there', async () => {
+  test('that look like integers are all stored, 100,000 of them', async () => {
     const integers = cluster.bucket<string>('integers', { conflicts: 'last-write-wins' })
     const keys = Array.from({ length: 100_000 }, (_, i) => String(i))
     await integers.putMany(
@@ -118,11 +118,11 @@ describe('values', () => {
     ['many keys', Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`k${i}`, i]))],
   ]
 
-  test.each(table)('%s', async (_name, value) => {
+  test.each(table)('round-trip: %s', async (_name, value) => {
     expect(await through(value)).toEqual(value)
   })
 
-  test('handed out are copies: changing them changes nothing', async () => {
+  test('are copied, so modifying them does not change the stored value', async () => {
     const bytes = new Uint8Array([1, 2, 3])
     const read = (await through(bytes)) as Uint8Array
     bytes.fill(9)
@@ -130,13 +130,13 @@ describe('values', () => {
     expect((await bucket.get('value')).value).toEqual(Buffer.from([1, 2, 3]))
   })
 
-  test('a bucket of bytes reads what was stored as text, and answers bytes', async () => {
+  test('stored as strings are returned as bytes by the bytes codec', async () => {
     await bucket.put('text', 'grüße')
     const raw = cluster.bucket<Uint8Array>('values', { codec: 'bytes' })
     expect((await raw.get('text')).value).toEqual(Buffer.from('grüße'))
   })
 
-  test('instances of classes come back as their fields', async () => {
+  test('that are class instances are returned as plain objects', async () => {
     class Cart {
       readonly items = ['soap']
       total(): number {
@@ -146,13 +146,13 @@ describe('values', () => {
     expect(await through(new Cart())).toEqual({ items: ['soap'] })
   })
 
-  test('any JSON comes back equal', async () => {
+  test('round-trip for arbitrary JSON', async () => {
     const json = fc.jsonValue({ maxDepth: 6 }).filter((value) => !JSON.stringify(value).includes('__proto__'))
     await fc.assert(
       fc.asyncProperty(json, async (value) => {
         const stored = encodeValue(value, 'auto', 1e6)
         const back = decodeValue(sibling(stored.encoding, stored.bytes), 'auto')
-        // JSON has no -0: compared as JSON for that reason.
+        // Compared as JSON strings, because JSON has no -0.
         expect(JSON.stringify(back)).toBe(JSON.stringify(value))
       }),
       { numRuns: 300 },
@@ -164,14 +164,14 @@ function sibling(encoding: number, value: Uint8Array): Sibling {
   return { dot: { actor: 1, counter: 1 }, stamp: 1, expires: 0, deleted: false, encoding, value }
 }
 
-describe('nothing that is decoded pollutes a prototype', () => {
+describe('decoding never pollutes a prototype', () => {
   const refused = [
     '{"__proto__": {"polluted": true}}',
     '{"a": {"__proto__": {"polluted": true}}}',
     '[{"__proto__": ["polluted"]}]',
   ]
 
-  test.each(refused)('%s is refused: it would come back under another name', async (json) => {
+  test.each(refused)('%s is refused, since the key would be renamed on decoding', async (json) => {
     const error = await expectRefused(() => bucket.put('proto', JSON.parse(json)), 'value-invalid')
     expect(error.message).toContain('__proto__')
     expect((await bucket.get('proto')).values).toEqual([])
@@ -183,14 +183,14 @@ describe('nothing that is decoded pollutes a prototype', () => {
     '{"prototype": null, "__defineGetter__": []}',
   ]
 
-  test.each(kept)('%s comes back as it is', async (json) => {
+  test.each(kept)('%s round-trips unchanged', async (json) => {
     const back = (await through(JSON.parse(json))) as object
     expect(JSON.stringify(back)).toBe(JSON.stringify(JSON.parse(json)))
     expect(Object.getPrototypeOf(back)).toBe(Object.prototype)
     expect(({} as Record<string, unknown>)['polluted']).toBeUndefined()
   })
 
-  test('not even in bytes that another program has stored', () => {
+  test('a __proto__ key in bytes that another program stored is harmless', () => {
     const stored = Buffer.concat([
       Buffer.from([0x81, 0xa9]),
       Buffer.from('__proto__'),
@@ -205,7 +205,7 @@ describe('nothing that is decoded pollutes a prototype', () => {
   })
 })
 
-describe('stored bytes that are invalid', () => {
+describe('invalid stored bytes', () => {
   const nested = (depth: number) => Buffer.concat([Buffer.alloc(depth, 0x91), Buffer.from([0x01])])
   const table: readonly (readonly [string, Buffer])[] = [
     ['nesting 5,000', nested(5_000)],
@@ -239,22 +239,22 @@ describe('stored bytes that are invalid', () => {
     expect(bytes.equals(decodeValue(sibling(2, bytes), 'bytes') as Uint8Array)).toBe(true)
   })
 
-  test('100,000 record definitions leave nothing behind', () => {
+  test('100,000 record definitions leave no state in the decoder', () => {
     const definition = Buffer.from('d4724091a161', 'hex')
     const many = Buffer.concat([
       Buffer.from('dd000186a0', 'hex'),
       ...Array.from({ length: 100_000 }, () => Buffer.concat([definition, Buffer.from([1])])),
     ])
     expect(() => decodeValue(sibling(2, many), 'auto')).toThrow('not MessagePack')
-    // 0x40 is the number 64, before and after: no record was learnt.
+    // 0x40 still decodes as the number 64, so the decoder retained no record definition.
     expect(decodeValue(sibling(2, Buffer.from([0x40])), 'auto')).toBe(64)
   })
 
-  test.each(['auto', 'bytes'])('an encoding that is kept for later, in codec %s', (codec) => {
+  test.each(['auto', 'bytes'])('a reserved encoding is refused by the codec %s', (codec) => {
     expect(() => decodeValue(sibling(3, Buffer.from('x')), codec)).toThrow('unknown encoding 3')
   })
 
-  test('any bytes are a plain value or value-undecodable, nothing else', () => {
+  test('arbitrary bytes either decode to a plain value or throw value-undecodable', () => {
     const plain = (value: unknown): boolean => {
       if (value instanceof Date || value instanceof Uint8Array) return true
       if (Array.isArray(value)) return value.every(plain)

@@ -1,4 +1,4 @@
-// `cluster.admin` in a process that shares the cluster, and in an attached thread.
+// Tests `cluster.admin` in a process that shares the cluster, and in an attached thread.
 
 import { once } from 'node:events'
 import { createWriteStream } from 'node:fs'
@@ -54,7 +54,8 @@ test('every other admin call works over the socket, or names the command to use'
     expect(message).toContain(`ringspun ${method} --dir`)
   }
 
-  // A backup whose stream has stalled ends with the cluster, and does not keep the holder running.
+  // Closing the cluster aborts a backup whose stream has stalled, so the backup does not keep the holder
+  // running.
   const stalled = new Writable({ highWaterMark: 1, write: () => stalled.emit('written') })
   const backup = expectRefused(() => admin.backup(stalled), 'closed')
   await once(stalled, 'written')
@@ -64,7 +65,7 @@ test('every other admin call works over the socket, or names the command to use'
   await until('the holder has exited', () => !isRunning(holder))
 })
 
-test('an attached thread flushes and makes a backup', async () => {
+test('an attached thread can flush and create a backup', async () => {
   const place = temporary()
   const cluster = await openCluster({ dir: join(place, 'data') })
   await cluster.bucket('default').put('k', 1)

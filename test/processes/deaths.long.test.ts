@@ -1,6 +1,7 @@
-// Processes and holders that are killed at any moment: nothing that was acknowledged is lost, and requests go on.
+// Kills application and holder processes at random times. No acknowledged write is lost, and requests
+// continue.
 //
-// RINGSPUN_MEMBER_KILLS=200 is the long run.
+// Set RINGSPUN_MEMBER_KILLS=200 for the long run.
 
 import { expect, test } from 'vitest'
 import type { ClusterStatus } from '../../dist/index.js'
@@ -27,7 +28,7 @@ test('four processes put 4,000 keys each while the holder is killed five times',
   const writes = members.map((member, i) =>
     member.do('write', { name: `w${i}`, count, options: { dw: 1, timeout: 120_000 } }),
   )
-  // A holder that is killed has answered many puts: otherwise two pauses could become one.
+  // Let each holder acknowledge many puts before it is killed. Otherwise, two pauses could merge into one.
   for (let holder = 1; holder <= holders; holder++) {
     await until('it has written more', () => written >= (holder * count) / (holders + 1), 120_000)
     await killHolder(dir)
@@ -47,11 +48,11 @@ test('four processes put 4,000 keys each while the holder is killed five times',
     process.stdout.write(
       `${Math.round(took)} ms, longest pause ${Math.round(longest)} ms, ${JSON.stringify(seen)}\n`,
     )
-  // A machine with other work takes longer to begin a process.
+  // A busy machine takes longer to spawn a process.
   expect(longest).toBeLessThan(isLongRun ? 2_000 : 20_000)
 })
 
-test(`${kills} processes killed while they write: nothing is lost, and no node restarts`, {
+test(`${kills} processes are killed while they write, and nothing is lost and no node restarts`, {
   timeout: 600_000,
 }, async () => {
   const { dir, members } = await openMembers(1, { shared: { lingerMs: 5_000 } })
@@ -82,7 +83,7 @@ test(`${kills} processes killed while they write: nothing is lost, and no node r
   expect(nodes.map(({ state, generation }) => `${state} ${generation}`)).toEqual(Array(3).fill('up 1'))
 })
 
-test('many openers, and holders that are killed while they open: all openers get the cluster', {
+test('all processes open the cluster even if its holder is killed during startup', {
   timeout: 120_000,
 }, async () => {
   const dir = sharedDirectory()
@@ -111,7 +112,9 @@ test('many openers, and holders that are killed while they open: all openers get
   }
 })
 
-test('a holder that was stopped: no process waits for it for ever', { timeout: 120_000 }, async () => {
+test('no process waits forever for a holder that was stopped with SIGSTOP', {
+  timeout: 120_000,
+}, async () => {
   const { dir, members } = await openMembers(2, { shared: { lingerMs: 0, memory: 'socket' } })
   const [one, two] = members as [Member, Member]
   const pid = holderOf(dir)
@@ -119,7 +122,7 @@ test('a holder that was stopped: no process waits for it for ever', { timeout: 1
   const late = await Member.start()
   const open = { options: { ...options, dir, shared: true } }
   const set = one.say('setBucket', { name: 'carts', properties: { r: 1 } })
-  // More than the socket takes.
+  // The value is larger than the socket's buffer.
   const put = one.say('put', { key: 'k', value: 'x'.repeat(1_000_000), options: { timeout: 500 } })
   expect(await late.say('open', open)).toMatchObject({
     code: 'holder-silent',

@@ -1,11 +1,11 @@
 // Preloaded into every process of metadata-faults.long.test.ts. It fails the system calls that write the
-// metadata files of a data directory. The folder in FAULTS controls it, for all processes at once:
+// metadata files of a data directory. Two files in the FAULTS folder control it for all processes at once:
 //
-//     armed     names the operation under test. The first call that has not failed for it before fails now
+//     armed     the operation under test; the first call that has not yet failed for it fails next
 //     fired     one line for each failure
 //
-// After a failure the file `armed` is removed, so the next attempt gets one step further. While it says
-// "alternate", every second write of each file fails instead, each time at another step.
+// After a failure, `armed` is removed, so the next attempt gets one step further. If `armed` contains
+// "alternate", every second write of each file fails instead, each time at a different step.
 
 const fs = require('node:fs')
 const { syncBuiltinESMExports } = require('node:module')

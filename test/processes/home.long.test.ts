@@ -1,4 +1,5 @@
-// Processes that share a cluster with a home: the holder loads its settings from a module, and all processes use it.
+// Tests processes that share a cluster with a home. The holder loads the home's settings from a module, and
+// all processes use it.
 
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -8,7 +9,7 @@ import { killHolder, type Member, openMembers } from './members.js'
 
 const module = relative(process.cwd(), fileURLToPath(new URL('./home.mjs', import.meta.url)))
 
-test('processes write to the home of their cluster, also with the next holder', async () => {
+test("processes write to their cluster's home, before and after the holder is replaced", async () => {
   const { dir, members } = await openMembers(2, { home: module })
   const [one, two] = members as [Member, Member]
   await one.do('setBucket', { name: 'carts', properties: { home: 'all' } })
@@ -17,7 +18,8 @@ test('processes write to the home of their cluster, also with the next holder', 
   await vi.waitFor(async () => expect(await isConnected()).toBe(true), { timeout: 20_000 })
   await killHolder(dir)
   const waiting = { home: true, timeout: 60_000 }
-  // Only the next holder can answer. A put may be on its way before the process notices the end of the last one.
+  // The get waits for the next holder. A put could be sent before the process notices that the previous
+  // holder has exited.
   expect(await one.do('get', { name: 'carts', key: 'k', options: waiting })).toEqual([1])
   await one.do('put', { name: 'carts', key: 'k2', value: 2, options: waiting })
   expect(await two.do('get', { name: 'carts', key: 'k2', options: waiting })).toEqual([2])

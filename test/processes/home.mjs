@@ -1,4 +1,4 @@
-// The settings of a home in the memory of the holder, which is gone with it.
+// The settings for a home that lives in the holder's memory, and is lost when the holder exits.
 
 import { SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
 

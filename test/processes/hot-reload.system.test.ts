@@ -1,5 +1,5 @@
-// A thread may open one shared directory any number of times, as a development server does after each edit. The
-// handles share one attachment, and each of them is closed separately.
+// A thread may open one shared directory any number of times, as a development server does after each edit.
+// The handles share one attachment, and each of them is closed separately.
 
 import { spawnSync } from 'node:child_process'
 import { createRequire } from 'node:module'
@@ -24,7 +24,7 @@ async function open(
   return cluster
 }
 
-test('a thread opens a directory more often than there are slots, also with a second copy of ringspun', async () => {
+test('a thread can open a directory more times than there are client slots, even with a second copy of ringspun', async () => {
   const dir = sharedDirectory()
   const copy = createRequire(import.meta.url)('../../dist/ringspun.cjs') as { Cluster: typeof Cluster }
   const handles = await Promise.all(
@@ -45,7 +45,7 @@ test('a thread opens a directory more often than there are slots, also with a se
   await until('the holder has exited', () => !isRunning(holder))
 })
 
-test('closing a handle ends what was created through it, and leaves the other handles working', async () => {
+test('closing a handle stops everything that was created through it, and leaves the other handles working', async () => {
   const dir = sharedDirectory()
   const [first, second] = [await open(dir), await open(dir)]
   const [ownBucket, otherBucket] = [first.bucket<number>('default'), second.bucket<number>('default')]
@@ -90,7 +90,7 @@ test('closing a handle ends what was created through it, and leaves the other ha
   expect(String(Buffer.from((await otherNews.next()).value.message))).toBe('hello')
 })
 
-test('open handles move to the next holder with their own tiers, and the newest one gets the log', async () => {
+test('open handles move to the next holder with their own tiers, and the newest one receives the log', async () => {
   const dir = sharedDirectory()
   const watching = new Set<string>()
   const logged = new Set<string>()
@@ -120,7 +120,7 @@ test('open handles move to the next holder with their own tiers, and the newest 
   await expect.poll(() => [...logged]).toEqual(['newer'])
 })
 
-test('a module that is evaluated again keeps its cluster by the documented recipe, and leaks no listeners', () => {
+test('a reloaded module keeps its cluster with the documented recipe, and leaks no listeners', () => {
   const program = fileURLToPath(new URL('./reloads.mjs', import.meta.url))
   const args = ['--expose-gc', program, join(temporary(), 'data'), sharedDirectory()]
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 55_000 })

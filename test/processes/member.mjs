@@ -1,4 +1,5 @@
-// A process of an application that shares a cluster with others. It carries out commands of the test and reports the results.
+// An application process that shares a cluster with others. It executes the test's commands and reports the
+// results.
 
 const { Cluster } = await import(process.argv[2])
 
@@ -11,7 +12,7 @@ const events = []
 const log = []
 const bucket = (name = 'default') => cluster.bucket(name)
 
-/** Like an application: a write whose outcome is unknown is written once more. */
+/** Retries a write after a transient or indeterminate failure, as an application would. */
 async function insist(request, seen) {
   for (;;) {
     try {
@@ -32,7 +33,7 @@ const orders = {
   options: () => cluster.options,
   status: () => cluster.status(),
   put: async ({ name, key, value, options }) => (await bucket(name).put(key, value, options)).w,
-  /** A put may be on its way before the process notices that the holder has ended. */
+  /** Retries, because a put may be sent before the process notices that the holder has exited. */
   putAgain: async ({ key, value }) => {
     await insist(() => bucket().put(key, value, { timeout: 60_000 }), { failures: {} })
   },
@@ -53,7 +54,9 @@ const orders = {
     controller.abort()
     await bucket().get('k', { signal: controller.signal })
   },
-  /** Calls that all want the same key. `isHeld`: the loader ends with the order `finishLoad`. */
+  /**
+   * Makes concurrent calls for the same key. With `isHeld`, the loader waits for the `finishLoad` command.
+   */
   async load({ key, calls, isHeld = false }) {
     cache ??= cluster.cache('numbers', { ttl: 600_000, jitter: 0 })
     const loader = async () => {
@@ -70,7 +73,7 @@ const orders = {
     )
     return { loads, values: [...new Set(values)] }
   },
-  /** `events` has what the watch has told so far. */
+  /** Starts a watch, whose events accumulate in `events`. */
   async watch({ name }) {
     const watching = bucket(name).watch({ keyType: 'text' })
     events.push((await watching.next()).value)
@@ -86,7 +89,10 @@ const orders = {
   finishLoad: () => finishLoad(),
   set: ({ key, value }) => cache.set(key, value),
   invalidate: ({ tag }) => cache.invalidate([tag]),
-  /** Puts keys of its own one after the other, and tells how far it is. `longestMs`: from one answer to the next. */
+  /**
+   * Puts its own keys sequentially, and reports its progress. `longestMs` is the longest gap between two
+   * acknowledgements.
+   */
   async write({ name, count, options }) {
     const seen = { longestMs: 0, failures: {} }
     let last = performance.now()
@@ -99,7 +105,7 @@ const orders = {
     }
     return seen
   },
-  /** Puts until it is killed, and tells each number that was acknowledged. */
+  /** Puts until the process is killed, and reports each acknowledged number. */
   writeForEver({ name, width = 8 }) {
     const write = async (from) => {
       for (let i = from; ; i += width) {
@@ -109,7 +115,10 @@ const orders = {
     }
     for (let from = 0; from < width; from++) void write(from)
   },
-  /** Reads without ever letting its event loop run, until the memory does not answer any more or has another value. */
+  /**
+   * Reads without yielding to the event loop, until shared memory stops responding or returns a different
+   * value.
+   */
   spin({ key, msMax }) {
     const first = JSON.stringify(bucket().getSync(key)?.values)
     process.send({ spinning: first })
@@ -121,7 +130,7 @@ const orders = {
       if (performance.now() > until) return 'still the old value'
     }
   },
-  /** The process goes on, and may open the cluster again. */
+  /** Closes the cluster but keeps the process running, so that it can open the cluster again. */
   detach: () => cluster.close(),
   close: () => cluster.close(),
 }

@@ -1,4 +1,4 @@
-// Processes that carry out commands of a test on a cluster that they share, and the holder behind them.
+// Controls the processes that execute a test's commands on a shared cluster, and their holder process.
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -22,7 +22,7 @@ export class Member {
   readonly child: ChildProcess
   private readonly calls = new Map<number, (said: Said) => void>()
   private last = 0
-  /** Called with everything that is no answer. */
+  /** Called with every message that is not a response to a command. */
   heard: (message: object) => void = () => {}
 
   private constructor(options: { readonly uid?: number }) {
@@ -64,20 +64,20 @@ export class Member {
 export function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0)
-    // A process that has ended is still known until its parent has asked for it.
+    // A process that has exited remains a zombie until its parent reaps it.
     return !readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') Z ')
   } catch {
     return false
   }
 }
 
-/** The holder of the directory; 0 when there was none yet. */
+/** Returns the pid of the directory's holder process, or 0 if there has not been one. */
 export function holderOf(dir: string): number {
   const path = join(dir, 'processes', 'pid')
   return existsSync(path) ? Number(readFileSync(path, 'latin1')) : 0
 }
 
-/** Kills the holder. Resolves when it has ended. */
+/** Kills the holder process, and resolves when it has exited. */
 export async function killHolder(dir: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<number> {
   const pid = holderOf(dir)
   process.kill(pid, signal)
@@ -87,7 +87,7 @@ export async function killHolder(dir: string, signal: NodeJS.Signals = 'SIGKILL'
 
 export const options = { nodes: 3, partitions: 16, memory: 32 * 1024 * 1024 } as const
 
-/** A directory that is removed when the test is over, after its holder has ended. */
+/** Creates a directory that is removed when the test finishes, after its holder has been killed. */
 export function sharedDirectory(): string {
   const dir = temporary()
   onTestFinished(async () => {
@@ -97,7 +97,7 @@ export function sharedDirectory(): string {
   return dir
 }
 
-/** Processes that have opened the same directory at the same moment. */
+/** Starts processes that all open the same directory at the same time. */
 export async function openMembers(count: number, given: Partial<SharedClusterOptions> = {}) {
   const dir = given.dir ?? sharedDirectory()
   const members = await Promise.all(Array.from({ length: count }, () => Member.start()))

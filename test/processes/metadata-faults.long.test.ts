@@ -1,5 +1,6 @@
-// Nothing is acknowledged on top of metadata that was not stored. Each step of each write of a metadata file
-// fails in turn, in every way of opening a cluster. metadata-faults.mjs checks the errors and the retries.
+// No operation is acknowledged unless the metadata that it depends on was stored. Each step of each metadata
+// write fails in turn, for every way of opening a cluster. metadata-faults.mjs checks the errors and the
+// retries.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

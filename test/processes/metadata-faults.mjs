@@ -1,5 +1,7 @@
-// Runs every operation that writes a metadata file, again and again, while failing-disk.cjs fails one write
-// after the other. Usage: metadata-faults.mjs MODE DIR. The program must exit by itself.
+// Retries every operation that writes a metadata file, while failing-disk.cjs fails each write in turn. The
+// program must exit by itself.
+//
+// Usage: metadata-faults.mjs MODE DIR
 
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

@@ -1,4 +1,5 @@
-// The command line finds a running application by its data directory: one that shares it, and one that has it for itself.
+// The command line finds a running application by its data directory, whether or not the application shares
+// that directory.
 
 import { once } from 'node:events'
 import { existsSync, statSync } from 'node:fs'
@@ -16,7 +17,7 @@ import { openMembers } from './members.js'
 
 const at = (dir: string) => ({ dir, host: '', port: 0, password: '' })
 
-test('an application that has its directory for itself answers commands there, and is not changed by them', async () => {
+test('an application with an unshared directory responds to operator commands, which do not modify it', async () => {
   const dir = temporary()
   const cluster = await Cluster.open({ ...quick, dir })
   const status = (await sendCommand(at(dir), ['RS.STATUS'])) as ClusterStatus
@@ -26,7 +27,7 @@ test('an application that has its directory for itself answers commands there, a
   expect(figures.tables.map(({ title }) => title)).toContain('Nodes')
   await expect(sendCommand(at(dir), ['SET', 'k', 'v'])).rejects.toThrow(/unknown command/)
   await expect(sendCommand(at(dir), ['RS.EXPLAIN', 'GET', 'default', 'k'])).rejects.toThrow(/no bucket/)
-  // A bucket that was used could not become exact any more.
+  // If the commands had created the bucket, it could no longer become exact.
   await cluster.bucket('default', { exact: true }).put('k', 'v')
   const explained = await sendCommand(at(dir), ['RS.EXPLAIN', 'GET', 'default', 'k'])
   expect(explained).toMatchObject({ operation: 'get', key: 'k', outcome: 'answered' })
@@ -46,7 +47,7 @@ test('an application that has its directory for itself answers commands there, a
   await expect(sendCommand(at(dir), ['RS.STATUS'])).rejects.toMatchObject({ code: 'server-unreachable' })
 })
 
-test('processes that share a directory have a live page, as soon as its port is free', async () => {
+test('a shared cluster serves its dashboard as soon as the port is free', async () => {
   const other = createServer().listen(0, '127.0.0.1')
   await once(other, 'listening')
   const { port } = other.address() as AddressInfo

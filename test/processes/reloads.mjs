@@ -11,7 +11,7 @@ const page = readFileSync(new URL('../../docs/guides/processes.md', import.meta.
 const recipe = /```mjs\n(\/\/ cluster\.js.*?)```/s.exec(page)[1]
 const exitListeners = process.listenerCount('exit')
 
-/** The query makes Node.js load ringspun itself again, too. */
+/** The query string makes Node.js reload ringspun itself too. */
 function evaluate(edit) {
   const source = recipe
     .replace("'ringspun'", JSON.stringify(`${library}?edit=${edit}`))
@@ -28,7 +28,7 @@ assert.equal(process.listenerCount('exit'), exitListeners)
 const { Cluster } = await import(library)
 for (let round = 0; round < 3; round++) {
   await (await Cluster.open({ dir: sharedDir, nodes: 1, partitions: 4, shared: true })).close()
-  // The listener that cleans up after the holder's memory goes when that memory has been collected.
+  // The listener that cleans up the holder's memory is removed once that memory has been garbage-collected.
   for (let tries = 0; process.listenerCount('exit') > exitListeners; tries++) {
     assert.ok(tries < 200, 'an exit listener remains')
     await sleep(20)

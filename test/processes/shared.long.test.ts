@@ -1,4 +1,5 @@
-// `Cluster.open({ shared: true })`: several processes use one cluster, whose nodes are in a process of their own.
+// Tests `Cluster.open({ shared: true })`, with which several processes use one cluster whose nodes run in a
+// holder process.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,7 +15,7 @@ import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDi
 
 type Two = [Member, Member]
 
-test('processes that open a directory at the same moment share one holder, which ends after the last of them', async () => {
+test('processes that open a directory concurrently share one holder, which exits after the last of them closes', async () => {
   const { dir, members } = await openMembers(4)
   const [one, two, three] = members as [Member, Member, Member]
   const pid = holderOf(dir)
@@ -38,13 +39,13 @@ test('processes that open a directory at the same moment share one holder, which
   expect(status.nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
   await Promise.all(members.map((member) => member.do('close')))
   await until('the holder has ended', () => !isRunning(pid))
-  // It has closed the directory in order, which is free again.
+  // The holder shut down gracefully and released the directory.
   const cluster = await Cluster.open({ ...quick, dir })
   expect((await cluster.bucket('default').get('k')).value).toBe('three')
   await cluster.close()
 })
 
-test('one loader runs for a key, however many processes ask', async () => {
+test('only one loader runs for a key, however many processes request it', async () => {
   const { members } = await openMembers(3)
   const seen = (await Promise.all(members.map((each) => each.do('load', { key: 'k', calls: 5 })))) as {
     readonly loads: number
@@ -54,7 +55,7 @@ test('one loader runs for a key, however many processes ask', async () => {
   expect(new Set(seen.flatMap(({ values }) => values)).size).toBe(1)
 })
 
-test('properties that one process gives a bucket hold in all of them', async () => {
+test('bucket properties that one process sets apply in all processes', async () => {
   const { members } = await openMembers(2)
   const [one, two] = members as Two
   await one.do('setBucket', { name: 'carts', properties: { r: 1 } })
@@ -63,7 +64,7 @@ test('properties that one process gives a bucket hold in all of them', async () 
   expect(await two.say('setBucket', { name: 'carts', properties: { n: 9 } })).toMatchObject({
     code: 'quorum-invalid',
   })
-  // The process closes the cluster at once: the properties are stored first.
+  // Even if the process closes the cluster immediately, the properties are stored first.
   const [set] = await Promise.all([
     one.say('setBucket', { name: 'carts', properties: { r: 3 } }),
     one.do('detach'),
@@ -75,7 +76,10 @@ test('properties that one process gives a bucket hold in all of them', async () 
   })
 })
 
-/** On a busy machine a value may be loaded without being kept. Answers the number of all loads. */
+/**
+ * Loads the key until it is cached, since a busy machine may load a value without storing it. Returns the
+ * total number of loads.
+ */
 async function loadAndKeep(member: Member, key: string): Promise<number> {
   for (let last = 0; ; ) {
     const { loads } = (await member.do('load', { key, calls: 1 })) as { loads: number }
@@ -84,7 +88,7 @@ async function loadAndKeep(member: Member, key: string): Promise<number> {
   }
 }
 
-test('when the holder is killed, another is begun, and requests go on', async () => {
+test('when the holder is killed, another one starts and requests continue', async () => {
   const { dir, members } = await openMembers(2)
   const [one, two] = members as Two
   await one.do('put', { key: 'k', value: 'before', options: { dw: 2 } })
@@ -96,7 +100,7 @@ test('when the holder is killed, another is begun, and requests go on', async ()
   await one.do('put', { name: 'volatile', key: 'k', value: 'never on a disk' })
   expect(await two.do('add', { key: 'count' })).toBe(1)
   const first = await killHolder(dir)
-  // Called while there are no nodes: they wait.
+  // These calls are made while there are no nodes, so they wait.
   const [put, got] = await Promise.all([
     one.say('putAgain', { key: 'k', value: 'after' }),
     two.say('get', { key: 'k', options: { timeout: 20_000 } }),
@@ -106,22 +110,22 @@ test('when the holder is killed, another is begun, and requests go on', async ()
   expect(await one.do('get', { name: 'volatile', key: 'k' })).toEqual(['never on a disk'])
   expect(await two.do('add', { key: 'count' })).toBe(2)
   const told = async () => JSON.stringify(await two.do('events'))
-  // The watch goes on at the next nodes, and says that it has missed something.
+  // The watch continues on the new nodes, and reports that it missed events.
   while (!/missed.*missed.*"count"/.test(await told())) await one.do('putAgain', { key: 'count 2', value: 1 })
   const second = holderOf(dir)
   expect(second).not.toBe(first)
-  // In order: nothing fails, although requests are under way all the time.
+  // A graceful shutdown fails no request, although requests are constantly in flight.
   const writing = one.do('write', { name: 'more', count: 200, options: { timeout: 60_000 } })
   await killHolder(dir, 'SIGINT')
   expect(await writing).toMatchObject({ failures: {} })
   expect(await two.do('count', { name: 'more' })).toBe(200)
-  // Caches stay warm, and what was invalidated stays void.
+  // Caches stay warm, and invalidations stay in effect.
   expect(await two.do('load', { key: 'k', calls: 1 })).toMatchObject({ loads })
   expect(await two.do('load', { key: 'void', calls: 1 })).toMatchObject({ loads: loads + 1 })
   expect(holderOf(dir)).not.toBe(second)
 })
 
-test('a load that outlives the holder does not replace what was set since', async () => {
+test('a load that outlives the holder does not replace a value that was set in the meantime', async () => {
   const { dir, members } = await openMembers(2)
   const [one, two] = members as Two
   await two.do('load', { key: 'other', calls: 1 })
@@ -138,7 +142,7 @@ test('a load that outlives the holder does not replace what was set since', asyn
   expect(await two.do('load', { key: 'k', calls: 1 })).toMatchObject({ values: ['set'] })
 })
 
-/** The last threads of a process that was killed may have the lock for a moment longer. */
+/** Retries, because the last threads of a killed process may hold the lock a little longer. */
 async function openWhenFree(dir: string) {
   for (;;) {
     try {
@@ -153,7 +157,7 @@ test('the memory of a dead holder is not used when another process has written t
   const { dir, members } = await openMembers(1)
   const [one] = members as [Member]
   await one.do('put', { key: 'k', value: 'old', options: { w: 3, dw: 3 } })
-  // Stopped, it keeps the memory, and begins no holder.
+  // While it is stopped, the process keeps the memory mapped and starts no holder.
   one.child.kill('SIGSTOP')
   await killHolder(dir)
   const cluster = await openWhenFree(dir)
@@ -165,7 +169,7 @@ test('the memory of a dead holder is not used when another process has written t
   expect(['new', 'not in memory']).toContain(String(await one.do('getSync', { key: 'k' })))
 })
 
-test('a process that never lets its event loop run stops reading the memory of a dead holder', async () => {
+test('a process that never yields to its event loop stops reading the memory of a dead holder', async () => {
   const { dir, members } = await openMembers(2)
   const [one, two] = members as Two
   await one.do('put', { key: 'k', value: 'old', options: { w: 3, dw: 3 } })
@@ -181,7 +185,7 @@ test('a process that never lets its event loop run stops reading the memory of a
   expect(await two.do('get', { key: 'k' })).toEqual(['new'])
 })
 
-test('options that differ from those of the running nodes are named', async () => {
+test('options that differ from those of the running cluster are reported', async () => {
   const { dir, members } = await openMembers(1)
   const other = await Member.start()
   const open = (given: object) => other.say('open', { options: { dir, shared: true, ...given } })
@@ -206,7 +210,7 @@ test('a relative directory is relative to the process that opens it', async () =
   await member.do('put', { key: 'k', value: 1 })
 })
 
-test('a deleted directory ends its holder, and its processes go on when there is a new one', async () => {
+test('deleting the directory stops its holder, and its processes continue once it is recreated', async () => {
   const { dir, members } = await openMembers(1)
   const [one] = members as [Member]
   await one.do('put', { key: 'k', value: 'old' })
@@ -221,14 +225,14 @@ test('a deleted directory ends its holder, and its processes go on when there is
     .toEqual(['new'])
 })
 
-test('an opener gets the error of the holder that it has begun', async () => {
+test('a process receives the startup error of the holder that it spawned', async () => {
   const dir = sharedDirectory()
   const shared = { ...quick, dir, shared: true } as const
   await (await Cluster.open({ ...quick, dir })).close()
   replaceFile(join(dir, 'buckets.json'), '{')
   expect(await refusalOf(shared)).toMatchObject({ code: 'data-dir-invalid' })
   replaceFile(join(dir, 'buckets.json'), '{}')
-  // A process that does not share it.
+  // The directory is held by a process that does not share it.
   const alone = await Cluster.open({ ...quick, dir })
   expect(await refusalOf(shared)).toMatchObject({ code: 'data-dir-locked' })
   await alone.close()
@@ -236,7 +240,7 @@ test('an opener gets the error of the holder that it has begun', async () => {
   await cluster.close()
 })
 
-test('processes with another version of ringspun are told which, by either side', async () => {
+test("a version mismatch with the holder reports the holder's version", async () => {
   const dir = temporary()
   await (await Cluster.open({ ...quick, dir })).close()
   const server = createServer((socket) => {
@@ -253,7 +257,7 @@ test('processes with another version of ringspun are told which, by either side'
   expect(error.message).toContain('ringspun 99.0.0')
 })
 
-test('a holder refuses another version while it is used, and then makes way for it', async () => {
+test('a holder refuses another version while it is in use, and exits for it once idle', async () => {
   const { dir, members } = await openMembers(1, { shared: { lingerMs: 60_000 } })
   const greet = async () => {
     const socket = connect(join(dir, 'processes', 'socket'))
@@ -270,7 +274,7 @@ test('a holder refuses another version while it is used, and then makes way for 
   await until('the holder has ended', () => !isRunning(pid))
 })
 
-test.skipIf(process.getuid?.() !== 0)('only processes of one user share a directory', async () => {
+test.skipIf(process.getuid?.() !== 0)('only processes of the same user can share a directory', async () => {
   const { dir } = await openMembers(1)
   chmodSync(dir, 0o777)
   const stranger = await Member.start({ uid: 65_534 })
@@ -278,7 +282,7 @@ test.skipIf(process.getuid?.() !== 0)('only processes of one user share a direct
   expect(said).toMatchObject({ code: 'data-dir-invalid', text: expect.stringContaining('belongs to user 0') })
 })
 
-test.skipIf(process.getuid?.() !== 0)('root joins the processes of another user', async () => {
+test.skipIf(process.getuid?.() !== 0)('root can join the processes of another user', async () => {
   const dir = sharedDirectory()
   chownSync(dir, 65_534, 65_534)
   const given = { ...options, dir, shared: { lingerMs: 0 } }
@@ -289,7 +293,7 @@ test.skipIf(process.getuid?.() !== 0)('root joins the processes of another user'
   expect(await user.do('get', { key: 'k' })).toEqual(['of root'])
 })
 
-test('`ringspun serve` takes the directory over from the holder, and its processes go on', async () => {
+test('`ringspun serve` takes over the directory from the holder, and attached processes continue', async () => {
   const { dir, members } = await openMembers(1)
   const [one] = members as [Member]
   await one.do('put', { key: 'k', value: 'v' })

@@ -1,4 +1,4 @@
-// Messages between two ends of a socket, whatever the pieces in which they arrive.
+// Tests message framing between the two ends of a socket, however the bytes are split into chunks.
 
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
@@ -23,7 +23,7 @@ async function pair(): Promise<[Socket, Socket]> {
   return [near, far]
 }
 
-test('messages arrive in order, with shared memory by name, and then the port closes', async () => {
+test('messages arrive in order, with shared memory passed by name, and then the port closes', async () => {
   const [near, far] = await pair()
   near.write(lineOf({ wants: 'attach', lingerMs: 5 }))
   const port = new SocketPort(near, memories)
@@ -36,7 +36,7 @@ test('messages arrive in order, with shared memory by name, and then the port cl
   for (const message of sent) port.postMessage(message)
   port.close()
   port.postMessage({ after: 'the end' })
-  // Behind the first line, in the same pieces.
+  // The messages follow the first line, possibly in the same chunk.
   expect(await readLine(far)).toMatchObject({ wants: 'attach', lingerMs: 5 })
   const other = new SocketPort(far, memories)
   const received: unknown[] = []
@@ -45,7 +45,7 @@ test('messages arrive in order, with shared memory by name, and then the port cl
   expect(received).toEqual(sent)
 })
 
-test('a port that the other side has closed keeps no process alive', async () => {
+test('a port that the other side has closed does not keep the process alive', async () => {
   const [near, far] = await pair()
   const port = new SocketPort(near, memories)
   port.on('message', () => {})
@@ -57,7 +57,7 @@ test('a port that the other side has closed keeps no process alive', async () =>
   expect(timers()).toBe(before)
 })
 
-test('a message whose memory is gone closes the port', async () => {
+test('a message that refers to released memory closes the port', async () => {
   const [near, far] = await pair()
   const memoryOf = () => {
     throw new Error('the process that made it has ended')
@@ -72,7 +72,7 @@ test('a message whose memory is gone closes the port', async () => {
   expect(port.failure?.message).toBe('the process that made it has ended')
 })
 
-test('a first line that is no greeting is nothing, and neither is an early end', async () => {
+test('readLine returns undefined for an invalid greeting or an early end of stream', async () => {
   for (const bytes of ['hello\n', '{"no":"version"}\n', 'null\n', '']) {
     const [near, far] = await pair()
     near.end(bytes)

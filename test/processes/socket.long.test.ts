@@ -1,4 +1,5 @@
-// Processes that share a cluster without its memory (`memory: 'socket'`), beside one that has it.
+// Tests processes that share a cluster over the socket (`memory: 'socket'`), alongside one that maps its
+// memory.
 
 import { expect, test } from 'vitest'
 import { killHolder, type Member, openMembers, options } from './members.js'
@@ -9,7 +10,7 @@ async function openMixed() {
   return { dir, members: [...members, ...others] as [Member, Member, Member, Member] }
 }
 
-test('they have one another’s writes, clears and loads', async () => {
+test('socket and shared-memory processes see the same writes, clears and loads', async () => {
   const { members } = await openMixed()
   const [first, , , mapped] = members
   await first.do('put', { key: 'ann', value: 1 })
@@ -28,7 +29,7 @@ test('they have one another’s writes, clears and loads', async () => {
   expect(await first.do('options')).toMatchObject({ nodes: options.nodes, routing: 'server' })
 })
 
-test('they go on with the next holder, and lose nothing', async () => {
+test('socket and shared-memory processes continue with the next holder, and lose nothing', async () => {
   const { dir, members } = await openMixed()
   const count = 100
   const writing = members.map((member, index) =>

@@ -1,16 +1,17 @@
-// What the carrier needs of every home. The simulated one passes it, and real engines do.
+// The contract that the replicator requires of every home. Both the simulated home and the real engines must
+// pass it.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Home, HomeNews } from '../../src/replication/home.js'
 
 export interface HomeForTests {
-  /** A connection of a host to one home, which was empty at first. */
+  /** Connects a host to the home, which starts out empty. */
   connect(host: string): Home | Promise<Home>
   end(): void | Promise<void>
 }
 
 const text = JSON.stringify({ format: 1, parts: 1, set: 'contract', secret: [1, 2] })
-/** Another one for each test. */
+/** Gives each test its own keys. */
 let lastKey = 0
 const newKey = () => `contract-key-${String(++lastKey).padStart(9, '0')}`
 const bytesOf = (value: string) => Buffer.from(value)
@@ -19,7 +20,7 @@ async function until(isSo: () => boolean): Promise<void> {
   while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
-/** Follows a home, and knows what it has told. */
+/** Watches a home, and records its notifications. */
 async function listen(home: Home, after = 0) {
   const told: HomeNews[] = []
   const watch = await home.watch(after, (news) => {
@@ -42,7 +43,7 @@ async function put(home: Home, key: string, value: string, expected: number): Pr
   return revision as number
 }
 
-/** By what a home promises. */
+/** The checks, keyed by the guarantee that each one tests. */
 const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
   async 'keeps the text of the first host, also when a host joins again'({ home, other }) {
     const later = JSON.stringify({ format: 1, parts: 1, set: 'another', secret: [3, 4] })
@@ -134,7 +135,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     await three.close()
     expect(beats()).toMatchObject([{ text: 'two', revision: second }, { text: 'three' }])
     const [told] = beats()
-    // The clock of a home on this machine.
+    // The home runs on this machine, so its clock is close to ours.
     expect(Math.abs((told?.type === 'beat' ? told.at : 0) - begun)).toBeLessThan(60_000)
   },
 
@@ -147,7 +148,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     const fresh = await put(home, changed, 'new', old)
     await home.forget(changed, old)
     expect((await home.get(changed))?.revision).toBe(fresh)
-    // As for a key that never was.
+    // A purged key behaves like one that never existed.
     expect(await home.put(gone, bytesOf('y'), revision)).toBe('changed')
     await put(home, gone, 'y', 0)
     const listener = await listen(home, revision)

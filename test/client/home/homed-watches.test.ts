@@ -1,4 +1,4 @@
-// What the carrier is told while not all nodes have answered.
+// Tests which notifications the replicator receives before all nodes have confirmed its watch.
 
 import { expect, test } from 'vitest'
 import { Writer } from '../../../src/base/bytes.js'
@@ -12,7 +12,7 @@ import { createGenerations, Generations } from '../../../src/runtime/shared/gene
 
 const thread = 200
 
-test('one node that is silent does not hold up what the others tell', async () => {
+test('an unresponsive node does not delay the changes that the other nodes report', async () => {
   const sent: Envelope[] = []
   const events = new ClientEvents({
     thread,

@@ -1,4 +1,5 @@
-// Hosts that share buckets by one home in the memory of the test. Each is a cluster with a data directory of its own.
+// Creates hosts that share buckets through an in-memory home. Each host is a cluster with its own data
+// directory.
 
 import { type Bucket, Cluster, type ClusterOptions, type HomeSettings } from '../../../dist/index.js'
 import { SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
@@ -24,7 +25,7 @@ export function settingsOf(home: SimulatedHome, host: string): HomeSettings {
 
 export const directory = (): string => folderOfFile('ringspun-hosts-')
 
-/** Closed at the end of the file, if the test has not closed it. */
+/** Opens a host, which is closed after the file's last test unless a test closes it earlier. */
 export async function openHost(
   home: SimulatedHome,
   host: string,
@@ -35,7 +36,7 @@ export async function openHost(
   return cluster
 }
 
-/** Waits until a host has heard of the value. */
+/** Waits until the key has this value on the bucket's host. */
 export async function untilIs<T>(bucket: Bucket<T>, key: string, value: T | undefined): Promise<void> {
   let found: T | undefined
   let isRead = false
@@ -47,7 +48,7 @@ export async function untilIs<T>(bucket: Bucket<T>, key: string, value: T | unde
     }
   }
   const looking = look()
-  // It fails when the cluster is closed before the value comes.
+  // The loop fails if the cluster is closed before the value arrives.
   looking.catch(() => {})
   await until(`${key} is ${value}`, () => isRead && found === value)
   await looking

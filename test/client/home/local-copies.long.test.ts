@@ -1,4 +1,5 @@
-// What the carrier uses of its cluster, on real threads. Two clusters are two hosts; the test carries objects between them itself.
+// Tests the cluster interface that the replicator uses, on real threads. Two clusters act as two hosts, and
+// the test itself copies objects between them.
 
 import { describe, expect, test, vi } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
@@ -13,7 +14,7 @@ interface Host {
   readonly copies: ClusterCopies
 }
 
-/** For a batch on a busy machine. */
+/** Long enough for a batch on a busy machine. */
 const patient = { timeout: 60_000 }
 
 const isHomed = (bucket: string) => bucket.startsWith('homed')
@@ -29,7 +30,7 @@ function open<T>({ cluster, copies }: Host, name: string, options: BucketOptions
   return bucket
 }
 
-/** Carries a key from one host to another, as the home would. */
+/** Copies a key from one host to another, as the home would. */
 async function carry(from: Host, to: Host, key: string): Promise<StoredObject> {
   return to.copies.merge(key, (await from.copies.read(key)) as StoredObject)
 }
@@ -38,7 +39,7 @@ const textsOf = ({ siblings }: StoredObject) =>
   siblings.map(({ value }) => Buffer.from(value).toString()).sort()
 
 describe('two hosts', () => {
-  test('hear of their writes, and hold the same after an exchange', async () => {
+  test('report their writes, and converge after copying a key both ways', async () => {
     const [a, b] = await Promise.all([openHost({ dir: temporary() }), openHost()])
     const written: string[] = []
     let missed = 0
@@ -46,7 +47,7 @@ describe('two hosts', () => {
       (key, stamp) => written.push(`${key.replace('\0', ' ')} ${stamp > 1e15}`),
       (until) => until?.then(() => missed++),
     )
-    // A bucket that gets its home later is followed from then on.
+    // A bucket that gets its home later is watched from then on.
     const carts = open<string>(a, 'homed')
     await until('the nodes tell of its writes', () => missed === 1)
     open(a, 'alone')
@@ -84,7 +85,7 @@ describe('two hosts', () => {
     expect(written).toHaveLength(length)
   })
 
-  test('write nothing when they hear what they have', async () => {
+  test('write nothing when they receive an object that they already have', async () => {
     const host = await openHost({ dir: temporary() })
     await open(host, 'homed').put('k', 1)
     await open(host, 'homed-latest', { conflicts: 'last-write-wins' }).delete('k')
@@ -99,7 +100,7 @@ describe('two hosts', () => {
     }
   })
 
-  test('keep tombstones and expired values, which a read and a walk find', async () => {
+  test('keep tombstones and expired values, and return them from read and walk', async () => {
     const host = await openHost({ dir: temporary() })
     const bucket = open<number>(host, 'homed', { conflicts: 'last-write-wins' })
     const plain = open<number>(host, 'plain')
@@ -123,14 +124,14 @@ describe('two hosts', () => {
     const walk = async (since: number) => new Set(await all(host.copies.walk(since)))
     const wanted = new Set(['homed\0first', short, ...late.map((key) => `homed\0${key}`)])
     expect(await walk(stamp)).toEqual(wanted)
-    // A node that dies meanwhile is passed over.
+    // The walk skips a node that dies while it runs.
     const walking = walk(0)
     host.cluster.faults.kill(2)
     const whole = await walking
     expect(whole.size).toBe(early.length + wanted.size)
   })
 
-  test('forget what is deleted only when the home has it', async () => {
+  test('reap a tombstone only after it has reached the home', async () => {
     const host = await openHost({ dir: temporary(), reapAfterMs: 2_000 })
     const [homed, plain] = [open<number>(host, 'homed'), open<number>(host, 'plain')]
     for (const bucket of [homed, plain]) {
@@ -145,8 +146,8 @@ describe('two hosts', () => {
   }, 130_000)
 })
 
-describe('an object that comes', () => {
-  test('gives a bucket that is new on this host its mode', async () => {
+describe('an incoming object', () => {
+  test('sets the conflict mode of a bucket that is new on this host', async () => {
     const [a, b] = await Promise.all([openHost(), openHost({ conflicts: 'last-write-wins' })])
     const carts = open<number>(a, 'homed')
     await Promise.all([carts.put('k', 1), carts.put('k', 2)])
@@ -155,7 +156,7 @@ describe('an object that comes', () => {
     expect((await b.cluster.bucket('homed').get('k')).values).toHaveLength(2)
   })
 
-  test('keeps its siblings where this host wants only the last write, so that two hosts do not exchange it for ever', async () => {
+  test('keeps its siblings in a last-write-wins bucket, so that two hosts do not send it back and forth forever', async () => {
     const [a, b] = await Promise.all([openHost(), openHost()])
     const carts = open<number>(a, 'homed')
     await Promise.all([carts.put('k', 1), carts.put('k', 2)])
@@ -165,7 +166,7 @@ describe('an object that comes', () => {
     expect((await latest.get('k')).values).toHaveLength(1)
   })
 
-  test('is refused for caches and buckets without a home, and with a data type', async () => {
+  test('is refused for caches and buckets without a home, and if it is a CRDT', async () => {
     const host = await openHost({ dir: temporary() })
     const bucket = open<number>(host, 'homed')
     await bucket.put('k', 1)

@@ -1,4 +1,4 @@
-// The option `home` of clusters and buckets, as far as it needs no home.
+// Tests the parts of the `home` option of clusters and buckets that need no running home.
 
 import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
@@ -8,13 +8,13 @@ import { checkClusterOptions } from '../../../src/client/options.js'
 
 const settings = checkClusterOptions({ dir: './data', home: './home.mjs' })
 
-test('the module of a home has its whole path, for a process with another working directory', () => {
+test("the path of a home's module is made absolute, for processes with a different working directory", () => {
   expect(settings.home?.module).toBe(resolve('home.mjs'))
   const url = 'file:///srv/home.mjs'
   expect(checkClusterOptions({ dir: './data', home: url }).home?.module).toBe(url)
 })
 
-test('the bucket that would be one too many gets no home, and nothing is stored of it', () => {
+test('a bucket beyond the limit of buckets with a home is refused and not stored', () => {
   const buckets = new Buckets(settings, undefined)
   for (let count = 1; count <= limits.homedBucketsMax; count++) buckets.set(`b${count}`, { home: 'all' })
   const tooMany = () => buckets.set('more', { home: 'all' })

@@ -1,5 +1,5 @@
-// Several hosts share buckets by a home: what the application writes on one of them is on the others, and survives the loss of its host
-// when the write has waited for the home.
+// Tests several hosts that share buckets through a home. A write on one host reaches the others, and survives
+// the loss of its host if it waited for the home.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ import { errorOf, expectRefused, openSmall } from '../helpers.js'
 import { directory, openHost, settingsOf, startHome, untilIs } from './hosts.js'
 
 const lastWrite = { home: 'all', conflicts: 'last-write-wins' } as const
-/** On a busy machine the hosts take their time. */
+/** Hosts can be slow on a busy machine. */
 const waiting = { home: true, timeout: 60_000 } as const
 const home = startHome()
 let a: Cluster
@@ -30,17 +30,18 @@ beforeAll(async () => {
 }, 60_000)
 
 describe('three hosts', () => {
-  test('see what each writes and deletes, with siblings and contexts', async () => {
+  test("see each other's writes and deletes, with siblings and contexts", async () => {
     const carts = [a, b].map((cluster) => cluster.bucket<string>('carts', { home: 'all' }))
     const [here, there] = carts as [(typeof carts)[0], (typeof carts)[0]]
     await here.put('ann', 'tea')
     await untilIs(there, 'ann', 'tea')
-    // The third host has never named the bucket. Used before it hears of it, the bucket would be one of its own.
+    // The third host has never opened the bucket. If it did so before receiving it from the home, it would
+    // create a local bucket.
     await until('the third host has heard of it', () => (c as LocalCluster).hasBucket('carts'))
     const third = c.bucket<string>('carts')
     await untilIs(third, 'ann', 'tea')
     expect(third.properties).toMatchObject({ home: 'all', conflicts: 'siblings', clockEntries: 32 })
-    // Behind a load balancer: the form comes from one host, and goes to another.
+    // As behind a load balancer, the context is read on one host and used on another.
     const { context } = await there.get('ann')
     await third.put('ann', 'jam', { context, ...waiting })
     await untilIs(here, 'ann', 'jam')
@@ -53,7 +54,7 @@ describe('three hosts', () => {
     expect((await third.getMany(['ann'], waiting)).map(({ values }) => values)).toEqual([[]])
   })
 
-  test('share what a bucket had before it got its home, but for counters', async () => {
+  test('share the data that a bucket held before it got a home, except for counters', async () => {
     const early = a.bucket<number>('early', { conflicts: 'last-write-wins' })
     await early.put('k', 1)
     await early.counter('visits').add(5)
@@ -61,14 +62,14 @@ describe('three hosts', () => {
     await a.setBucket('early', { home: 'all' })
     const there = b.bucket<number>('early', lastWrite)
     await untilIs(there, 'k', 1)
-    // A context from before stays valid.
+    // A context from before the bucket had a home stays valid.
     await early.put('k', 2, { context, ...waiting })
     expect((await there.get('k', waiting)).value).toBe(2)
     expect((await there.get('visits', waiting)).value).toBeUndefined()
     expect(await early.counter('visits').get()).toBe(5)
   })
 
-  test('write many keys, change values in place, and empty a bucket together', async () => {
+  test('replicate batches, updates, expiry changes and clears', async () => {
     const [here, there] = [a.bucket<number>('many', lastWrite), b.bucket<number>('many', lastWrite)]
     const entries = Array.from({ length: 20 }, (_, at) => [`k${at}`, at] as const)
     await here.putMany(entries, waiting)
@@ -86,7 +87,7 @@ describe('three hosts', () => {
     expect((await there.get('k7', waiting)).value).toBe(8)
   })
 
-  test('are used by an attached thread, which waits for the home, too', async () => {
+  test('can be used from an attached thread, which can also wait for the home', async () => {
     const [here, there] = [a, b].map((cluster) => cluster.bucket<number>('threads', lastWrite))
     expect(here).toBeDefined()
     const program = `
@@ -112,7 +113,7 @@ describe('three hosts', () => {
     await there?.put('k', 2, { context: said.context, condition: 'unchanged' })
   })
 
-  test('write on while the home is away. What waits for it says so, and gets there later', async () => {
+  test('accept writes while the home is unreachable, report waiting writes as pending, and replicate them later', async () => {
     const [here, there] = [a.bucket<number>('away', lastWrite), b.bucket<number>('away', lastWrite)]
     await here.put('k', 1, waiting)
     home.cutOff('a')
@@ -139,7 +140,7 @@ describe('three hosts', () => {
   }, 60_000)
 })
 
-test('a host opens again, and carries what its last process owed', async () => {
+test('a reopened host replicates the backlog of its previous run', async () => {
   const dir = directory()
   const first = await openHost(home, 'd', { dir })
   await first.bucket<number>('again', lastWrite).put('k', 1, waiting)
@@ -151,12 +152,12 @@ test('a host opens again, and carries what its last process owed', async () => {
   home.reconnect('d')
   await untilIs(a.bucket<number>('again', lastWrite), 'k', 2)
   await second.close()
-  // An earlier version refuses the directory, and this one without the home.
+  // Earlier versions refuse the directory, and so does this version if the home option is missing.
   const identity = JSON.parse(readFileSync(join(dir, 'ringspun.json'), 'utf8'))
   expect(identity).toMatchObject({ format: 4, needs: ['home'] })
   const without = await refusalOf({ dir })
   expect(without).toMatchObject({ code: 'option-invalid', details: { option: 'home' } })
-  // Another home, and a damaged record.
+  // A different home and a corrupt home.json are both refused.
   const other = startHome()
   await other.connect('x').join(homeText({ set: 'other', secret: [1, 2] }))
   expect(await refusalOf({ dir, home: settingsOf(other, 'd') })).toMatchObject({ code: 'home-mismatch' })
@@ -164,7 +165,7 @@ test('a host opens again, and carries what its last process owed', async () => {
   expect(await refusalOf({ dir, home: settingsOf(home, 'd') })).toMatchObject({ code: 'data-dir-invalid' })
 }, 60_000)
 
-test('a host that is closed while it writes leaves nothing behind that the home lacks', async () => {
+test('a host that is closed during writes first replicates all of them to the home', async () => {
   const own = startHome()
   const cluster = await openHost(own, 'e')
   const bucket = cluster.bucket<number>('last', lastWrite)
@@ -175,7 +176,7 @@ test('a host that is closed while it writes leaves nothing behind that the home 
   expect(own.stored.entries).toHaveLength(51)
 })
 
-test('a host begins the contact anew when its home says that the connection was lost', async () => {
+test('a host starts a new session when its home reports a lost connection', async () => {
   const settings = settingsOf(home, 'e')
   const watch = settings.home.watch.bind(settings.home)
   const interruptions: ((() => void) | undefined)[] = []
@@ -192,7 +193,7 @@ test('a host begins the contact anew when its home says that the connection was 
   await cluster.close()
 }, 60_000)
 
-describe('is refused', () => {
+describe('invalid use of a home is refused', () => {
   const settings = () => settingsOf(startHome(), 'a')
 
   test.each([
@@ -216,7 +217,7 @@ describe('is refused', () => {
     expect(error.message).not.toContain('\n')
   })
 
-  test('what a bucket with a home cannot have, and what only it can', async () => {
+  test('options and operations that a bucket with a home excludes, or that require a home', async () => {
     const refused: readonly (readonly [object, string])[] = [
       [{ home: 'used' }, 'does not exist yet'],
       [{ home: true }, 'must be one of all, none'],
@@ -248,7 +249,7 @@ describe('is refused', () => {
     await expectRefused(() => homed.put('k', 1, { home: true }), 'option-invalid')
   })
 
-  test('a home of a bucket, where the cluster has none', async () => {
+  test('a bucket with a home in a cluster that has none', async () => {
     const cluster = await openSmall()
     await expectRefused(() => cluster.bucket('carts', { home: 'all' }), 'option-invalid')
     await expectRefused(() => cluster.bucket('carts').put('k', 1, { home: true }), 'option-unknown')

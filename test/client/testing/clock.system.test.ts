@@ -1,11 +1,12 @@
-// The clock of ringspun/testing: one call lets time pass for the application, its attached threads and the nodes.
+// Tests the clock in ringspun/testing. One call advances time for the application, its attached threads and
+// the nodes.
 
 import { expect, test } from 'vitest'
 import { clock } from '../../../dist/client/testing/testing.js'
 import { attachedHands, type Hand } from '../../scenarios/application/attached-hands.js'
 import { expectRefused } from '../helpers.js'
 
-test('a value expires for every thread at the millisecond at which the clock arrives', async () => {
+test('a value expires in every thread as soon as the clock reaches its expiry time', async () => {
   const { cluster, hands } = await attachedHands(1)
   const [other] = hands as [Hand]
   const users = cluster.bucket<string>('default')
@@ -18,12 +19,12 @@ test('a value expires for every thread at the millisecond at which the clock arr
   expect(await other.do('get', { key: 'k' })).toBeUndefined()
   expect(await users.has('k')).toBe(false)
   expect(await users.count()).toBe(0)
-  // The coordinator on a node decides this.
+  // This condition is evaluated by the coordinator, on a node's thread.
   expect((await users.put('k', 'two', { condition: 'absent', ttl: 1_000 })).existed).toBe(false)
   expect(await other.do('get', { key: 'k' })).toBe('two')
 })
 
-test('time does not go back, nor beyond the stamps of versions', async () => {
+test('the clock cannot move backward, or beyond the range of timestamps', async () => {
   const before = clock.now()
   for (const wrong of [-1, Number.NaN, Number.POSITIVE_INFINITY, 100 * 366 * 86_400_000])
     await expectRefused(() => clock.advance(wrong), 'option-invalid')

@@ -1,10 +1,10 @@
-// Events that wait for a loop: in order, bounded, and ended once.
+// Tests the queue of events awaiting a consumer. It is ordered and bounded, and ends only once.
 
 import { expect, test, vi } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
 import { EventQueue } from '../../../src/client/watch/event-queue.js'
 
-test('events come in order, before and after the loop asks for them', async () => {
+test('events are delivered in order, whether they arrive before or after they are requested', async () => {
   const queue = new EventQueue<number>(() => {})
   queue.push(1)
   queue.push(2)
@@ -15,7 +15,7 @@ test('events come in order, before and after the loop asks for them', async () =
   expect((await Promise.all(open)).map(({ value }) => value)).toEqual([3, 4])
 })
 
-test('a full queue may say so in place of what it held', async () => {
+test('a full queue can replace its contents with an overflow marker', async () => {
   const queue = new EventQueue<number>((full) => {
     full.empty()
     full.push(-1)
@@ -25,7 +25,7 @@ test('a full queue may say so in place of what it held', async () => {
   expect([await queue.next(), await queue.next()].map(({ value }) => value)).toEqual([-1, 7])
 })
 
-test('its end releases what it was for, once, and throws a failure once', async () => {
+test('ending a queue releases its resources once, and throws its error once', async () => {
   const queue = new EventQueue<number>(() => {})
   const release = vi.fn()
   queue.endWith(release)

@@ -1,4 +1,5 @@
-// One event of what several replicas tell: once for each write, when reads see it, and in the order of the writes.
+// Tests how reports from several replicas are coalesced: one event per write, emitted when reads can see it,
+// in write order.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -24,7 +25,7 @@ function watching() {
   }
 }
 
-test('an event comes once, when each read of r replicas meets the write', () => {
+test('an event is emitted once, when every read of r replicas would see the write', () => {
   const { changes, stamps } = watching()
   changes.add(told(1, 1), 2, 0)
   expect(stamps()).toEqual([])
@@ -34,7 +35,7 @@ test('an event comes once, when each read of r replicas meets the write', () => 
   expect(stamps()).toEqual([1])
 })
 
-test('with a slow replica it comes early, and again when reads see the write', () => {
+test('with a slow replica, an event is emitted early and again when reads can see the write', () => {
   const { changes, stamps } = watching()
   changes.add(told(1, 1), 2, 0)
   changes.sweep(99)
@@ -45,7 +46,7 @@ test('with a slow replica it comes early, and again when reads see the write', (
   expect(stamps()).toEqual([1, 1])
 })
 
-test('a write that a later one has overtaken has no event after it', () => {
+test('a write that is reported after a newer one emits no event', () => {
   const { changes, stamps } = watching()
   for (const replica of [1, 2, 3]) changes.add(told(2, replica), 2, 0)
   changes.add(told(1, 3), 2, 1)
@@ -53,7 +54,7 @@ test('a write that a later one has overtaken has no event after it', () => {
   expect(stamps()).toEqual([2])
 })
 
-test('a single replica that is repaired is no news, several are', () => {
+test('repairing one replica emits no event, but repairing several does', () => {
   const { changes, stamps } = watching()
   changes.add(told(1, 1, { isOld: true }), 2, 0)
   changes.sweep(1_000)
@@ -69,7 +70,7 @@ test('a value expires once, after its write', () => {
   expect(stamps()).toEqual([1, 1])
 })
 
-test('a value that expires at once has both events, in their order', () => {
+test('a value that expires immediately emits a put and then an expire event', () => {
   const { changes, kinds } = watching()
   changes.add(told(1, 1), 2, 0)
   changes.add(told(1, 1, { kind: 'expire' }), 2, 50)
@@ -78,12 +79,12 @@ test('a value that expires at once has both events, in their order', () => {
   expect(kinds()).toEqual(['put', 'expire'])
 })
 
-test('whatever the order in which replicas tell: the last event is that of the last write, and none comes twice', () => {
+test('in any interleaving of reports, the last event is for the last write, and no event repeats', () => {
   const interleaving = fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 30, maxLength: 60 })
   fc.assert(
     fc.property(interleaving, fc.integer({ min: 1, max: 8 }), (order, writes) => {
       const { changes, stamps } = watching()
-      // Each replica tells all writes in their order.
+      // Each replica reports all writes in order.
       const next = [0, 1, 1, 1]
       for (const replica of [...order, ...Array(3 * writes).keys()].map((each) => (each % 3) + 1)) {
         const stamp = next[replica] as number
