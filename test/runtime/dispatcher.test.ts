@@ -1,5 +1,5 @@
-// A host by itself: it answers every request that cannot be delivered or done, in the name of the addressee. A turn
-// takes a bounded number of messages, and timers fire without messages.
+// Tests a dispatcher in isolation. It responds on behalf of the recipient to every request that cannot be
+// delivered or has expired. A turn handles a bounded number of messages, and timers fire without messages.
 
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../src/base/limits.js'
@@ -51,8 +51,8 @@ function bench(post: (envelope: Envelope) => Posted = () => 'sent'): Bench {
   return { host, outside: driven.outside, posted: driven.posted, clock: driven.clock, say, run }
 }
 
-describe('a request that cannot be delivered', () => {
-  it('to a dead node is answered at once in its name', () => {
+describe('an undeliverable message', () => {
+  it('to a dead node fails immediately on behalf of that node', () => {
     const { say, run, outside } = bench(() => 'dead')
     say(here, client, get)
     run()
@@ -64,14 +64,14 @@ describe('a request that cannot be delivered', () => {
     ])
   })
 
-  it('to a full mailbox counts as a replica that failed', () => {
+  it('to a full mailbox counts as a failed replica', () => {
     const { say, run, outside } = bench(() => 'full')
     say(here, client, { ...get, r: 1 })
     run()
     expect(outside).toMatchObject([{ message: { type: 'get-answered', object: undefined } }])
   })
 
-  it('an answer that cannot be delivered gets no refusal', () => {
+  it('is dropped without a refusal if it is a response', () => {
     const { say, run, posted } = bench(() => 'dead')
     say(vnodeAddress(1, 0), singleAddress('gateway', 2), fetchMessage)
     run()
@@ -79,7 +79,7 @@ describe('a request that cannot be delivered', () => {
   })
 })
 
-describe('a request after its deadline', () => {
+describe('deadlines', () => {
   const elsewhere = singleAddress('gateway', 2)
 
   it.each([
@@ -102,7 +102,7 @@ describe('a request after its deadline', () => {
       },
       answer: 'page-failed',
     },
-  ] as const)('$message.type is not begun, and answered with $answer', ({ message, answer }) => {
+  ] as const)('an expired $message.type is not executed, and receives $answer', ({ message, answer }) => {
     const { say, run, posted, clock } = bench()
     say(vnodeAddress(1, 0), elsewhere, message, clock.now - 1)
     run()
@@ -111,14 +111,14 @@ describe('a request after its deadline', () => {
     ])
   })
 
-  it('at its deadline it is still done', () => {
+  it('a request is still executed exactly at its deadline', () => {
     const { say, run, posted, clock } = bench()
     say(vnodeAddress(1, 0), elsewhere, fetchMessage, clock.now)
     run()
     expect(posted).toMatchObject([{ message: { type: 'fetched' } }])
   })
 
-  it('a request without an answer ends at its deadline, by a timer alone', () => {
+  it('a timer alone fails a request that has no response by its deadline', () => {
     const { host, say, run, outside, clock } = bench()
     say(here, client, get, clock.now + 100)
     run()
@@ -132,13 +132,13 @@ describe('a request after its deadline', () => {
     ])
     expect(clock.now).toBeLessThan(1_000 + 150)
     run()
-    // The only remaining timer is the search for hints of an earlier life.
+    // The only remaining timer is the scan for hints of an earlier incarnation.
     expect(host.nextDue()).toBeGreaterThanOrEqual(1_200)
   })
 })
 
 describe('a turn', () => {
-  it('takes a bounded number of messages, and the rest in the next turns, in order', () => {
+  it('handles a bounded number of messages, and leaves the rest to later turns, in order', () => {
     const { host, say, posted } = bench()
     const count = limits.turnMessagesMax * 2 + 10
     const elsewhere = singleAddress('gateway', 2)
@@ -155,8 +155,8 @@ describe('a turn', () => {
   })
 })
 
-describe('news of the nodes', () => {
-  it('that are outdated are ignored', () => {
+describe('node status updates', () => {
+  it('are ignored if they are outdated', () => {
     const { say, run, outside } = bench(() => 'sent')
     const self = singleAddress('host', 1)
     const view = (version: number, state: 'up' | 'down') =>

@@ -1,5 +1,5 @@
-// A store that answers only on command, and ports with a clock that the test moves: the surroundings of a journal, of
-// pending reads or of a whole host, where nothing happens by itself.
+// A manually driven environment for a journal, pending reads or a whole dispatcher. The store completes an
+// operation only when the test says so, and the clock moves only when the test moves it.
 
 import { seededRandom } from '../../src/base/random.js'
 import type { Key, Millis } from '../../src/base/units.js'
@@ -20,13 +20,13 @@ import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../../src/sto
 export interface PendingCommit {
   readonly writes: readonly Write[]
   readonly level: CommitLevel
-  /** Ends the commit: applied, or failed and not applied. */
+  /** Completes the commit. Its writes are applied unless an error is given. */
   readonly end: (error?: Error) => void
 }
 
 export interface PendingRead {
   readonly rows: readonly RowKey[]
-  /** Answers with what the store holds, or with errors in the place of rows. */
+  /** Completes the read with the stored values, or with the given substitutes or error. */
   readonly end: (damaged?: ReadonlyMap<RowKey, Error | Uint8Array>, error?: Error) => void
 }
 
@@ -123,7 +123,7 @@ export interface HandDriven {
   readonly posted: Envelope[]
   readonly outside: Envelope[]
   readonly fatal: Error[]
-  /** The batch numbers that the high-water mark got. */
+  /** The batch numbers written to the high-water mark. */
   readonly marks: number[]
   wakes: number
 }

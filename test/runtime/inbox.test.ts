@@ -7,7 +7,7 @@ import { Inbox } from '../../src/runtime/timers.js'
 
 const envelope = (request: number) => ({ request }) as Envelope
 
-test('all comes out once, in order', () => {
+test('every message comes out once, in FIFO order', () => {
   const step = fc.record({ pushed: fc.nat(40), taken: fc.integer({ min: 1, max: 20 }) })
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

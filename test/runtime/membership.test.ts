@@ -1,5 +1,5 @@
-// A host with gossip starts rounds by timers, answers a change when it has stored it, and adopts the history of other
-// nodes. A host without gossip has no such timers, and refuses changes.
+// A dispatcher with gossip starts rounds on a timer, acknowledges a membership change once it is stored, and
+// adopts the history of other nodes. A dispatcher without gossip has no such timers, and refuses changes.
 
 import { describe, expect, it } from 'vitest'
 import type { GossipOptions } from '../../src/actors/gossip/gossip.js'
@@ -30,8 +30,8 @@ function bench(gossip?: GossipOptions) {
   return { ...driven, host, say, answers: outside }
 }
 
-describe('a host with gossip', () => {
-  it('makes a change, answers it, and sends it to the other node', () => {
+describe('a dispatcher with gossip', () => {
+  it('applies a change, acknowledges it, and sends it to the other node', () => {
     const { host, say, answers, posted } = bench(options)
     expect(host.history).toBe(begun)
     say({ type: 'change-membership', changes: [joining(3)] })
@@ -65,7 +65,7 @@ describe('a host with gossip', () => {
   })
 })
 
-it('a host without gossip refuses a change, and has nothing due', () => {
+it('a dispatcher without gossip refuses a membership change, and has no timers', () => {
   const { host, say, answers } = bench()
   expect(host.history).toBeUndefined()
   say({ type: 'change-membership', changes: [joining(3)] })

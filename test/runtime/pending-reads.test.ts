@@ -1,5 +1,5 @@
-// Messages whose object is not in memory wait for a read of the disk. Those for the same key keep their order, those
-// for other keys are not delayed, and an unreadable row never counts as absent.
+// Messages whose object is not in memory wait for a disk read. Messages for the same key keep their order,
+// messages for other keys are not delayed, and an unreadable row never counts as absent.
 
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
@@ -28,9 +28,9 @@ interface Bench extends HandDriven {
   readonly put: (name: string, value: string) => number
   /** Puts an object directly into the store. */
   readonly stored: (name: string, value: string) => void
-  /** Runs turns until the host only waits for the disk. */
+  /** Runs turns until the dispatcher is waiting only for the disk. */
   readonly turn: () => void
-  /** The answers of fetches as text, undefined for absent. */
+  /** Takes the responses sent so far. `text` is the fetched value, or undefined if the key is absent. */
   readonly answers: () => {
     readonly request: number
     readonly type: string
@@ -184,7 +184,7 @@ describe('a key that is not in memory', () => {
     expect(texts).toEqual(['old', 'new', 'newest'])
   })
 
-  it('that no store has is absent', () => {
+  it('is reported as absent if it is not in the store either', () => {
     const { fetch, turn, store, answers } = bench()
     const request = fetch('nothing')
     turn()
@@ -211,7 +211,7 @@ describe('a row that cannot be read', () => {
     nothing: new Uint8Array(0),
   }
 
-  it.each(Object.keys(damages))('%s: the read fails, it does not say absent', (name) => {
+  it.each(Object.keys(damages))('fails the read instead of reporting the key as absent (%s)', (name) => {
     const { fetch, turn, store, posted } = bench()
     fetch('a')
     turn()
@@ -220,7 +220,7 @@ describe('a row that cannot be read', () => {
     expect(posted.map(({ message }) => message)).toEqual([{ type: 'fetch-failed', code: 'unreadable' }])
   })
 
-  it.each(Object.keys(damages))('%s: a put is refused, nothing is written over it', (name) => {
+  it.each(Object.keys(damages))('is not overwritten by a put, which is refused (%s)', (name) => {
     const { put, turn, store, posted } = bench()
     put('a', 'new')
     turn()
@@ -230,7 +230,7 @@ describe('a row that cannot be read', () => {
     for (const commit of store.commits) expect(commit.writes.map(({ row }) => row)).toEqual([metaRow])
   })
 
-  it.each(Object.keys(damages))('%s: an intact copy from another replica replaces it', (name) => {
+  it.each(Object.keys(damages))('is replaced by an intact copy from another replica (%s)', (name) => {
     const { say, fetch, turn, store, posted, answers } = bench()
     const hash = hashOf(ring, key('a'))
     say('a', {
@@ -254,7 +254,7 @@ describe('a row that cannot be read', () => {
     expect(answers()).toEqual([{ request, type: 'fetched', text: 'good' }])
   })
 
-  it('a store that fails as a whole fails every read of the turn, and no other key', () => {
+  it('because the whole store read failed fails the reads of that turn, but no later ones', () => {
     const { fetch, turn, store, stored, posted, answers } = bench()
     stored('c', 'fine')
     fetch('a')
@@ -272,7 +272,7 @@ describe('a row that cannot be read', () => {
 })
 
 describe('many keys in random order', () => {
-  it('each key sees its own messages in order, whatever the order in which the disk answers', () => {
+  it('each key sees its messages in order, in whatever order the disk reads complete', () => {
     for (const seed of seeds(1, 30)) {
       const { fetch, put, turn, store, posted } = bench()
       const expected = new Map<number, string | undefined>()

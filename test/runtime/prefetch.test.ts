@@ -1,5 +1,5 @@
-// A prefetch only saves time: it changes no byte of memory, accepts absent keys, and leaves no message out when a turn
-// has more of them than it can load.
+// A prefetch is only an optimization. It changes no byte of memory, tolerates absent keys, and skips no
+// message when a turn has more messages than it can prefetch.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -15,7 +15,7 @@ import { handDriven, key } from './hand-driven.js'
 
 const hashes = fc.array(fc.integer({ min: 0, max: 0xffff_ffff }), { minLength: 1, maxLength: 128 })
 
-test('memory is the same to the byte, and so are the trees', () => {
+test('a prefetch leaves memory and the hash trees unchanged', () => {
   fc.assert(
     fc.property(hashes, hashes, (there, looked) => {
       const shared = createObjectBuffer(64 * 1024)
@@ -38,7 +38,7 @@ test('memory is the same to the byte, and so are the trees', () => {
   )
 })
 
-test('a thousand copies that arrive at once are all stored, each once and in order', () => {
+test('a burst of a thousand replications and fetches is handled completely and in order', () => {
   const driven = handDriven({ complete: true })
   const host = new Dispatcher(driven.ports, { supervisor: false })
   const self = singleAddress('host', 1)

@@ -1,5 +1,6 @@
-// What a node knows of its buckets without reading them: live keys, bytes, and sums by which replicas are compared. Lives, censuses and
-// expiry under faults are compared with recounts in test/scenarios/counts.
+// Tests the key statistics (accounts) that a node keeps per bucket: live keys, bytes, and the checksums used
+// to compare replicas. test/scenarios/counts compares them with recounts across restarts, censuses and expiry
+// under faults.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -60,7 +61,7 @@ describe('accounts', () => {
     expect([...(accounts.prefixes() ?? [])]).toEqual(['a\0', 'b\0'])
   })
 
-  it('hear of what memory evicts', () => {
+  it('reflect evictions from memory', () => {
     const { put, accounts, memory } = bench(128 * 1024)
     for (let i = 0; i < 5_000; i++) put(`cache\0${i}`, { volatile: true })
     expect(memory.objects).toBeLessThan(2_000)
@@ -77,7 +78,7 @@ describe('accounts', () => {
       expect(accounts.of('cache\0', partition)).toEqual(counted.of('cache\0', partition))
   })
 
-  it('follow many keys that expire at the same time, a few a turn, while others are written', () => {
+  it('process a mass expiry over several turns, and stay correct under concurrent writes', () => {
     const { put, accounts, memory, clock, host } = bench(8 * 1024 * 1024)
     const expires = clock.wall + 5_000
     for (let i = 0; i < 9_000; i++) put(`a\0${i}`, { expires })
@@ -102,7 +103,7 @@ describe('accounts', () => {
       expect(accounts.of('a\0', partition)).toEqual(counted.of('a\0', partition))
   })
 
-  it('take no memory for sessions that are renewed, whether by one command or by two', () => {
+  it('use bounded memory for sessions that are renewed with one command or with two', () => {
     const { put, accounts, clock, host } = bench()
     const wheel = accounts['wheel']
     for (let round = 0; round < 1_400; round++) {
@@ -119,7 +120,7 @@ describe('accounts', () => {
     expect([count(accounts, 'one\0'), count(accounts, 'two\0')]).toEqual([50, 50])
   })
 
-  it('are stored for the batch that writes them, without what memory alone holds', () => {
+  it('are persisted without volatile keys, and are valid only for the batch that wrote them', () => {
     const { put, accounts, memory, clock } = bench()
     for (let i = 0; i < 30; i++) put(`a\0${i}`)
     for (let i = 0; i < 5; i++) put(`b\0${i}`, { volatile: true })

@@ -1,4 +1,5 @@
-// The wheel that tells which keys may have expired: it forgets none, and renewed sessions do not fill it.
+// Tests the timing wheel that reports which keys may have expired. It must never miss a key, and renewed
+// sessions must not fill it.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -8,7 +9,7 @@ import { runs } from '../../support/runs.js'
 const start = 1_700_000_000_000
 
 describe('an expiry wheel', () => {
-  it('has each key in a slot that begins by its expiry, also while long slots are divided and all are refilled', () => {
+  it('reports every key by its expiry time, even while long slots are split and the wheel is refilled', () => {
     const step = fc.oneof(
       fc.record({ add: fc.nat(50), in: fc.double({ min: 0.5, max: 1e9, noNaN: true }) }),
       fc.record({ pass: fc.double({ min: 0, max: 1e8, noNaN: true }) }),
@@ -52,7 +53,7 @@ describe('an expiry wheel', () => {
     )
   })
 
-  it('divides a long slot to the end', () => {
+  it('splits a long slot completely', () => {
     const wheel = new ExpiryWheel()
     for (let hash = 0; hash < 10_000; hash++) wheel.add(hash, start + 1_800_000 + (hash % 1_000), start)
     const now = start + 1_799_500

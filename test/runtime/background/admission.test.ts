@@ -1,5 +1,5 @@
-// The number of slices for background work: few as soon as requests are late on any node, unlimited when none are,
-// never zero. Tasks get them in the order in which they asked.
+// Tests admission control for background work. The number of time slices drops as soon as requests are late
+// on any node, is unlimited when none are late, and is never zero. Tasks receive slices in FIFO order.
 
 import { describe, expect, it } from 'vitest'
 import type { Millis } from '../../../src/base/units.js'
@@ -9,12 +9,12 @@ const stepMs = 5
 
 class Host {
   now: Millis = 1_000
-  /** Until then requests are late somewhere. */
+  /** Requests count as late on some node until this time. */
   lateUntil: Millis = 0
   readonly nodes: Admission[]
-  /** What each of a node's tasks began at. */
+  /** The start times of each node's tasks. */
   readonly begun: Millis[][]
-  /** Of each node, those that have not begun. */
+  /** The number of waiting tasks per node. */
   private readonly waiting: number[]
 
   constructor(nodes = 1) {
@@ -33,7 +33,10 @@ class Host {
     this.waiting = this.nodes.map(() => 0)
   }
 
-  /** Every node wants up to ten more with each step; the first takes in so many requests a step, that have waited so long. */
+  /**
+   * Advances the clock. In each step, every node tops up to ten waiting tasks, and the first node receives
+   * `requests` requests that have waited for `waitedMs`.
+   */
   run(ms: Millis, requests: number, waitedMs: Millis): void {
     for (const end = this.now + ms; this.now < end; this.now += stepMs) {
       this.nodes[0]?.noteRequests(requests, waitedMs)
@@ -52,14 +55,14 @@ class Host {
     })
   }
 
-  /** Slices that were begun since the last call, by node. */
+  /** Returns the number of slices that each node has started since the last call. */
   taken(): number[] {
     return this.begun.map((times) => times.splice(0).length)
   }
 }
 
-describe('slices for work behind the requests', () => {
-  it('are without end as long as there are no requests', () => {
+describe('time slices for background work', () => {
+  it('are unlimited while there are no requests', () => {
     const host = new Host()
     const [node] = host.nodes as [Admission]
     let begun = 0
@@ -67,7 +70,7 @@ describe('slices for work behind the requests', () => {
     expect(begun).toBe(1_000)
   })
 
-  it('are few within half a second when requests are late, on every node, and never none', () => {
+  it('are throttled on every node within half a second of late requests, but never to zero', () => {
     const host = new Host(3)
     host.run(4_000, 10, 0.1)
     host.run(500, 10, 20)
@@ -84,7 +87,7 @@ describe('slices for work behind the requests', () => {
     for (const node of host.nodes) expect(node.slices).toBe(Number.POSITIVE_INFINITY)
   })
 
-  it('stay when one request in a hundred is late, or one alone', () => {
+  it('stay unlimited when only a single request, or one in a hundred, is late', () => {
     const host = new Host()
     for (let round = 0; round < 40; round++) {
       host.run(95, 20, 0.1)
@@ -93,7 +96,7 @@ describe('slices for work behind the requests', () => {
     expect(host.nodes[0]?.slices).toBe(Number.POSITIVE_INFINITY)
   })
 
-  it('are enough for all tasks that wait, since a task gives up after ten seconds', () => {
+  it('are granted to all waiting tasks in order, before their ten-second timeout', () => {
     const host = new Host()
     const [node] = host.nodes as [Admission]
     host.run(1_000, 10, 20)
@@ -104,7 +107,7 @@ describe('slices for work behind the requests', () => {
     expect(begun).toEqual(begun.toSorted((a, b) => a - b))
   })
 
-  it('are few for a task that comes while there are requests, and the first is available at once', () => {
+  it('start throttled for a task that arrives during requests, but the first is granted at once', () => {
     const host = new Host()
     const [node] = host.nodes as [Admission]
     for (let at = 0; at < 5; at++) {

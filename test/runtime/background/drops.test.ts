@@ -1,4 +1,5 @@
-// After a clear a node drops the old keys: at once when no requests come, and a few at a time while they do.
+// After a clear, a node drops the old keys: at full speed when it is idle, and a few at a time while it
+// serves requests.
 
 import { describe, expect, it } from 'vitest'
 import { bucketPrefix } from '../../../src/base/internal-key.js'
@@ -13,7 +14,7 @@ import type { DispatcherTurn } from '../../../src/runtime/turn.js'
 import type { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { handDriven } from '../hand-driven.js'
 
-/** A node with keys of a bucket that is cleared now. */
+/** Creates a node that holds the keys of a bucket that has just been cleared. */
 function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
   const { ports, storage, store, memory, clock } = handDriven({ memoryBytes })
   const hashOf = (key: Key) => hashKey([1, 2], key.slice(-5))
@@ -35,7 +36,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
     hashOf,
     generations,
   })
-  /** Runs turns for some time, with a request in each or none. */
+  /** Runs one turn per millisecond, each with `requests` requests. Returns the number of old keys left. */
   const run = (ms: Millis, requests: number) => {
     for (const end = clock.now + ms; clock.now < end; clock.now++) {
       admission.noteRequests(requests, 0)
@@ -47,7 +48,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
   return { run, drops, put, memory, store, storage }
 }
 
-/** Slots of the index that a search may have to pass. */
+/** The longest run of occupied index slots, which bounds the length of a probe. */
 function longestRun(memory: ObjectBuffer): number {
   const { index } = memory
   let longest = 0
@@ -58,14 +59,14 @@ function longestRun(memory: ObjectBuffer): number {
   return longest
 }
 
-describe('drops', () => {
-  it('takes all old keys and no new one, and ends', () => {
+describe('dropping the keys of a cleared bucket', () => {
+  it('removes all old keys, keeps the new ones, and finishes', () => {
     const { run, drops } = begin()
     expect(run(500, 0)).toBe(0)
     expect(drops.nextDue()).toBeUndefined()
   })
 
-  it('reads the store again after a minute when rows could not be read, and then ends', () => {
+  it('retries a failed store read after a minute, and then finishes', () => {
     const { run, drops, memory, store, storage } = begin(undefined, 0)
     memory.hasAllRows = false
     storage.trees.isEmpty = (partition) => partition !== 3
@@ -81,9 +82,9 @@ describe('drops', () => {
     expect(drops.nextDue()).toBeUndefined()
   })
 
-  it('keeps searches short while new keys come', () => {
+  it('keeps probe sequences short while new keys arrive', () => {
     const { run, put, memory } = begin(8 * 1024 * 1024, 7_700)
-    // As fast as the old keys go, so the index does not grow.
+    // New keys arrive as fast as old keys are dropped, so the index does not grow.
     let longest = 0
     for (let index = 100; index < 7_700; index++) {
       put(1, index)
@@ -94,7 +95,7 @@ describe('drops', () => {
     expect(longest).toBeLessThan(1_000)
   })
 
-  it('leaves most of the time to requests, however seldom they are late', () => {
+  it('leaves most of the time to requests, even if they are never late', () => {
     const { run } = begin()
     const before = run(200, 1)
     const after = run(1_000, 1)
@@ -102,7 +103,7 @@ describe('drops', () => {
     expect(before - after).toBeLessThan(4_000)
   })
 
-  it('hurries while requests come when memory fills', () => {
+  it('speeds up despite requests when memory is scarce', () => {
     const ample = begin().run(200, 1)
     const scarce = begin(768 * 1024).run(200, 1)
     expect(scarce).toBeLessThan(ample - 1_000)

@@ -1,5 +1,5 @@
-// Pages of keys from memory: every page holds exactly the live keys that memory has in that turn, each once, whatever was
-// written, deleted or has expired since the first page.
+// Tests listing keys from memory. Every page contains exactly the keys that are live in that turn, each once,
+// regardless of writes, deletes and expiry since the first page.
 
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
@@ -14,7 +14,7 @@ import { handDriven } from '../hand-driven.js'
 
 const wall = 1_000_000
 
-/** Few hashes, so that keys share them; partition 0 or 1 of 16. */
+/** Yields few distinct hashes, so that keys collide. All fall into partition 0 or 1 of 16. */
 const hashOf = (key: string) => (key.length % 7) * 0x0400_0000 + (key.charCodeAt(key.length - 1) % 3)
 
 function encoded(key: string, what: { deleted?: boolean; expires?: number } = {}): Uint8Array {
@@ -30,7 +30,7 @@ function encoded(key: string, what: { deleted?: boolean; expires?: number } = {}
   return encodeObject({ clock: [{ ...dot, time: 1 }], siblings: [sibling] }, hashOf(key))
 }
 
-/** Gathers hashes until the page can be made. */
+/** Pumps the collection of hashes until the page can be built. */
 function pageOf(lists: KeyLists, wanted: KeysWanted): RowsRead {
   let page: RowsRead | undefined
   lists.prepare(wanted, 0, (make) => {
@@ -59,7 +59,7 @@ const change = fc.record({
 })
 
 describe('a listing from memory', () => {
-  it('has each lasting key once, and no key that was gone before, while keys come and go', () => {
+  it('contains each surviving key once and no previously deleted key, despite concurrent changes', () => {
     fc.assert(
       fc.property(
         fc.array(change, { maxLength: 60 }),
@@ -107,7 +107,7 @@ describe('a listing from memory', () => {
     )
   })
 
-  it('counts what it would list', () => {
+  it('counts the same keys that it would list', () => {
     const { page, put } = bench()
     for (const key of ['a', 'b', 'c', 'd']) put(`one\0${key}`)
     put('one\0b', { deleted: true })
@@ -116,7 +116,7 @@ describe('a listing from memory', () => {
     expect(counts[0] as number).toBe(2 - (counts[1] as number))
   })
 
-  it('of versions has deleted objects too, in the order of the keys', () => {
+  it('includes tombstones, in key order, when it lists versions', () => {
     const { page, put } = bench()
     for (const key of ['ab', 'aa', 'ac']) put(`one\0${key}`, { deleted: key === 'aa' })
     const keys = [0, 1].flatMap((partition) =>

@@ -1,11 +1,11 @@
-// Hashes by partition: the same as a filter of the list, in its order.
+// Grouping hashes by partition must give the same result as filtering the list.
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { HashList } from '../../../src/base/hash-list.js'
 import { PartitionedHashes } from '../../../src/runtime/background/key-hashes.js'
 
-it('each partition has its hashes, in the order of the list', () => {
+it('each partition receives its own hashes, in their original order', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 40 }),

@@ -1,5 +1,5 @@
-// A walk over a partition visits every row once, page by page, in the newest version that memory has, and volatile keys
-// too. When the store fails, the page fails; it is never shortened.
+// A walk over a partition visits every row once, page by page. It prefers newer versions in memory, and
+// includes volatile keys. If the store fails, the page fails; it is never silently truncated.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -18,7 +18,7 @@ import { runs } from '../../support/runs.js'
 import { handDriven } from '../hand-driven.js'
 
 const partition = 3
-/** Of that one, of sixteen. */
+/** A hash that falls into `partition`, out of sixteen partitions. */
 const hash = 0x3800_0000
 
 function bytesOf(value: string, stamp = 1, deleted = false): Uint8Array {
@@ -28,9 +28,9 @@ function bytesOf(value: string, stamp = 1, deleted = false): Uint8Array {
   return encodeObject({ clock: [{ ...dot, time: 1 }], siblings: [sibling] }, hash)
 }
 
-/** The hash trees know of an object in the partition. Otherwise a walk does not ask the store. */
+/** Adds an object to the partition's hash tree. A walk skips the store if the tree is empty. */
 function withKnownObject() {
-  // Where memory holds all objects, clients' pages come from there (key-lists.test.ts).
+  // If memory held all objects, client pages would be served from memory (see key-lists.test.ts).
   const driven = handDriven({ complete: false })
   driven.storage.trees.update(hash, undefined, bytesOf('known'), 0)
   return driven
@@ -110,7 +110,7 @@ function bench() {
 const texts = (answer: RowsRead) =>
   answer.rows.map(({ object }) => `${decodeObject(object, hash).siblings[0]?.value}`)
 
-it('of a partition that is empty by its hash tree does not ask the store', () => {
+it('a walk does not read the store if the hash tree of the partition is empty', () => {
   const { ask, answers, trees, disk } = bench()
   const known = bytesOf('known')
   trees.update(hash, { bytes: known, start: 0, end: known.length }, undefined, 0)
@@ -120,7 +120,7 @@ it('of a partition that is empty by its hash tree does not ask the store', () =>
 })
 
 describe('a walk', () => {
-  it('meets every row of the partition once, in order, whatever the size of its pages', () => {
+  it('visits every row of the partition once, in order, for any page size', () => {
     const bucketed = fc.uniqueArray(
       fc
         .tuple(fc.constantFrom('a', 'b', 'c'), fc.uint8Array({ minLength: 1, maxLength: 3 }))
@@ -146,7 +146,7 @@ describe('a walk', () => {
     )
   })
 
-  it('shows the version in memory when that is newer than the row', () => {
+  it('returns the version in memory if it is newer than the row', () => {
     const { store, remember, page } = bench()
     store('a\0k', bytesOf('old'))
     remember('a\0k', bytesOf('new', 2), 'unflushed')
@@ -178,20 +178,20 @@ describe('a walk', () => {
     expect(texts(answers[0] as RowsRead)).toEqual(['flushed'])
   })
 
-  it('for a peer that is catching up omits older objects than it needs, and still reaches the end', () => {
+  it('omits objects older than a catching-up peer needs, and still reaches the end', () => {
     const { store, all } = bench()
     for (let i = 0; i < 20; i++) store(`a\0${String(i).padStart(2, '0')}`, bytesOf('v', 1_000 + i))
     expect(all({ limit: 3, since: 1_017 })).toEqual(['a\x0017', 'a\x0018', 'a\x0019'])
     expect(all({ limit: 3, since: 5_000 })).toEqual([])
   })
 
-  it('passes a damaged row on as it is: the reader checks the checksum', () => {
+  it('passes a corrupt row through unchanged, because the reader verifies the checksum', () => {
     const { store, page } = bench()
     store('a\0k', Buffer.from('damaged'))
     expect(page({ since: 1_000 }).rows).toEqual([{ key: 'a\0k', object: Buffer.from('damaged') }])
   })
 
-  it('ends a page early when its bytes are many, with one row at least', () => {
+  it('ends a page early at the byte limit, but returns at least one row', () => {
     const { store, all, page } = bench()
     const large = 'x'.repeat(limits.walkBytesMax)
     for (const name of ['1', '2', '3']) store(`a\0${name}`, bytesOf(large))
@@ -241,7 +241,7 @@ describe('a page of a listing from the store', () => {
     { selector: ({ name }) => name, maxLength: 12 },
   )
 
-  it('has the live keys, whether the store or memory knows them, and a sum if nothing has changed', () => {
+  it('contains the live keys from both the store and memory, and a checksum if nothing has changed', () => {
     fc.assert(
       fc.property(objects, fc.integer({ min: 1, max: 5 }), fc.boolean(), (all, limit, changes) => {
         const { ask, answers, disk, store, remember, trees } = bench()

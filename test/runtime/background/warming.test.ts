@@ -1,5 +1,5 @@
-// After a restart, memory is filled from the store while there is room, and never with an older version than the store
-// has, whatever happens between the request for a page and its answer.
+// After a restart, memory is warmed from the store while there is room. Warming must never load an outdated
+// version, whatever happens between the request for a page and its response.
 
 import { crc32 } from 'node:zlib'
 import { beforeEach, describe, expect, it } from 'vitest'
@@ -20,7 +20,7 @@ const partition = 0
 let driven: HandDriven
 let journal: Journal
 let warming: Warming
-/** Requested pages with the rows at the time of the request, to be answered later. */
+/** Pending page requests. Each captures the rows at the time of the request, and responds when called. */
 let pages: (() => void)[]
 
 function begin(options: Parameters<typeof handDriven>[0] = {}): void {
@@ -51,7 +51,7 @@ function pump(queued = 0): void {
   warming.pump(driven.clock.now, queued)
 }
 
-/** Requests the next page and answers it. */
+/** Requests the next page and delivers it. */
 function page(): void {
   pump()
   pages.shift()?.()
@@ -65,7 +65,7 @@ function text(index: number): string | undefined {
     .trim()
 }
 
-/** With its checksum, as objects are stored. */
+/** Returns the value with a trailing checksum, like a stored object. */
 function whole(index: number, value: string): Buffer {
   const bytes = Buffer.from(`${value.padEnd(4)}    `)
   bytes.writeUInt32LE(crc32(bytes.subarray(0, -4), hashOf(nameOf(index))), bytes.length - 4)
@@ -79,7 +79,7 @@ function store(index: number, value: string): void {
 beforeEach(() => begin())
 
 describe('warming', () => {
-  it('brings all objects into memory, page by page, and ends', () => {
+  it('loads all objects into memory, page by page, and finishes', () => {
     for (let index = 0; index < 1_000; index++) store(index, `v${index}`)
     for (let tries = 0; tries < 20 && !warming.isOver; tries++) page()
     expect(warming.isOver).toBe(true)
@@ -98,7 +98,7 @@ describe('warming', () => {
     expect(warming.isOver).toBe(true)
   })
 
-  it('waits while requests do', () => {
+  it('pauses while requests are queued', () => {
     store(1, 'v')
     pump(1_000)
     expect(pages).toHaveLength(0)
@@ -106,19 +106,19 @@ describe('warming', () => {
     expect(pages).toHaveLength(1)
   })
 
-  it('does not load damaged rows', () => {
+  it('does not load corrupt rows', () => {
     store(1, 'whole')
     driven.store.rows.set(rowOf(2), Buffer.from('no checksum'))
     page()
     page()
     expect(text(1)).toBe('whole')
     expect(driven.memory.objects).toBe(1)
-    // So memory is not complete, and cannot answer that a key is absent.
+    // Memory is therefore incomplete, and cannot prove that a key is absent.
     expect(warming.isOver).toBe(true)
     expect(driven.memory.hasAllRows).toBe(false)
   })
 
-  it('brings hints too: without them memory would not have all that the store has', () => {
+  it('also loads hints, without which memory is not complete', () => {
     const hint = hintKey(2 as NodeId, nameOf(1))
     store(1, 'own')
     driven.store.rows.set(objectRow(partition, hint), whole(1, 'kept'))
@@ -133,13 +133,13 @@ describe('warming', () => {
   it.each([
     ['lives', Number.POSITIVE_INFINITY, 1],
     ['has expired', 0, 0],
-  ])('memory is not complete when it has evicted an object that %s', (_what, end, evictions) => {
+  ])('leaves memory incomplete after the eviction of an object that %s', (_what, end, evictions) => {
     const lifetimes = { wall: () => 1, endOf: () => end }
     begin({ memoryBytes: 1024 * 1024, lifetimes })
     const { memory } = driven
     store(1, 'v')
     page()
-    // The last request is on its way.
+    // The last page request is in flight.
     pump()
     const large = Buffer.alloc(60_000)
     for (let index = 100; memory.drops === 0; index++) {
@@ -152,7 +152,7 @@ describe('warming', () => {
     expect(memory.hasAllRows).toBe(false)
   })
 
-  it('memory stays complete until an object is evicted, expired or not', () => {
+  it('leaves memory complete until an object is evicted, even an expired one', () => {
     const lifetimes = { wall: () => 1, endOf: () => 0 }
     begin({ memoryBytes: 1024 * 1024, lifetimes })
     const { memory } = driven
@@ -168,7 +168,7 @@ describe('warming', () => {
     expect(memory.hasAllRows).toBe(false)
   })
 
-  it('does not replace objects that were written since the request of the page', () => {
+  it('does not replace objects that were written after the page was requested', () => {
     store(1, 'old')
     pump()
     driven.memory.put(nameOf(1), hashOf(nameOf(1)), whole(1, 'new'), 'unflushed')
@@ -176,7 +176,7 @@ describe('warming', () => {
     expect(text(1)).toBe('new')
   })
 
-  it('does not bring back objects that were deleted since the request of the page', () => {
+  it('does not resurrect objects that were deleted after the page was requested', () => {
     store(1, 'dead')
     store(2, 'alive')
     pump()
@@ -184,7 +184,7 @@ describe('warming', () => {
     driven.memory.remove(nameOf(1), hashOf(nameOf(1)))
     pages.shift()?.()
     expect(text(1)).toBeUndefined()
-    // While a deleted row may still exist, no page is requested; afterwards the rest follows.
+    // No page is requested while a deleted row may still exist. Warming resumes afterwards.
     pump()
     expect(pages).toHaveLength(0)
     driven.store.rows.delete(rowOf(1))
@@ -194,7 +194,7 @@ describe('warming', () => {
     expect(text(2)).toBe('alive')
   })
 
-  describe('beside a bucket with a limit of its own', () => {
+  describe('with a bucket that has its own memory budget', () => {
     const limited = (index: number) => `c\0${index}` as Key
     const wholeLimited = (value: string) => {
       const bytes = Buffer.from(`${value.padEnd(1_000)}    `)
@@ -204,7 +204,7 @@ describe('warming', () => {
     const write = (index: number, value: string, state: 'flushed' | 'volatile') =>
       driven.memory.put(limited(index), hashOf(limited(0)), wholeLimited(value), state)
 
-    it('goes on while that evicts, and brings back none of its old values', () => {
+    it('continues while that bucket evicts, and resurrects none of its old values', () => {
       driven.memory.limits.set([['c', 20_000]])
       for (let index = 0; index < 40; index++) store(index, `v${index}`)
       for (let index = 0; index < 5; index++)
@@ -228,7 +228,7 @@ describe('warming', () => {
       ])
     })
 
-    it('does not evict for rows of that bucket', () => {
+    it('does not evict objects to load rows of that bucket', () => {
       driven.memory.limits.set([['c', 20_000]])
       for (let index = 0; index < 100; index++)
         driven.store.rows.set(objectRow(partition, limited(index)), wholeLimited('v'))
@@ -241,7 +241,7 @@ describe('warming', () => {
     })
   })
 
-  it('ends when memory evicts an object, and uses no earlier page', () => {
+  it('stops when memory evicts an object, and discards the page in flight', () => {
     begin({ memoryBytes: 1024 * 1024 })
     store(1, 'old')
     pump()
@@ -257,7 +257,7 @@ describe('warming', () => {
     expect(pages).toHaveLength(0)
   })
 
-  it('ends when an eighth of memory is left, and evicts nothing', () => {
+  it('stops when an eighth of memory is left, and evicts nothing', () => {
     begin({ memoryBytes: 1024 * 1024 })
     for (let index = 0; index < 3_000; index++) store(index, 'x'.repeat(2_000))
     for (let tries = 0; tries < 50 && !warming.isOver; tries++) page()

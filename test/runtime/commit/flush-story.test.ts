@@ -1,6 +1,7 @@
-// The law of the redo log while flushes take many batches: thousands of keys are written, overwritten, deleted and made
-// volatile, before, behind and at the position of a flush. At any moment rows and log together have every acknowledged
-// write, so no record is deleted before its row is written.
+// Tests the invariant of the redo log during flushes that span many batches. Thousands of keys are written,
+// overwritten, deleted and made volatile, ahead of, behind and at the flush position. At every moment, the
+// rows and the log together must contain every acknowledged write, so no record may be deleted before its row
+// is written.
 
 import { expect, test } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -20,7 +21,7 @@ function write(story: RedoStory, keys: number, random: Random): void {
   const count = 1 + randomBelow(random, randomBelow(random, 4) === 0 ? 1_200 : 40)
   for (let i = 0; i < count; i++) {
     const isVolatile = level === 'memory' && randomBelow(random, 6) === 0
-    // Large ones have their rows written at once.
+    // The rows of large objects are written immediately.
     const size = randomBelow(random, 300) === 0 ? 20_000 : 10 + randomBelow(random, 60)
     story.write(`k${randomBelow(random, keys)}`, size, level, isVolatile)
   }

@@ -1,5 +1,5 @@
-// When a flush writes rows, of which objects and at which pace, and which part of the log is superfluous afterwards:
-// only records whose objects have rows.
+// Tests when a flush starts, which objects it writes and at what pace, and which part of the log becomes
+// obsolete. A record is obsolete only once its objects have rows.
 
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
@@ -13,7 +13,7 @@ function dirty(name: string, bytes = 10): void {
   expect(memory.put(name as Key, name.length, new Uint8Array(bytes), 'unflushed')).toBe(true)
 }
 
-/** Writes all rows of this flush; answers their keys. */
+/** Writes all rows of this flush, and returns their keys. */
 function write(flush: Flush): string[] {
   const written: string[] = []
   while (flush.left > 0) written.push(...writePortion(flush, flush.left))
@@ -29,7 +29,7 @@ function writePortion(flush: Flush, count: number): string[] {
   return tokens.map(([key]) => key)
 }
 
-/** Runs a whole flush; answers the keys of its rows. */
+/** Runs a whole flush, and returns the keys that it wrote. */
 function flushAt(flush: Flush, now: number, sequence: number): string[] {
   flush.begin(now, sequence)
   const written = write(flush)
@@ -42,8 +42,8 @@ beforeEach(() => {
   memory = new ObjectBuffer(createObjectBuffer(1024 * 1024))
 })
 
-describe('begins', () => {
-  it('when the oldest has waited for its time, and then there is nothing due', () => {
+describe('a flush starts', () => {
+  it('when the oldest unflushed object is due, after which nothing is due', () => {
     const flush = new Flush(memory, 1_000)
     expect(flush.nextDue()).toBe(Number.POSITIVE_INFINITY)
     dirty('a')
@@ -69,7 +69,7 @@ describe('begins', () => {
     expect(flush.left).toBe(14)
   })
 
-  it('when much is logged, though it is of one object', () => {
+  it('when the log is large, even if it covers only one object', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     flush.noteLogged(64 * 1024 * 1024 - 1)
@@ -89,20 +89,23 @@ describe('begins', () => {
     [256, 64],
     [400, 100],
     [2_048, 128],
-  ])('when a quarter of memory is logged, at most 128 MiB: of %d MiB after %d', (capacity, logged) => {
-    const MiB = 1024 * 1024
-    const larger = Object.create(memory, { capacityBytes: { value: capacity * MiB } }) as ObjectBuffer
-    const flush = new Flush(larger, 1_000)
-    dirty('a')
-    flush.noteLogged(logged * MiB - 1)
-    flush.begin(1_001, 5)
-    expect(flush.left).toBe(0)
-    flush.noteLogged(1)
-    flush.begin(1_001, 5)
-    expect(flush.left).toBe(1)
-  })
+  ])(
+    'when the log reaches a quarter of memory or 128 MiB: with %d MiB of memory, at %d MiB',
+    (capacity, logged) => {
+      const MiB = 1024 * 1024
+      const larger = Object.create(memory, { capacityBytes: { value: capacity * MiB } }) as ObjectBuffer
+      const flush = new Flush(larger, 1_000)
+      dirty('a')
+      flush.noteLogged(logged * MiB - 1)
+      flush.begin(1_001, 5)
+      expect(flush.left).toBe(0)
+      flush.noteLogged(1)
+      flush.begin(1_001, 5)
+      expect(flush.left).toBe(1)
+    },
+  )
 
-  it('soon for objects of an earlier life, and at once when a caller waits for them', () => {
+  it('soon for objects of an earlier incarnation, and immediately if a caller waits for them', () => {
     dirty('a')
     const flush = new Flush(memory, 1_000)
     expect(flush.flushedTo).toBe(0)
@@ -117,7 +120,7 @@ describe('begins', () => {
     expect(awaited.left).toBe(1)
   })
 
-  it('twice within one instant: each ends', () => {
+  it('and finishes twice within the same instant', () => {
     const flush = new Flush(memory, 1_000)
     for (const name of ['a', 'bb']) {
       dirty(name)
@@ -130,21 +133,21 @@ describe('begins', () => {
     expect(memory.unflushedObjects).toBe(0)
   })
 
-  it('not while another is going on', () => {
+  it('only after the previous flush has finished', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     flush.runAtFullSpeed()
     flush.begin(1_000, 5)
     memory.handOutNext(1, 1 << 20, () => {})
-    // Its last row is being written.
+    // The last row of the flush is still being written.
     dirty('bb')
     expect(flush.begin(2_000, 6)).toBe(false)
     expect(flush.takeObsolete(undefined)).toEqual({ from: 0, to: 5 })
   })
 })
 
-describe('writes rows', () => {
-  it('of objects without a write since the last flush, and of the others only when all must be flushed', () => {
+describe('a flush writes the rows', () => {
+  it('of objects unchanged since the last flush, and of hot objects only for a barrier', () => {
     const flush = new Flush(memory, 1_000)
     dirty('cold')
     dirty('hottest')
@@ -158,7 +161,7 @@ describe('writes rows', () => {
     expect(flushAt(flush, 60_002, 13)).toEqual(['hottest'])
   })
 
-  it('of all objects when memory is full of unflushed ones, also in a flush that began before', () => {
+  it('of all objects when unflushed objects fill memory during an earlier flush', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     flush.begin(20_000, 5)
@@ -168,7 +171,7 @@ describe('writes rows', () => {
     expect(flushAt(flush, 20_002, 6)).toHaveLength(14)
   })
 
-  it('of objects that became volatile, however often they are written: the log does not have them', () => {
+  it('of objects that became volatile, even hot ones, because they are not logged', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     flushAt(flush, 20_000, 5)
@@ -176,9 +179,9 @@ describe('writes rows', () => {
     expect(flushAt(flush, 40_000, 9)).toEqual(['a'])
   })
 
-  it('in portions that are spread over some seconds, and at once when a caller waits', () => {
+  it('in portions spread over several seconds, or immediately if a caller waits', () => {
     const flush = new Flush(memory, 1_000)
-    // Long enough ago for all to need a row.
+    // By the second flush, these objects are old enough to need a row.
     for (let i = 0; i < 2_000; i++)
       expect(memory.put(`${i}` as Key, i, new Uint8Array(9), 'unflushed')).toBe(true)
     flushAt(flush, 20_000, 5)
@@ -192,7 +195,7 @@ describe('writes rows', () => {
     expect(flush.wantsBatch(due)).toBe(false)
     // A batch for other writes includes the rows that are due.
     expect(flush.portion(due + 100)).toBe(40)
-    // Much is logged meanwhile, so the flush does not wait.
+    // The log grows quickly in the meantime, so the flush speeds up.
     flush.noteLogged(16 * 1024 * 1024)
     expect(flush.portion(due)).toBe(512)
     flush.barrier(40_001, () => {}, true)
@@ -201,8 +204,8 @@ describe('writes rows', () => {
   })
 })
 
-describe('of the log is superfluous', () => {
-  it('the batches from before the last flush began, each once', () => {
+describe('the obsolete part of the log', () => {
+  it('consists of the batches from before the previous flush started, each reported once', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     flushAt(flush, 20_000, 5)
@@ -216,7 +219,7 @@ describe('of the log is superfluous', () => {
     expect(flush.takeObsolete(undefined)).toEqual({ from: 6, to: 9 })
   })
 
-  it('all of it when nothing is unflushed; a later flush does not go back', () => {
+  it('is the whole log when nothing is unflushed, and its boundary never moves backwards', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     flushAt(flush, 20_000, 5)
@@ -228,7 +231,7 @@ describe('of the log is superfluous', () => {
 })
 
 describe('a barrier', () => {
-  it('waits for the row of a key that is written again and again: a listing of rows would miss it', () => {
+  it('waits for the row of a hot key, which a listing of rows would otherwise miss', () => {
     const flush = new Flush(memory, 1_000)
     dirty('a')
     for (let now = 20_000; now < 100_000; now += 20_000) {
@@ -245,7 +248,7 @@ describe('a barrier', () => {
     expect(isPassed).toBe(true)
   })
 
-  it('for a barrier that is not urgent still writes all objects within seconds', () => {
+  it('that is not urgent still flushes all objects within seconds', () => {
     const flush = new Flush(memory, 1_000)
     for (let i = 0; i < 2_000; i++)
       expect(memory.put(`${i}` as Key, i, new Uint8Array(9), 'unflushed')).toBe(true)
@@ -267,7 +270,7 @@ describe('a barrier', () => {
     expect(isPassed).toBe(true)
   })
 
-  it('is urgent, and is called back when all earlier objects have rows', () => {
+  it('that is urgent calls back as soon as all earlier objects have rows', () => {
     const flush = new Flush(memory, 1_000)
     const told: string[] = []
     flush.barrier(999, () => told.push('before'), true)

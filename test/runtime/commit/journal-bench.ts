@@ -1,4 +1,5 @@
-// A journal on a store that answers on command, with names for its writes, records and released answers.
+// A test fixture: a journal on a manually driven store. Its writes, records and released responses have
+// names.
 
 import { expect } from 'vitest'
 import { singleAddress } from '../../../src/core/protocol/address.js'
@@ -14,16 +15,16 @@ const self = singleAddress('host', 1)
 
 export interface Bench extends HandDriven {
   readonly journal: Journal
-  /** The names of the released answers, in order. */
+  /** The names of the released responses, in order. */
   readonly released: string[]
-  /** Writes, and an answer that waits for it. */
+  /** Writes a value, and queues a response that waits for the commit. */
   readonly write: (name: string, level: CommitLevel, value?: string) => void
   /** Level `memory`: logged and flushed later. */
   readonly buffer: (name: string, value?: string) => void
   readonly remove: (name: string) => void
-  /** Completes all commits, also those that follow; answers them. */
+  /** Completes and returns all pending commits, including any that they trigger. */
   readonly settle: () => PendingCommit[]
-  /** Moves the clock to the time when the journal is due, and pumps it. */
+  /** Advances the clock to the journal's next due time, and pumps the journal. */
   readonly goOn: () => void
 }
 
@@ -76,7 +77,7 @@ export function bench(): Bench {
   return { ...driven, journal, released, write, buffer, remove, settle, goOn }
 }
 
-/** Of objects. */
+/** Returns the keys of the object rows in a commit. */
 export function rowsOf(commit: PendingCommit): string[] {
   return commit.writes.map(({ row }) => row).filter((row) => row.startsWith('o'))
 }

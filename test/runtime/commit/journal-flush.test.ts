@@ -1,5 +1,5 @@
-// A flush writes the row of each object once, and then deletes older log records. A barrier waits for the rows. Only
-// the last batch of an orderly end says "clean", and it leaves no log.
+// A flush writes the row of each object once, and then deletes older log records. A barrier waits for the
+// rows. Only the last batch of a graceful shutdown is marked clean, and it leaves no log behind.
 
 import { describe, expect, it } from 'vitest'
 import { type Meta, metaRow } from '../../../src/storage/meta.js'
@@ -7,7 +7,7 @@ import type { PendingCommit } from '../hand-driven.js'
 import { bench, logOf, metaOf, rowOf, rowsOf } from './journal-bench.js'
 
 describe('a flush', () => {
-  it('begins when the journal is due; a key that was written twice has its row written once', () => {
+  it('starts when the journal is due, and writes one row for a key that was written twice', () => {
     const { journal, store, memory, buffer, write, settle, goOn } = bench()
     write('a', 'os')
     buffer('bb')
@@ -25,7 +25,7 @@ describe('a flush', () => {
     }
     expect(rows.sort()).toEqual([rowOf('a'), rowOf('bb')].sort())
     expect(Buffer.from(store.rows.get(rowOf('a')) as Uint8Array).toString()).toBe('newer')
-    // All that was logged is in rows.
+    // Every logged write now has a row.
     expect(logOf(store.rows)).toEqual([])
   })
 
@@ -51,7 +51,7 @@ describe('a flush', () => {
     expect(logOf(store.rows)).toEqual([])
   })
 
-  it('ends only this life when the old log cannot be deleted', () => {
+  it('is fatal to the incarnation, and keeps the log, if the old log cannot be deleted', () => {
     const { journal, store, memory, fatal, write, goOn } = bench()
     write('a', 'os')
     journal.pump()
@@ -64,7 +64,7 @@ describe('a flush', () => {
     expect(logOf(store.rows)).not.toEqual([])
   })
 
-  it('unsynced log records are fsynced after a while, without further writes', () => {
+  it('is accompanied by an fsync of unsynced log records, even without further writes', () => {
     const { journal, write, clock, settle, memory } = bench()
     write('a', 'os')
     journal.pump()
@@ -79,7 +79,7 @@ describe('a flush', () => {
     }
     expect(levels).toContain('disk')
     expect(memory.unflushedObjects).toBe(0)
-    // Then nothing is due: an idle node does not write.
+    // Afterwards nothing is due: an idle node does not write.
     expect(journal.nextDue()).toBeUndefined()
     expect(levels.length).toBeLessThan(5)
   })
@@ -101,7 +101,7 @@ describe('a barrier', () => {
     expect(order).toEqual(['barrier'])
   })
 
-  it('calls back at once when all have rows already; during a flush it waits for the next flush', () => {
+  it('calls back at once if all rows exist, and waits for the next flush if one is in progress', () => {
     const { journal, store, buffer, clock } = bench()
     const order: string[] = []
     journal.barrier(clock.now - 1, () => order.push('old'), true)
@@ -122,7 +122,7 @@ describe('a barrier', () => {
     expect(order).toEqual(['old', 'first', 'second'])
   })
 
-  it('for all objects ends when they are on disk too', () => {
+  it('for all objects calls back only after they are fsynced', () => {
     const { journal, store, buffer, clock } = bench()
     const order: string[] = []
     clock.now += 10
@@ -137,7 +137,7 @@ describe('a barrier', () => {
     expect(sync.level).toBe('disk')
     sync.end()
     expect(order).toEqual(['all'])
-    // Nothing has happened since.
+    // Nothing was written since the last barrier.
     journal.flushAll(() => order.push('again'))
     journal.pump()
     expect(order).toEqual(['all', 'again'])
@@ -161,8 +161,8 @@ describe('a barrier', () => {
   })
 })
 
-describe('drain', () => {
-  it('writes all unflushed objects, then one last fsynced batch, which alone says clean, and leaves no log', () => {
+describe('a drain', () => {
+  it('flushes all objects, deletes the log, and marks only the final fsynced batch as clean', () => {
     const { journal, store, memory, released, write, buffer, marks } = bench()
     buffer('buffered')
     write('a', 'os')
@@ -174,7 +174,7 @@ describe('drain', () => {
     let last: PendingCommit | undefined
     while (store.commits.length > 0) {
       expect(ended).toBe('no')
-      // In the order of the calls: the log goes before the last batch.
+      // Complete the calls in the order they were made: the log is deleted before the last batch.
       store.deletions.shift()?.end()
       last = store.nextCommit()
       if (metaOf(last).clean) expect(logOf(store.rows)).toEqual([])
@@ -218,7 +218,7 @@ describe('drain', () => {
     for (let i = 0; i < 600; i++) buffer(`k${i}`)
     journal.pump()
     settle()
-    // All of it was written since the last flush, and more than one batch takes.
+    // Every object was written since the last flush, and there are more than fit into one batch.
     clock.now += 10_000
     journal.pump()
     expect(memory.unflushedObjects).toBe(600)
@@ -234,7 +234,7 @@ describe('drain', () => {
     expect(memory.unflushedObjects).toBe(0)
   })
 
-  it('during a batch waits for it', () => {
+  it('waits for the batch in flight', () => {
     const { journal, store, write, settle } = bench()
     write('a', 'os')
     journal.pump()
@@ -250,7 +250,7 @@ describe('drain', () => {
     expect(ended).toBe(true)
   })
 
-  it('that fails reports it, and the store is not clean', () => {
+  it('that fails reports the error, and does not mark the store as clean', () => {
     const { journal, store, buffer, fatal } = bench()
     buffer('a')
     let ended: Error | undefined
@@ -268,7 +268,7 @@ describe('drain', () => {
     expect(ended?.message).toBe('again')
   })
 
-  it('whose log cannot be deleted fails', () => {
+  it('fails if the log cannot be deleted', () => {
     const { journal, store, write } = bench()
     write('a', 'os')
     const heard: (Error | undefined)[] = []

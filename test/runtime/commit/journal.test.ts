@@ -1,12 +1,12 @@
-// "Durable before acknowledged" and group commit, on a store that answers on command. The batch that logs a write
-// releases its answer, and no earlier batch does. A batch that fails releases the answer for a failure. Flushes,
-// barriers and the end stand in journal-flush.test.ts.
+// Tests "durable before acknowledged" and group commit, on a manually driven store. A response is released by
+// the batch that logs its write, and by no earlier batch. A failed batch releases the failure response
+// instead. journal-flush.test.ts covers flushes, barriers and shutdown.
 
 import { describe, expect, it } from 'vitest'
 import { key, type PendingCommit } from '../hand-driven.js'
 import { bench, envelopeOf, loggedIn, metaOf, rowOf, rowsOf } from './journal-bench.js'
 
-describe('an answer that waits for its write', () => {
+describe('a response that waits for its write', () => {
   it.each(['os', 'disk'] as const)(
     'is released by the commit of the batch that logs it at level %s, not before',
     (level) => {
@@ -29,7 +29,7 @@ describe('an answer that waits for its write', () => {
     },
   )
 
-  it('is the answer for a failure when the batch fails, and so are all later ones', () => {
+  it('is replaced by a failure when the batch fails, as are all later responses', () => {
     const { journal, store, released, write, fatal, marks } = bench()
     write('a', 'disk')
     journal.pump()
@@ -46,7 +46,7 @@ describe('an answer that waits for its write', () => {
     expect(store.commits).toHaveLength(0)
   })
 
-  it('for an existing copy waits until the batch in progress ends', () => {
+  it('waits for the batch after the one in flight if it confirms an existing replica', () => {
     const { journal, store, released, write, buffer } = bench()
     buffer('a')
     write('bb', 'os')
@@ -61,7 +61,7 @@ describe('an answer that waits for its write', () => {
     expect(released).toEqual(['bb', '?'])
   })
 
-  it('with no message waiting and nothing to log, the journal needs no pump', () => {
+  it('is needed for a commit: with no response waiting and nothing to log, nothing is due', () => {
     const { journal } = bench()
     journal.persist('os')
     expect(journal.nextDue()).toBeUndefined()
@@ -69,7 +69,7 @@ describe('an answer that waits for its write', () => {
 })
 
 describe('group commit', () => {
-  it('one batch at a time; writes during a batch form the next one, at the highest level that one of them needs', () => {
+  it('keeps one batch in flight, and commits later writes together at the highest level that any needs', () => {
     const { journal, store, released, write } = bench()
     write('a', 'os')
     journal.pump()
@@ -93,7 +93,7 @@ describe('group commit', () => {
     expect(journal.idle).toBe(true)
   })
 
-  it('writes at level memory are logged with the next batch', () => {
+  it('logs writes at level memory with the next batch', () => {
     const { journal, store, write, buffer } = bench()
     buffer('a')
     journal.pump()
@@ -103,7 +103,7 @@ describe('group commit', () => {
     expect(loggedIn(store.nextCommit())).toEqual(['a=a', 'bb=bb'])
   })
 
-  it('a write that no client waits for is logged at the time that the journal names', () => {
+  it('logs a write that no client waits for at the next due time of the journal', () => {
     const { journal, store, clock, memory } = bench()
     memory.put(key('a'), 1, Buffer.from('a'), 'unflushed')
     journal.write(key('a'), 1, Buffer.from('a'), 'os')
@@ -114,7 +114,7 @@ describe('group commit', () => {
     expect(loggedIn(store.nextCommit())).toEqual(['a=a'])
   })
 
-  it('a large object goes to its row, with a note in the log; when it is small again, it is logged again', () => {
+  it('writes a large object to its row with a marker in the log, and logs it again once it is small', () => {
     const { journal, store, write, settle } = bench()
     const large = 'x'.repeat(20_000)
     write('a', 'os', 'small')
@@ -131,7 +131,7 @@ describe('group commit', () => {
     expect(loggedIn(second as PendingCommit)).toEqual(['a=small again'])
   })
 
-  it('a deletion is logged, and its row goes with the same batch', () => {
+  it('logs a deletion and deletes the row in the same batch', () => {
     const { journal, write, remove, settle } = bench()
     write('a', 'os')
     journal.pump()

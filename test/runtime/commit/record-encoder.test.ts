@@ -1,5 +1,5 @@
-// The records of a batch, and how they are read again: records in order, rows in the order of their batches, and
-// nothing of a damaged row.
+// Tests the encoding and decoding of redo records. Records keep their order, log rows sort by batch, and no
+// part of a corrupt row is applied.
 
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
@@ -9,7 +9,7 @@ import { RecordEncoder } from '../../../src/runtime/commit/journal.js'
 import { readRedo, redoBounds, redoRow } from '../../../src/storage/redo-log/redo-record.js'
 import { key } from '../hand-driven.js'
 
-/** In the order in which they happened: they are visited from the last on. */
+/** Returns the records in chronological order. `readRedo` visits them in reverse. */
 function recordsOf(row: Uint8Array): string[] {
   const records: string[] = []
   readRedo(row, {
@@ -20,7 +20,7 @@ function recordsOf(row: Uint8Array): string[] {
 }
 
 describe('the record of changes since the last batch', () => {
-  it('is read as it was written', () => {
+  it('survives a round trip', () => {
     const log = new RecordEncoder()
     expect(log.take()).toBeUndefined()
     expect(log.object(key('a'), 0xffff_ffff, Buffer.from('one'))).toBe(true)
@@ -37,21 +37,21 @@ describe('the record of changes since the last batch', () => {
     expect(log.take()).toBeUndefined()
   })
 
-  it('has only a note for a large object, whose row has the value', () => {
+  it('contains only a marker for a large object, whose value is in its row', () => {
     const log = new RecordEncoder()
     expect(log.object(key('a'), 1, new Uint8Array(16 * 1024))).toBe(true)
     expect(log.object(key('a'), 1, new Uint8Array(16 * 1024 + 1))).toBe(false)
     expect(recordsOf(log.take() as Uint8Array).at(-1)).toBe(key('a'))
   })
 
-  it('keys are any bytes, of any length', () => {
+  it('accepts keys of any bytes and any length', () => {
     const log = new RecordEncoder()
     const keys = ['\0\xff\x01', 'k'.repeat(65_536)] as Key[]
     for (const each of keys) log.deleted(each)
     expect(recordsOf(log.take() as Uint8Array)).toEqual(keys)
   })
 
-  it('stays valid while the next two batches are gathered', () => {
+  it('stays valid while the next batch is collected and taken', () => {
     const log = new RecordEncoder()
     log.object(key('a'), 1, Buffer.from('first'))
     const first = log.take() as Uint8Array
@@ -65,14 +65,14 @@ describe('the record of changes since the last batch', () => {
 })
 
 describe('rows of the log', () => {
-  it('lie in the order of their batches, between its bounds', () => {
+  it('sort by batch number, within the bounds of the log', () => {
     const sequences = [0, 1, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 48, Number.MAX_SAFE_INTEGER]
     const rows = sequences.map(redoRow)
     expect([...rows].sort((a, b) => (a < b ? -1 : 1))).toEqual(rows)
     for (const row of rows) expect(row > redoBounds.after && row < redoBounds.before).toBe(true)
   })
 
-  it('with an unknown record are refused before any of it is visited', () => {
+  it('that contain an unknown record are rejected before any record is visited', () => {
     const writer = new Writer()
     for (const kind of [2, 9]) {
       writer.u8(kind)

@@ -1,5 +1,5 @@
-// A mailbox whose writer and reader are in two processes: whatever the delay of the bytes between them, the reader gets all messages in
-// order, and the writer waits for room as on one memory.
+// Tests a mailbox whose writer and reader are in different processes. However long the bytes are delayed, the
+// reader receives all messages in order, and the writer waits for room just as it would with shared memory.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -18,11 +18,11 @@ interface Side {
   readonly relay: MailboxRelay
   readonly writer: MailboxWriter
   readonly reader: MailboxReader
-  /** Messages of relays that are under way to this side. */
+  /** Relay messages in flight to this side. */
   readonly arriving: Buffer[]
 }
 
-/** Two processes, each with both mailboxes in memory of its own, which stand at `start`. */
+/** Models two processes, each with private copies of both mailboxes, positioned at `start`. */
 function startSides(start: number): readonly [Side, Side] {
   const memories = Array.from({ length: 4 }, () => {
     const memory = createMailbox(size)
@@ -102,7 +102,7 @@ class Story {
     }
   }
 
-  /** Lets everything arrive. */
+  /** Delivers all outstanding messages. */
   finish(): void {
     const isOver = () =>
       [0, 1].every((at) => this.written[at as 0]?.length === this.read[(1 - at) as 0]?.length)
@@ -116,7 +116,7 @@ class Story {
   }
 }
 
-test('the reader gets every message, in order, whatever is under way', () => {
+test('the reader receives every message in order, for any interleaving', () => {
   fc.assert(
     fc.property(starts, steps, (start, story) => {
       const sides = new Story(start)

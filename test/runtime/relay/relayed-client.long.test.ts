@@ -1,4 +1,5 @@
-// A client that has no part of the cluster's memory: it attaches by a channel alone, and has what other clients have but reads from memory.
+// Tests a relayed client, which attaches through a message channel and shares no memory with the cluster. It
+// has every feature of other clients except shared-memory reads.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
@@ -32,7 +33,7 @@ async function attachRelayed(cluster: Cluster): Promise<Relayed> {
   return { client, port: port2 }
 }
 
-describe('a client without the memory of the cluster', () => {
+describe('a client without shared memory', () => {
   test('reads, writes, merges, lists, counts and deletes', async () => {
     const { client } = await attachRelayed(cluster)
     const carts = client.bucket<string[]>('carts', { conflicts: 'siblings', merge: (a, b) => [...a, ...b] })
@@ -58,7 +59,7 @@ describe('a client without the memory of the cluster', () => {
     expect(await cluster.bucket('carts').has('ann')).toBe(false)
   })
 
-  test('finds nothing in memory, and says so', async () => {
+  test('returns undefined from synchronous reads, and reports server routing', async () => {
     const { client } = await attachRelayed(cluster)
     const users = client.bucket('users')
     await users.put('ann', 1)
@@ -70,7 +71,7 @@ describe('a client without the memory of the cluster', () => {
     expect(await pages.get('/')).toBe('home')
   })
 
-  test('has the errors of other clients', async () => {
+  test('receives the same errors as other clients', async () => {
     const { client } = await attachRelayed(cluster)
     const users = client.bucket('errors', { conflicts: 'last-write-wins' })
     await users.put('ann', 1, { condition: 'absent' })
@@ -84,7 +85,7 @@ describe('a client without the memory of the cluster', () => {
     expect(await errorOf(() => users.get('ann'))).toMatchObject({ code: 'closed' })
   })
 
-  test('goes on while a node is killed', async () => {
+  test('keeps working while a node is killed', async () => {
     const cluster = await openSmall()
     const { client } = await attachRelayed(cluster)
     const users = client.bucket<number>('users', { conflicts: 'last-write-wins', n: 3, r: 2, w: 2 })
@@ -93,7 +94,7 @@ describe('a client without the memory of the cluster', () => {
     for (let round = 1; round <= 20; round++) {
       await Promise.all(
         Array.from({ length: 100 }, (_, i) =>
-          // The outcome of a write whose gateway has died is unknown. The same write again is safe.
+          // A write whose gateway has died is indeterminate. Retrying the same write is safe.
           users.put(`user ${i}`, round).catch(() => users.put(`user ${i}`, round)),
         ),
       )
@@ -104,7 +105,7 @@ describe('a client without the memory of the cluster', () => {
     await expect.poll(isBack, { timeout: 10_000 }).toBe(true)
   })
 
-  test('knows at once when a bucket was cleared', async () => {
+  test('sees a clear immediately', async () => {
     const [{ client: first }, { client: second }] = [
       await attachRelayed(cluster),
       await attachRelayed(cluster),
@@ -118,7 +119,7 @@ describe('a client without the memory of the cluster', () => {
     }
   })
 
-  test('leaves its number to the next one, which gets no answer that was for the first', async () => {
+  test('passes its thread number to the next client, which receives none of its responses', async () => {
     for (let round = 0; round < 20; round++) {
       const { client, port } = await attachRelayed(cluster)
       const users = client.bucket<number>('numbered', { conflicts: 'last-write-wins' })
@@ -133,7 +134,7 @@ describe('a client without the memory of the cluster', () => {
   })
 })
 
-describe('a cache of clients with and without memory', () => {
+describe('a cache used by clients with and without shared memory', () => {
   let started = 0
   const startCaches = async () => {
     const name = `pages-${++started}`
@@ -142,7 +143,7 @@ describe('a cache of clients with and without memory', () => {
     return caches as [(typeof caches)[0], (typeof caches)[0], (typeof caches)[0]]
   }
 
-  test('loads a key once for all', async () => {
+  test('loads a key once for all clients', async () => {
     const caches = await startCaches()
     let loads = 0
     const load = async () => {
@@ -154,7 +155,7 @@ describe('a cache of clients with and without memory', () => {
     expect(loads).toBe(1)
   })
 
-  test('does not keep what was loaded before a delete', async () => {
+  test('does not store a value whose load started before a delete', async () => {
     const caches = await startCaches()
     for (const [loading, deleting] of [
       [caches[1], caches[2]],
@@ -178,7 +179,7 @@ describe('a cache of clients with and without memory', () => {
     }
   })
 
-  test('has everywhere what was invalidated anywhere', async () => {
+  test('applies an invalidation from any client to all clients', async () => {
     const caches = await startCaches()
     let version = 0
     const load = async ({ keep }: { keep(options: object): void }) => {
@@ -199,7 +200,7 @@ describe('a cache of clients with and without memory', () => {
     }
   })
 
-  test('has the options that any client has given', async () => {
+  test('shares the options set by any client', async () => {
     const { client } = await attachRelayed(cluster)
     const own = client.cache('options', { ttl: 5_000 })
     await own.set('/', 1)

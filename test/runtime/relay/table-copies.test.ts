@@ -1,4 +1,5 @@
-// The tables of a cluster and the copies of a client without its memory: after each message of news they say the same.
+// A client without shared memory keeps copies of the cluster's tables. After each update message, the copies
+// must equal the originals.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -73,7 +74,7 @@ const seenIn = ({ generations, invalidations, options, status }: Omit<Tables, 'l
   ]),
 })
 
-test('the copies follow every change', () => {
+test('the copies of the tables follow every change', () => {
   const { watch, relay, tables } = startTables()
   const { shared, invalidations, cacheOptions } = relay
   const copies = {
@@ -98,7 +99,7 @@ test('the copies follow every change', () => {
   relay.close()
 })
 
-test('a client learns that its lease has ended', () => {
+test('a relayed client learns that its lease is no longer valid', () => {
   const { watch, relay, tables } = startTables()
   const key = { low: 1, high: 2 }
   const lease = tables.leases.take(key, 60_000)

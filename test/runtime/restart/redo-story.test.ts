@@ -1,5 +1,6 @@
-// The law of the redo log: after any writes, deletions and flushes, and any end of a life, the next life finds no
-// version older than the last that must survive that end, and durable deletions hold.
+// Tests the invariant of the redo log. After any writes, deletions and flushes, followed by any kind of crash
+// or shutdown, the next incarnation finds no version older than the last one that had to survive, and durable
+// deletions stay in effect.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -69,11 +70,11 @@ function take(story: RedoStory, step: Step): void {
 }
 
 describe('a deletion that is not in the store yet', () => {
-  it('keeps the log of the deleted object: otherwise its older row would come back when the thread dies', () => {
+  it('keeps the log of the deleted object, so that its older row is not resurrected if the thread dies', () => {
     const story = new RedoStory(memories[0] as number)
     story.write('a', 10, 'memory')
     story.settle()
-    // Its row is written; then a newer version is logged, and survives a power cut.
+    // The row of this key is written. Then a newer version is logged, and survives a power failure.
     story.write('d', 10, 'memory')
     story.flush()
     story.write('d', 10, 'disk')
@@ -87,8 +88,8 @@ describe('a deletion that is not in the store yet', () => {
   })
 })
 
-describe('whatever happens', () => {
-  it('no life lacks a write that must survive, or has a deleted one', () => {
+describe('after any sequence of operations and crashes', () => {
+  it('no incarnation loses a durable write or resurrects a deleted one', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }), (steps) => {
         const story = new RedoStory(memories[0] as number)

@@ -1,6 +1,6 @@
-// A node without actors, to test its journal, memory and log through deaths of the thread, of the process, and power
-// cuts. The disk runs its jobs on command. The story knows all versions of each key in order, and the last one that
-// must survive each kind of end.
+// A node without actors, for testing its journal, memory and log across thread crashes, process crashes and
+// power failures. The test drives the disk's jobs manually. The model records all versions of each key in
+// order, and the last version that must survive each kind of failure.
 
 import type { Key } from '../../../src/base/units.js'
 import { singleAddress } from '../../../src/core/protocol/address.js'
@@ -20,11 +20,11 @@ import { objectRow } from '../../../src/storage/row-keys.js'
 import type { CommitLevel, Done, Row, Store } from '../../../src/storage/store.js'
 import { handDriven, key } from '../hand-driven.js'
 
-/** `stored`: what the thread's death leaves; `os`: what the process's does; `disk`: what a power cut does. */
+/** `os` survives a process crash, and `disk` also survives a power failure. */
 type Kept = 'os' | 'disk'
 
 interface Versions {
-  /** `undefined` is a deletion, or nothing yet. */
+  /** `undefined` stands for a deletion, or for the state before the first write. */
   readonly all: (string | undefined)[]
   readonly kept: Record<Kept, number>
   volatileNow: boolean
@@ -44,9 +44,9 @@ export class RedoStory {
   private readonly versions = new Map<string, Versions>()
   private readonly waiting = new Map<Envelope, () => void>()
   private sequence = 0
-  /** The batches of this life that are stored. */
+  /** The numbers of the batches that this incarnation has committed. */
   private marks: readonly number[] = []
-  /** Number of the last version of whatever key: none is used twice. */
+  /** The last version number used for any key. Numbers are never reused. */
   private last = 0
 
   constructor(memoryBytes: number) {
@@ -69,7 +69,7 @@ export class RedoStory {
     return [...this.versions.keys()]
   }
 
-  /** The jobs of the disk in this life; `run` executes and answers them. */
+  /** Returns a store that queues the disk jobs of this incarnation. `run` executes and completes them. */
   private port(): Store {
     const life = this.life
     const inTurn = (job: (done: Done) => void, done: Done) => {
@@ -137,7 +137,7 @@ export class RedoStory {
     this.promise(name, 'disk')
   }
 
-  /** As for a repeated request for a copy, now durable. */
+  /** Makes the current version durable, as a repeated replication request at a higher level would. */
   persist(name: string, level: CommitLevel): void {
     const { all, volatileNow } = this.of(name)
     if (volatileNow || all.at(-1) === undefined) return
@@ -162,7 +162,7 @@ export class RedoStory {
     this.journal.pump()
   }
 
-  /** Runs and answers so many jobs of the disk. */
+  /** Executes and completes up to `count` disk jobs. */
   run(count: number): void {
     for (let i = 0; i < count && this.jobs.length > 0; i++) {
       this.jobs.shift()?.()
@@ -193,8 +193,9 @@ export class RedoStory {
   }
 
   /**
-   * Ends this life and begins the next, with a new memory of so many bytes when the old one is lost. So many pending
-   * jobs of the disk still run. `restarts`: the number of lives that end before they have read the log.
+   * Ends this incarnation and starts the next. If memory is lost, the new buffer has `memoryBytes`. The first
+   * `jobs` pending disk jobs still run. `restarts` is the number of further incarnations that die before they
+   * have replayed the log.
    */
   end(kind: End, memoryBytes: number, jobs: number, keep = 0, restarts = 0): void {
     if (kind === 'close') this.close()
@@ -212,7 +213,7 @@ export class RedoStory {
       restoreRedo({ store: this.disk, memory: this.memory, partitionOf: () => 0 }, () => {})
       if (i === 0) this.answer()
       else {
-        // Somewhere between its first page and its last row.
+        // Crash somewhere between the first page and the last row of the replay.
         for (let step = 0; step < i % 3; step++) this.answers.shift()?.()
         this.answers.length = 0
       }
@@ -231,7 +232,7 @@ export class RedoStory {
     if (!this.meta.clean) throw new Error('is not clean')
     if (this.logRows.length > 0) throw new Error('a log was left')
     for (const { kept, all, volatileNow } of this.versions.values()) {
-      // A volatile version need not survive; the version that it replaced may be there or not.
+      // A volatile version need not survive, and the version that it replaced may or may not.
       if (!volatileNow) kept.os = all.length - 1
     }
   }
@@ -277,7 +278,7 @@ export class RedoStory {
     }
   }
 
-  /** The node's answer: from memory, or else from the row. */
+  /** Returns the value that the node would serve: from memory, or else from the row. */
   look(name: string): string | undefined {
     const bytes =
       this.memory.peek(key(name), hashOf(name)) ??
@@ -285,7 +286,10 @@ export class RedoStory {
     return bytes && textOf(bytes)
   }
 
-  /** Throws when the last life has left an unknown version, or an older one than must survive. */
+  /**
+   * Throws if the last incarnation left an unknown version, or one older than the version that had to
+   * survive.
+   */
   private settleOn(name: string, versions: Versions, kind: End): void {
     const found = this.look(name)
     const { all, kept, volatileNow } = versions
@@ -304,7 +308,7 @@ export class RedoStory {
     kept.disk = Math.min(kept.disk, at)
   }
 
-  /** Throws when rows and log are older than the version that must survive a death of the process. */
+  /** Throws if both rows and log are older than the version that must survive a process crash. */
   checkPromised(): void {
     const logged = this.logged()
     for (const [name, { all, kept }] of this.versions) {
@@ -314,7 +318,7 @@ export class RedoStory {
     }
   }
 
-  /** Throws when a live node does not answer with the newest version. */
+  /** Throws if the running node does not serve the newest version. */
   check(): void {
     for (const [name, { all, volatileNow }] of this.versions) {
       const found = this.look(name)
@@ -330,7 +334,7 @@ function envelopeOf(): Envelope {
 }
 
 export function hashOf(name: string): number {
-  // All characters, since a flush sorts by the first bits.
+  // Mix all characters, because a flush sorts by the leading bits of the hash.
   return [...name].reduce((hash, each) => Math.imul(hash ^ each.charCodeAt(0), 0x9e3779b1) >>> 0, 7)
 }
 

@@ -1,6 +1,6 @@
-// A new life restores the newest version of each key from the log, into memory or, without room there, into its row.
-// Hints are restored like objects, and objects that memory has already are skipped. It reports an unreadable part of
-// the log.
+// A restarted node restores the newest version of each key from the log: into memory, or into its row if
+// memory has no room. Hints are restored like objects, and objects already in memory are skipped. Unreadable
+// parts of the log are reported.
 
 import { describe, expect, it } from 'vitest'
 import { crc32 } from '../../../src/base/crc.js'
@@ -48,7 +48,7 @@ function fresh(bytes = 256 * 1024): ObjectBuffer {
   return new ObjectBuffer(createObjectBuffer(bytes))
 }
 
-/** Bytes that end with their checksum, as objects do. */
+/** Returns the text with a trailing checksum, like a stored object. */
 function whole(text: string, hash: number): Buffer {
   const bytes = Buffer.alloc(Math.max(3, text.length) + 4, ' ')
   bytes.write(text)
@@ -59,8 +59,8 @@ function whole(text: string, hash: number): Buffer {
 const text = (bytes: Uint8Array | undefined) =>
   bytes && Buffer.from(bytes.subarray(0, -4)).toString().trimEnd()
 
-describe('a new life', () => {
-  it('has the newest version of each key, unflushed, without deleted objects and those with a row', () => {
+describe('a restarted node', () => {
+  it('restores the newest version of each key as unflushed, unless it was deleted or has a row', () => {
     const store = storeWith(
       (log) => {
         for (const name of ['a', 'b', 'c', 'd']) log.object(key(name), 1, whole(`${name}1`, 1))
@@ -92,7 +92,7 @@ describe('a new life', () => {
     for (let at = 60; at < 100; at++) expect(text(memory.peek(key(`${at % 40}`), at % 40))).toBe(`${at}`)
   })
 
-  it('has hints again under their own keys', () => {
+  it('restores hints under their own keys', () => {
     const hint = hintKey(3, key('a'))
     const memory = fresh()
     restore(
@@ -103,7 +103,7 @@ describe('a new life', () => {
     expect(memory.has(key('a'), 5)).toBe(false)
   })
 
-  it('leaves adopted objects as they are: they are as new or newer', () => {
+  it('leaves adopted objects alone, because they are at least as new as the log', () => {
     const memory = fresh()
     memory.put(key('a'), 1, whole('newer', 1), 'unflushed')
     restore(
@@ -123,8 +123,8 @@ describe('a new life', () => {
   })
 })
 
-describe('an object that was damaged before it was logged', () => {
-  it('goes to its row and not into memory, where its checksum would not be checked again', () => {
+describe('an object that was corrupted before it was logged', () => {
+  it('is restored to its row and not to memory, where its checksum would not be verified again', () => {
     const damaged = whole('damaged', 1)
     damaged[0] = 0
     const store = storeWith((log) => void log.object(key('a'), 1, damaged))
@@ -135,8 +135,8 @@ describe('an object that was damaged before it was logged', () => {
   })
 })
 
-describe('where memory is too small', () => {
-  it('rows are written at once, their partitions are read again, and a second start finds the same', () => {
+describe('when the log does not fit into memory', () => {
+  it('rows are written directly, their partitions are marked for a rescan, and a later replay still works', () => {
     const names = Array.from({ length: 60 }, (_, at) => `k${at}`)
     const store = storeWith((log) => {
       names.forEach((name, at) => void log.object(key(name), at, whole(name.padEnd(2_000, '.'), at)))
@@ -155,7 +155,7 @@ describe('where memory is too small', () => {
       expect(store.peek(unsoundRow(partitionOf(at)))).toBeDefined()
     })
     expect(rows).toBeGreaterThan(20)
-    // In the life that followed one of them was written again, and one was deleted.
+    // In the following incarnation, one of the keys is overwritten and another is deleted.
     const log = new RecordEncoder()
     log.object(key('k59'), 59, whole('newer', 59))
     log.deleted(key('k58'))
@@ -170,8 +170,8 @@ describe('where memory is too small', () => {
   })
 })
 
-describe('a damaged row', () => {
-  it('is reported, and the records of other rows are restored', () => {
+describe('an unreadable log', () => {
+  it('is reported if a row is corrupt, and the records of other rows are restored', () => {
     const store = storeWith(
       (log) => void log.object(key('a'), 1, whole('a1', 1)),
       (log) => void log.object(key('b'), 1, whole('b1', 1)),
@@ -185,7 +185,7 @@ describe('a damaged row', () => {
     expect(['a', 'b', 'c'].map((name) => memory.has(key(name), 1))).toEqual([true, false, true])
   })
 
-  it('a store that cannot be read is an error, and the next life reads it again', () => {
+  it('is an error if the store cannot be read, and is left for the next incarnation to replay', () => {
     const store = storeWith((log) => void log.object(key('a'), 1, whole('a1', 1)))
     store.close(() => {})
     const memory = fresh()

@@ -1,5 +1,5 @@
-// Hash trees after a restart: after any sequence of puts, volatile puts, changes of n, deletions, evictions and
-// flushes, and deaths of the thread and of the process, the stored trees match the rows.
+// Tests hash trees across restarts. The stored trees must match the rows after any sequence of puts, volatile
+// puts, changes of n, deletions, evictions, flushes, and crashes of the thread or the process.
 
 import { expect, test } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -25,7 +25,7 @@ import { handDriven, key } from '../hand-driven.js'
 const partitions = 4
 const memoryBytes = 256 * 1024
 
-/** Four keys have one hash. */
+/** Every four keys share a hash. */
 function hashOf(name: string): number {
   return Math.imul(((Number(name.slice(1)) >>> 2) + 1) * 3, 0x9e37_79b1) >>> 0
 }
@@ -77,7 +77,7 @@ class Story {
     this.turn = new DispatcherTurn(all, new Timers(), this.journal, undefined, undefined)
   }
 
-  /** The jobs of the disk in this life, which `run` executes. */
+  /** Returns a store that queues the disk jobs of this incarnation. `run` executes them. */
   private port(): Store {
     const { life, disk } = this
     const later = (job: (done: Done) => void, done: Done) =>
@@ -110,7 +110,7 @@ class Story {
     this.journal.pump()
   }
 
-  /** Reads the row first, as a host does for a key that memory may not have. */
+  /** Reads the row first, as the dispatcher does for a key that may not be in memory. */
   private fetch(name: string): void {
     const { memory, turn } = this
     const hash = hashOf(name)
@@ -144,7 +144,7 @@ class Story {
     this.journal.pump()
   }
 
-  /** So many pending jobs of the disk (`jobs`) still run. */
+  /** Crashes and restarts. The first `jobs` pending disk jobs still run. */
   end(kind: 'thread' | 'process', jobs: number): void {
     for (const job of this.jobs.slice(0, jobs)) job()
     this.life++
@@ -191,7 +191,7 @@ class Story {
     for (const { row, value } of this.rows) expected.restoreRow(hashOfKey(keyOfRow(row)), value)
     const [is, shall] = [this.trees.storedTrees(), expected.storedTrees()]
     for (const slot of new Set([...is.keys(), ...shall.keys()])) {
-      // The next life reads doubtful leaves again.
+      // The next incarnation rescans leaves that are in doubt.
       if (this.trees.sum(slot & 0xffff, 1).length === 0) continue
       const words = (of: typeof is) => of.get(slot)?.toWords() ?? new Uint32Array(2 * expected.leaves)
       expect(words(is), `slot ${slot}`).toEqual(words(shall))
@@ -207,7 +207,7 @@ test('a partition that becomes unsound while its old mark is deleted stays marke
   expect(marks.at(-1)?.value).toBeDefined()
 })
 
-test('objects that memory alone holds are restored a page at a time: there may be millions', () => {
+test('memory-only objects are restored a page at a time, because there may be millions', () => {
   const memory = new ObjectBuffer(createObjectBuffer(4 * 1024 * 1024))
   for (let i = 0; i < 5_000; i++) {
     const [dot, hash] = [{ actor: 1, counter: i + 1 }, hashOf(`k${i}`)]
