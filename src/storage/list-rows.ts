@@ -126,6 +126,6 @@ function sealed(): Uint8Array {
 function unsealed(value: Uint8Array): Uint8Array {
   const body = value.subarray(0, -4)
   if (value.length <= 4 || new Reader(value, body.length).u32() !== crc32(body))
-    throw new Malformed('a corrupt row of a list')
+    throw new Malformed('invalid row of a list')
   return body
 }

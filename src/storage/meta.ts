@@ -66,10 +66,10 @@ export function decodeMeta(bytes: Uint8Array): Meta {
   const lacksSince = reader.f64()
   const peers: number[] = []
   const count = reader.varint()
-  if (count > reader.rest) throw new Malformed('truncated meta row')
+  if (count > reader.rest) throw new Malformed('incomplete meta row')
   for (let node = 0; node < count; node++) peers.push(reader.varint())
   const body = bytes.subarray(0, bytes.length - 4)
-  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('corrupt meta row')
+  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('invalid meta row')
   const meta = { incarnation, sequence, storedUntil, stampFloor, clean, peers }
   return {
     ...meta,

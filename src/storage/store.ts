@@ -62,21 +62,25 @@ export interface Store {
   close(done: Done): void
 }
 
-// Classifies a store's error by its message, as corrupt files or a full disk.
+// Classifies a store's error by its message, as corrupt files or a full disk. A node that exits with a
+// corruption error gets an empty store, so no other error of a node may use these words.
 
 /** True if a record, block or file is missing, or does not match its checksum or length. */
 export function isCorruption(error: Error): boolean {
-  return corruptionPattern.test(withoutPaths(error))
+  return corruptionPattern.test(ownText(error))
 }
 
 /** True if the disk is full or the user's quota is exhausted. */
 export function isDiskFull(error: Error): boolean {
-  return diskFullPattern.test(withoutPaths(error))
+  return diskFullPattern.test(ownText(error))
 }
 
-/** Removes paths from the message, because the user chooses them and they may contain any word. */
-function withoutPaths(error: Error): string {
-  return error.message.replace(/\S*[/\\]/g, '')
+/**
+ * Returns the first line of the message, without paths. The user chooses the paths, and later lines list the
+ * node's recent decisions, so both may contain any word.
+ */
+function ownText(error: Error): string {
+  return (error.message.split('\n', 1)[0] as string).replace(/\S*[/\\]/g, '')
 }
 
 const corruptionPattern =

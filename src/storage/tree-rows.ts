@@ -133,7 +133,7 @@ function sealed(): Uint8Array {
 function opened(bytes: Uint8Array): Reader {
   const end = bytes.length - 4
   if (end < 0 || new Reader(bytes, end).u32() !== crc32(bytes.subarray(0, end))) {
-    throw new Malformed('corrupt hash tree row')
+    throw new Malformed('invalid hash tree row')
   }
   return new Reader(bytes, 0, end)
 }

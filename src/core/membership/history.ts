@@ -259,7 +259,7 @@ export function decodeHistory(bytes: Uint8Array): History {
     entries.push(entry)
   }
   const body = bytes.subarray(0, reader.at)
-  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('corrupt history')
+  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('invalid history')
   return { entries }
 }
 

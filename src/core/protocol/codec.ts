@@ -247,7 +247,7 @@ function writeContext(writer: Writer, context: Context): void {
 function readContext(reader: Reader): Context {
   const stamp = reader.f64()
   const count = reader.varint()
-  if (count * entryBytesMin > reader.rest) throw new Malformed('truncated clock')
+  if (count * entryBytesMin > reader.rest) throw new Malformed('incomplete clock')
   return { stamp, clock: readClock(reader, count, true) }
 }
 

@@ -84,13 +84,13 @@ function findKey(list: Uint8Array, at: number): { readonly start: number; readon
   let start = at
   for (let shift = 0; ; shift += 7) {
     const byte = list[start++]
-    if (byte === undefined || shift > 21) throw new Malformed('truncated key list')
+    if (byte === undefined || shift > 21) throw new Malformed('incomplete key list')
     length |= (byte & 0x7f) << shift
     if (byte < 0x80) break
   }
   found.start = start
   found.end = start + length
-  if (found.end > list.length) throw new Malformed('truncated key list')
+  if (found.end > list.length) throw new Malformed('incomplete key list')
   return found
 }
 

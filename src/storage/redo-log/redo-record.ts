@@ -62,7 +62,7 @@ export function seal(writer: Writer): Uint8Array {
 export function readRedo(row: Uint8Array, visitor: RedoVisitor): void {
   const end = row.length - 4
   if (end < 0 || new Reader(row, end).u32() !== crc32(row.subarray(0, end)))
-    throw new Malformed('corrupt redo row')
+    throw new Malformed('invalid redo row')
   const starts = startsOf(new Reader(row, 0, end))
   const reader = new Reader(row, 0, end)
   for (let at = starts.length - 1; at >= 0; at--) {

@@ -127,7 +127,7 @@ describe('a corrupt record in the redo log', () => {
     for (const other of [2, 3]) world.network.cutLink(other, 1)
     world.start()
     expect(node.verdict).toMatchObject({ amnesia: true, lacksSince: 0 })
-    expect(node.verdict?.reason).toMatch(/corrupt redo row/)
+    expect(node.verdict?.reason).toMatch(/invalid redo row/)
     expect(fetchFrom(world, 1, 'k0')).toMatchObject({ complete: false })
     world.network.healAll()
     settle(world, 10_000)
