@@ -224,7 +224,7 @@ export class Reader {
 
   private take(count: number): number {
     const at = this.at
-    if (count > this.end - at) throw new Malformed('truncated')
+    if (count > this.end - at) throw new Malformed('unexpected end of data')
     this.at = at + count
     return at
   }

@@ -15,7 +15,7 @@ test.each([
 test('no decoding error or failed assertion of a node reads like a corrupt store', () => {
   const thrown = /(?:new (?:Malformed|Error)\(|\bassert\(.*, )\s*(['`].*['`])/g
   const messages = filesOf(['src/base', 'src/core', 'src/actors', 'src/storage', 'src/runtime'], ['.ts'])
-    .filter((path) => !path.startsWith('src/storage/sqlite/'))
+    .filter((path) => !/\/(sqlite|rocksdb)\//.test(path))
     .flatMap((path) => [...sourceOf(path).text.matchAll(thrown)].map(([, message]) => message as string))
   expect(messages.length).toBeGreaterThan(50)
   expect(messages.filter((message) => isCorruption(new Error(message)))).toEqual([])

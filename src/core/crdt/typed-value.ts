@@ -246,7 +246,7 @@ function readTimestamp(reader: Reader): number {
 
 function countOf(reader: Reader, bytesMin: number): number {
   const count = reader.varint()
-  if (count * bytesMin > reader.rest) throw new Malformed('truncated')
+  if (count * bytesMin > reader.rest) throw new Malformed('unexpected end of data')
   return count
 }
 

@@ -51,6 +51,6 @@ export const siblingBytesMin = 13
  */
 export function bounded(reader: Reader, bytesMin: number): number {
   const count = reader.varint()
-  if (count * bytesMin > reader.rest) throw new Malformed('truncated')
+  if (count * bytesMin > reader.rest) throw new Malformed('unexpected end of data')
   return count
 }
