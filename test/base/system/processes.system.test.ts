@@ -125,9 +125,9 @@ describe.skipIf(obstacle !== undefined)('memory of two processes', () => {
   test('is refused when its name leads to another file by now', async () => {
     offer()
     const name = describeMemory(createSharedMemory('mailbox', 10_000)) as MemoryName
-    expect(() => openMemory({ ...name, file: name.file + 1 })).toThrow('has ended')
-    expect(() => openMemory({ ...name, path: '/proc/1999999999/fd/3' })).toThrow('has ended')
-    expect(() => openMemory({ ...name, bytes: 10 ** 9 })).toThrow('has ended')
+    expect(() => openMemory({ ...name, file: name.file + 1 })).toThrow('has exited')
+    expect(() => openMemory({ ...name, path: '/proc/1999999999/fd/3' })).toThrow('has exited')
+    expect(() => openMemory({ ...name, bytes: 10 ** 9 })).toThrow('has exited')
   })
 
   test('is not offered where its directory has no room for the status table', (context) => {
