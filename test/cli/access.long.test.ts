@@ -1,4 +1,5 @@
-// The password and TLS of `ringspun serve`: the page, the commands that talk to it, files that change, and files that cannot be used.
+// Tests passwords and TLS in `ringspun serve`: the dashboard, the commands that connect to the server,
+// reloading of files, and invalid files.
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, copyFileSync, writeFileSync } from 'node:fs'
@@ -11,7 +12,7 @@ import { type Ended, expectRefused, ringspun, serve, temporary } from './helpers
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const
 const command = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
 
-/** With the password in the environment, where other users cannot see it. */
+/** Runs a command with the password in the environment, where other users cannot see it. */
 function ringspunAs(password: string, ...args: readonly string[]): Ended {
   const env = { ...process.env, RINGSPUN_PASSWORD: password }
   const { status, stdout, stderr } = spawnSync(process.execPath, [command, ...args], {
@@ -29,51 +30,56 @@ function fileWith(text: string, mode = 0o600): string {
   return path
 }
 
-test.skipIf(!hasOpenssl)('commands, the load generator and the page use both', async () => {
-  const authority = new Authority()
-  const { cert, key } = authority.sign('server')
-  const ca = authority.path('ca.pem')
-  const password = fileWith('secret\n', 0o644)
-  const open = ['--password-file', password, '--tls-cert', cert, '--tls-key', key, '--http', '0']
-  const serving = await serve('--dir', temporary(), ...few, ...open)
-  expect(serving.stderr()).toContain(`every user of this machine can read ${password}: chmod 600 ${password}`)
-  expect(serving.stderr()).toContain('the dashboard is at https://127.0.0.1:')
-  const at = ['--port', String(serving.port), '--json']
+test.skipIf(!hasOpenssl)(
+  'commands, the load generator and the dashboard work with a password and TLS',
+  async () => {
+    const authority = new Authority()
+    const { cert, key } = authority.sign('server')
+    const ca = authority.path('ca.pem')
+    const password = fileWith('secret\n', 0o644)
+    const open = ['--password-file', password, '--tls-cert', cert, '--tls-key', key, '--http', '0']
+    const serving = await serve('--dir', temporary(), ...few, ...open)
+    expect(serving.stderr()).toContain(
+      `every user of this machine can read ${password}: chmod 600 ${password}`,
+    )
+    expect(serving.stderr()).toContain('the dashboard is at https://127.0.0.1:')
+    const at = ['--port', String(serving.port), '--json']
 
-  expect(ringspunAs('secret', 'nodes', ...at, '--tls-ca', ca)).toMatchObject({ status: 0, stderr: '' })
-  const byFile = ringspun('nodes', ...at, '--tls-ca', ca, '--password-file', password)
-  expect(byFile).toMatchObject({ status: 0, stderr: '' })
-  expectRefused(
-    ringspun('nodes', ...at, '--tls-ca', ca),
-    69,
-    'the server needs a password: use --password-file',
-  )
-  expectRefused(ringspunAs('secret', 'nodes', ...at, '--tls'), 69, 'name the CA that signed')
-  expectRefused(ringspunAs('wrong', 'nodes', ...at, '--tls-ca', ca), 69, 'does not accept the password')
+    expect(ringspunAs('secret', 'nodes', ...at, '--tls-ca', ca)).toMatchObject({ status: 0, stderr: '' })
+    const byFile = ringspun('nodes', ...at, '--tls-ca', ca, '--password-file', password)
+    expect(byFile).toMatchObject({ status: 0, stderr: '' })
+    expectRefused(
+      ringspun('nodes', ...at, '--tls-ca', ca),
+      69,
+      'the server needs a password: use --password-file',
+    )
+    expectRefused(ringspunAs('secret', 'nodes', ...at, '--tls'), 69, 'name the CA that signed')
+    expectRefused(ringspunAs('wrong', 'nodes', ...at, '--tls-ca', ca), 69, 'does not accept the password')
 
-  const target = `rediss://default@127.0.0.1:${serving.port}?ca=${ca}`
-  const load = ['load', '--target', target, '--seconds', '0.5', '--warm-up', '0', '--keys', '50', '--json']
-  expect(JSON.parse(ringspunAs('secret', ...load).stdout)).toMatchObject({ holds: true })
+    const target = `rediss://default@127.0.0.1:${serving.port}?ca=${ca}`
+    const load = ['load', '--target', target, '--seconds', '0.5', '--warm-up', '0', '--keys', '50', '--json']
+    expect(JSON.parse(ringspunAs('secret', ...load).stdout)).toMatchObject({ holds: true })
 
-  // Both files of a renewal, then the password.
-  const renewed = authority.sign('renewed', 'DNS:renewed.test')
-  copyFileSync(renewed.cert, cert)
-  copyFileSync(renewed.key, key)
-  writeFileSync(password, '\n')
-  await vi.waitFor(() => expect(serving.stderr()).toContain(`reloaded after a change: ${cert}`), 10_000)
-  await vi.waitFor(() => expect(serving.stderr()).toContain(`${password} holds no password`), 10_000)
-  const after = ringspunAs('secret', 'nodes', ...at, '--tls-ca', ca)
-  expectRefused(after, 69, /does not match certificate's altnames/)
-  expect((await serving.end('SIGTERM')).status).toBe(0)
-})
+    // Replace the certificate and its key, and then the password file.
+    const renewed = authority.sign('renewed', 'DNS:renewed.test')
+    copyFileSync(renewed.cert, cert)
+    copyFileSync(renewed.key, key)
+    writeFileSync(password, '\n')
+    await vi.waitFor(() => expect(serving.stderr()).toContain(`reloaded after a change: ${cert}`), 10_000)
+    await vi.waitFor(() => expect(serving.stderr()).toContain(`${password} holds no password`), 10_000)
+    const after = ringspunAs('secret', 'nodes', ...at, '--tls-ca', ca)
+    expectRefused(after, 69, /does not match certificate's altnames/)
+    expect((await serving.end('SIGTERM')).status).toBe(0)
+  },
+)
 
-test('a password in the environment does not disturb a server without one', async () => {
+test('a password in the environment is harmless if the server requires none', async () => {
   const serving = await serve('--dir', temporary(), ...few)
   expect(ringspunAs('secret', 'nodes', '--port', String(serving.port))).toMatchObject({ status: 0 })
   expect((await serving.end('SIGTERM')).status).toBe(0)
 })
 
-test('files that cannot be used, and half of the options', () => {
+test('invalid files and incomplete TLS options are refused', () => {
   const dir = join(temporary(), 'new')
   const refuse = (args: readonly string[], sentence: string) =>
     expectRefused(ringspun('serve', '--dir', dir, ...args), 64, sentence)

@@ -1,10 +1,10 @@
-// The commands for the operator of a running cluster: tables, and JSON with --json.
+// Tests the operator commands against a running cluster, with table output and with --json.
 
 import { describe, expect, test } from 'vitest'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
-describe('the commands for operators', () => {
-  test('ring, nodes, hints, repair and verify, as tables and as JSON', async () => {
+describe('the operator commands', () => {
+  test('ring, nodes, hints, repair and verify print tables and JSON', async () => {
     const serving = await serve('--dir', temporary(), '--nodes', '4', '--partitions', '16', '--memory', '32')
     const connection = await Connection.open(serving.port)
     await Promise.all(Array.from({ length: 100 }, (_, i) => connection.say('SET', `k${i}`, 'v')))

@@ -1,5 +1,5 @@
-// Shared by the tests of the command line: its process, its output, and a plain socket that speaks the Redis protocol. Processes
-// end with their test.
+// Helpers for the command-line tests: running the process, checking its output, and a minimal Redis protocol
+// client. Processes are killed when their test finishes.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,12 +18,12 @@ export interface Ended {
   readonly stderr: string
 }
 
-/** Runs the command to its end. */
+/** Runs the command and waits for it to exit. */
 export function ringspun(...args: readonly string[]): Ended {
   return ringspunWithin(30_000, ...args)
 }
 
-/** For a command with much to do. */
+/** Like `ringspun`, with a custom timeout for long-running commands. */
 export function ringspunWithin(timeout: number, ...args: readonly string[]): Ended {
   const options = { encoding: 'utf8', timeout } as const
   const { status, stdout, stderr } = spawnSync(process.execPath, [command, ...args], options)
@@ -38,13 +38,13 @@ export interface Serving {
   readonly pid: number
   readonly stdout: () => string
   readonly stderr: () => string
-  /** Sends a signal and answers how the process ended. */
+  /** Sends a signal, and returns the exit status and output. */
   end(signal: NodeJS.Signals): Promise<Ended>
 }
 
 const readyLine = /^ringspun ready resp=([^ ]+):(\d+) nodes=(\d+) pid=(\d+)(?: [a-z]+=.*)?\n/
 
-/** Begins to serve on a free port; fails with what the process said when it ends instead. */
+/** Starts a server on a free port. Rejects with its standard error if it exits instead. */
 export async function serve(...args: readonly string[]): Promise<Serving> {
   const child = spawn(process.execPath, [command, 'serve', '--port', '0', ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -83,7 +83,7 @@ export async function serve(...args: readonly string[]): Promise<Serving> {
   }
 }
 
-/** A connection that speaks the Redis protocol: as many commands at once as wanted, answers in order. */
+/** A Redis protocol connection. Any number of commands can be pipelined, and replies arrive in order. */
 export class Connection {
   private readonly socket: Socket
   private readonly waiting: { resolve: (reply: unknown) => void; reject: (error: Error) => void }[] = []
@@ -123,7 +123,7 @@ export class Connection {
   }
 }
 
-/** Asserts an end with this exit code, nothing on standard output, and a sentence without a stack. */
+/** Asserts this exit code, an empty standard output, and an error message without a stack trace. */
 export function expectRefused(ended: Ended, status: number, sentence: string | RegExp): void {
   expect({ status: ended.status, stdout: ended.stdout }).toEqual({ status, stdout: '' })
   expect(ended.stderr).toMatch(sentence)

@@ -1,4 +1,5 @@
-// `--http` of `ringspun serve` and `ringspun load`: metrics that Prometheus accepts, the events of the page, and a port that is taken.
+// Tests `--http` for `ringspun serve` and `ringspun load`: metrics that Prometheus accepts, the dashboard's
+// events, and a port that is in use.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,7 +22,7 @@ function expectAccepted(input: string): void {
   expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: '', stderr: '' })
 }
 
-/** The first event of the page has a number, or null, for each line of each plot. */
+/** Asserts that the dashboard's first event has a number or null for each line of each plot. */
 async function expectWholeSample(port: number): Promise<void> {
   const { body } = await fetch(`http://127.0.0.1:${port}/events`)
   let text = ''
@@ -35,7 +36,7 @@ async function expectWholeSample(port: number): Promise<void> {
   expect(last.tables.map(({ title }) => title)).toEqual(expect.arrayContaining(['Nodes', 'Buckets']))
 }
 
-test('shows what the server does', async () => {
+test("the metrics and the dashboard reflect the server's activity", async () => {
   const serving = await serve('--dir', temporary(), ...few, '--http', '0')
   const port = /http=127\.0\.0\.1:(\d+)\n/.exec(serving.stdout())?.[1]
   const connection = await Connection.open(serving.port)
@@ -66,7 +67,7 @@ test('shows what the server does', async () => {
   expect((await serving.end('SIGTERM')).status).toBe(0)
 })
 
-test('shows a running load and its cluster', async () => {
+test('the metrics and the dashboard show a running load and its cluster', async () => {
   const child = spawn(process.execPath, [command, 'load', '--seconds', '60', '--keys', '100', '--http', '0'])
   onTestFinished(() => {
     child.kill('SIGKILL')
@@ -97,7 +98,7 @@ test('shows a running load and its cluster', async () => {
   expect(await once(child, 'exit')).toEqual([0, null])
 })
 
-test('ends when the dashboard cannot listen', async () => {
+test('the server exits if the dashboard cannot listen', async () => {
   const other = createServer().listen(0, '127.0.0.1')
   onTestFinished(() => void other.close())
   await once(other, 'listening')
@@ -105,7 +106,7 @@ test('ends when the dashboard cannot listen', async () => {
   const home = temporary()
   const dist = copyBuild(home)
   const plants = join(home, 'plants.mjs')
-  // As if the other server had taken the port after the command has tried it.
+  // Simulates another server taking the port after the command has probed it.
   writeFileSync(
     plants,
     `export const plants = (port) => ({

@@ -1,4 +1,5 @@
-// The password file, as editors and shells save it. A doubtful line must never become a valid password.
+// Tests reading the password file in the encodings that editors and shells produce. An ambiguous line must
+// never become a valid password.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

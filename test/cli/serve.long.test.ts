@@ -1,5 +1,5 @@
-// `ringspun serve` as a process: one line when it is ready, the Redis protocol, an end by signals that loses nothing, and exit
-// codes.
+// Tests `ringspun serve` as a process: its ready line, the Redis protocol, shutdown by signal without data
+// loss, and its exit codes.
 
 import { once } from 'node:events'
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
@@ -11,15 +11,15 @@ import { Connection, expectRefused, ringspun, serve, temporary } from './helpers
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const
 
-/** The numbers whose values a server does not have. */
+/** Returns the numbers whose values are missing from the server. */
 async function missing(numbers: readonly number[], door: number | string): Promise<number[]> {
   const connection = await Connection.open(door)
   const values = await Promise.all(numbers.map((number) => connection.say('GET', `k${number}`)))
   return numbers.filter((number, i) => values[i] !== `v${number}`)
 }
 
-describe('serving', () => {
-  test('prints one line on standard output, answers there, and has its directory alone', async () => {
+describe('ringspun serve', () => {
+  test('prints one ready line, responds on that port, and locks its directory', async () => {
     const dir = temporary()
     const serving = await serve('--dir', dir, ...few)
     expect(serving.stdout()).toBe(
@@ -46,7 +46,7 @@ describe('serving', () => {
     )
   })
 
-  test('ends when its home refuses it, after the nodes have begun', () => {
+  test('exits if its home refuses it after the nodes have started', () => {
     const dir = temporary()
     const file = join(dir, 'home.mjs')
     const methods = ['put', 'get', 'watch', 'forget', 'beat', 'close'].map((name) => `async ${name}() {}`)
@@ -67,7 +67,7 @@ describe('serving', () => {
   })
 
   test.each(some(['SIGINT', 'SIGTERM'] as const, 1))(
-    'answers what it was told before %s, ends with 0, and keeps all that it acknowledged',
+    'shuts down gracefully on %s, exits with 0, and keeps every acknowledged write',
     async (signal) => {
       const dir = temporary()
       const first = await serve('--dir', dir, '--quiet', ...few)
@@ -87,7 +87,7 @@ describe('serving', () => {
       await expect.poll(() => acknowledged.length).toBeGreaterThan(1_000)
       const ended = await first.end(signal)
       expect(ended.status).toBe(0)
-      // A machine that is busy makes nodes late, and that is said.
+      // A busy machine slows the nodes down, and the server logs that.
       expect(ended.stderr.replaceAll(/^.* is slow: .*\n/gm, '')).toBe('')
       await Promise.all(writers)
 
@@ -99,7 +99,7 @@ describe('serving', () => {
     },
   )
 
-  test('SIGKILL under load: everything acknowledged is there, also through a Unix socket', async () => {
+  test('keeps every acknowledged write after SIGKILL under load, and serves a Unix socket', async () => {
     const dir = temporary()
     const socket = `${temporary()}/door`
     const door = process.platform === 'win32' ? [] : ['--socket', socket]
@@ -126,7 +126,7 @@ describe('serving', () => {
     await second.end('SIGTERM')
   })
 
-  test('as a cache, nothing but its identity is written', async () => {
+  test('works with memory durability', async () => {
     const dir = temporary()
     const serving = await serve('--dir', dir, '--durability', 'memory', '--dw', '0', ...few)
     const connection = await Connection.open(serving.port)
@@ -136,12 +136,12 @@ describe('serving', () => {
   })
 })
 
-describe('refused', () => {
-  test('78: a directory that is a file', () => {
+describe('ringspun serve exits with', () => {
+  test('78 if the directory is a file', () => {
     expectRefused(ringspun('serve', '--dir', import.meta.filename, '--port', '0'), 78, 'is not a directory')
   })
 
-  test('74: a directory that is renamed while it is served', async () => {
+  test('74 if the directory is renamed while it is in use', async () => {
     const dir = join(temporary(), 'data')
     const server = await serve('--dir', dir, ...few)
     const connection = await Connection.open(server.port)
@@ -154,7 +154,7 @@ describe('refused', () => {
     expect(existsSync(dir)).toBe(false)
   })
 
-  test('69: a port that is taken, before a directory is made', async () => {
+  test('69 if the port is in use, before creating a directory', async () => {
     const dir = join(temporary(), 'data')
     const holder = createServer()
     await new Promise<void>((resolve) => holder.listen(0, '127.0.0.1', resolve))
@@ -168,14 +168,14 @@ describe('refused', () => {
   })
 })
 
-test('64: a socket in a folder that is not there, before a directory is made', () => {
+test("ringspun serve exits with 64 if the socket's folder is missing, before creating a directory", () => {
   const [dir, socket] = [join(temporary(), 'data'), join(temporary(), 'missing', 'door')]
   expectRefused(ringspun('serve', '--dir', dir, '--port', '0', '--socket', socket, ...few), 64, socket)
   expect(existsSync(dir)).toBe(false)
 })
 
 describe('RS.FAULT', () => {
-  test('hurts the nodes of one that was, and nothing that was written is lost', async () => {
+  test('injects faults into a server that was started with --faults, and no write is lost', async () => {
     const serving = await serve('--dir', temporary(), '--faults', ...few)
     const connection = await Connection.open(serving.port)
     for (let i = 0; i < 100; i++) expect(await connection.say('SET', `k${i}`, `v${i}`)).toBe('OK')

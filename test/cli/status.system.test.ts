@@ -1,4 +1,4 @@
-// `ringspun status`: a table or JSON for a running server, and one sentence when there is none.
+// `ringspun status` prints a table or JSON for a running server, and a one-line error if there is none.
 
 import { execFile } from 'node:child_process'
 import { createServer } from 'node:net'
@@ -11,7 +11,7 @@ import { Cluster, type ClusterStatus } from '../../dist/index.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 describe('status', () => {
-  test('of a server that serves: a table, and the same as JSON', async () => {
+  test('prints a table for a running server, or the same data as JSON', async () => {
     const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
     const connection = await Connection.open(serving.port)
     await Promise.all(Array.from({ length: 100 }, (_, i) => connection.say('SET', `k${i}`, 'v')))
@@ -44,7 +44,7 @@ describe('status', () => {
     await serving.end('SIGTERM')
   })
 
-  test('of an application with BullMQ queues lists them', async () => {
+  test("lists an application's BullMQ queues", async () => {
     const dir = temporary()
     const cluster = await Cluster.open({ dir, shared: true, nodes: 3, partitions: 8, log: () => {} })
     onTestFinished(() => cluster.close())
@@ -64,7 +64,7 @@ describe('status', () => {
   })
 
   test.each(['+OK', ':1', '$2\r\n42', '$4\r\nnull', '*0', 'HTTP/1.1 400', '$2\r\n{}', '$2\r\n[]'])(
-    'of another server, which answers %j',
+    'refuses a server that is not ringspun and replies %j',
     async (reply) => {
       const other = createServer((socket) => socket.once('data', () => socket.end(`${reply}\r\n`)))
       await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
@@ -79,7 +79,7 @@ describe('status', () => {
     },
   )
 
-  test('without a server', async () => {
+  test('exits with 69 if there is no server', async () => {
     const holder = createServer()
     await new Promise<void>((resolve) => holder.listen(0, '127.0.0.1', resolve))
     const { port } = holder.address() as { port: number }

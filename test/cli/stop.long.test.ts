@@ -9,7 +9,7 @@ import { holderOf, type Member, openMembers } from '../processes/members.js'
 import { openCluster } from '../runtime/threads/cluster-helpers.js'
 import { ringspun, serve, temporary } from './helpers.js'
 
-test('it stops a holder, which attached processes replace, and an idle one for good', async () => {
+test('stop shuts down a holder, which is replaced only if processes are still attached', async () => {
   const { dir, members } = await openMembers(1, { shared: true })
   const [member] = members as [Member]
   await member.do('put', { key: 'k', value: 1 })
@@ -23,7 +23,7 @@ test('it stops a holder, which attached processes replace, and an idle one for g
   expect(ringspun('stop', '--dir', dir)).toMatchObject({ status: 0, stdout: `no process has ${dir} open\n` })
 }, 180_000)
 
-test('it stops a server gracefully', async () => {
+test('stop shuts down a server gracefully', async () => {
   const dir = temporary()
   const server = await serve('--dir', dir, '--nodes', '1', '--partitions', '4')
   const exit = once(server.child, 'exit')
@@ -32,7 +32,7 @@ test('it stops a server gracefully', async () => {
   expect(await exit).toEqual([0, null])
 })
 
-test('it refuses an application that has the directory for itself, and a path that is no directory', async () => {
+test('stop refuses an application with an unshared directory, and a path that is not a directory', async () => {
   const dir = temporary()
   const cluster = await openCluster({ dir, nodes: 1 })
   await expect(stopHolder(dir)).rejects.toMatchObject({ code: 'data-dir-locked' })

@@ -1,4 +1,5 @@
-// What `ringspun tune` prints: a setting in plain words, or the nearest ones, and a broken guarantee above all else.
+// Tests the report of `ringspun tune`. It describes the recommended setting in plain words, or the closest
+// ones, and puts a broken guarantee first.
 
 import { describe, expect, it } from 'vitest'
 import { renderReport } from '../../src/cli/tune-report.js'
@@ -24,7 +25,7 @@ const check = (r: number, stale: number): StalenessCheck => ({
 })
 
 describe('the report', () => {
-  it('begins with the setting in words, and the line of code for it', () => {
+  it('starts with the setting in words, and the code for it', () => {
     const text = printed({ survive: 1, p999Ms: 10 })
     expect(text.split('\n').slice(0, 8)).toEqual([
       'Use 3 replicas. A read waits for 2 of them, and a write waits for 2, 1 of them on disk:',
@@ -38,7 +39,7 @@ describe('the report', () => {
     ])
   })
 
-  it('says how near one can come to a wish when not all can be met', () => {
+  it('shows how close each target can get when not all can be met', () => {
     const text = printed({ survive: 1, p999Ms: 0.5, stale: { share: 0, afterMs: 0 } })
     expect(text).toContain('- --p99.9 0.5ms: p99.9 is 2 ms with n 3, r 2, w 2, dw 0')
     expect(printed({ survive: 4, p999Ms: 0.5 })).toContain(
@@ -46,18 +47,18 @@ describe('the report', () => {
     )
   })
 
-  it('has the predicted and the measured share side by side', () => {
+  it('shows the predicted and measured shares of stale reads side by side', () => {
     expect(printed({ survive: 1 }, [check(1, 15)])).toMatch(
       /3 +1 +2 +1 +0\.1 ms +1\.2 % +1\.5 % +1 % to 2 % +1,000/,
     )
   })
 
-  it('begins with a broken guarantee: stale reads with r + w > n', () => {
+  it('starts with the broken guarantee if there were stale reads with r + w > n', () => {
     expect(printed({ survive: 1 }, [check(1, 15), check(2, 0)])).not.toContain('BROKEN')
     expect(printed({ survive: 1 }, [check(2, 1)])).toMatch(/^A GUARANTEE IS BROKEN: .*n 3, r 2, w 2, dw 1/)
   })
 
-  it('tells a busy machine', () => {
+  it('warns about a busy machine', () => {
     expect(printed({ survive: 1 }, [], { warnings: ['node 1 is slow'] })).toContain('logged 1 warning')
     const choice = choose(matrix, { survive: 1 })
     const report = (load: number) =>

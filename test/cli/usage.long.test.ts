@@ -1,11 +1,12 @@
-// Help goes to standard output with exit code 0. Wrong usage gives one sentence on standard error and exit code 64.
+// Help goes to standard output with exit code 0. Invalid usage prints one line to standard error and exits
+// with 64.
 
 import { describe, expect, test } from 'vitest'
 import { version } from '../../dist/index.js'
 import { expectRefused, ringspun } from './helpers.js'
 
 describe('help', () => {
-  test.each([['--help'], ['-h'], ['help']])('of the command: %s', (argument) => {
+  test.each([['--help'], ['-h'], ['help']])('is printed for %s', (argument) => {
     const { status, stdout, stderr } = ringspun(argument)
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
     expect(stdout).toContain('Usage: ringspun COMMAND')
@@ -19,7 +20,7 @@ describe('help', () => {
       ['--dir', '--nodes', '--n', '--r', '--w', '--dw', '--durability', '--port', '--socket', '--quiet'],
     ],
     ['status', ['--host', '--port', '--json']],
-  ])('of %s: names every option', (command, options) => {
+  ])('for %s lists every option', (command, options) => {
     for (const flag of ['--help', '-h']) {
       const { status, stdout, stderr } = ringspun(command, flag)
       expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
@@ -28,22 +29,22 @@ describe('help', () => {
     }
   })
 
-  test('wins over other options, also wrong ones', () => {
+  test('takes precedence over other options, even invalid ones', () => {
     expect(ringspun('serve', '--port', 'x', '--help').status).toBe(0)
   })
 
-  test('is what a call without a command gets, and 64', () => {
+  test('is printed with exit code 64 if no command is given', () => {
     const { status, stdout } = ringspun()
     expect(status).toBe(64)
     expect(stdout).toContain('Usage: ringspun COMMAND')
   })
 
-  test.each([['--version'], ['-v']])('%s', (argument) => {
+  test.each([['--version'], ['-v']])('%s prints the version', (argument) => {
     expect(ringspun(argument)).toEqual({ status: 0, stdout: `${version}\n`, stderr: '' })
   })
 })
 
-describe('64 and a sentence', () => {
+describe('invalid usage exits with 64 and a message', () => {
   const table: readonly (readonly [string, string])[] = [
     ['sirve', 'there is no command "sirve"'],
     ['constructor', 'there is no command "constructor"'],

@@ -1,5 +1,5 @@
-// What a small host holds: one copy of each key in memory, and what of it is on disk. A crash loses the rest. It stands for a whole cluster
-// behind the port that the carrier uses.
+// A minimal host's data: one replica of each key in memory, and the part that has reached the disk. A crash
+// loses the rest. It stands in for a whole cluster behind the replicator's `LocalCopies` interface.
 
 import { randomBelow } from '../../src/base/random.js'
 import { merge } from '../../src/core/versions/merge.js'
@@ -12,7 +12,7 @@ import type { HomedKey, LocalCopies } from '../../src/replication/home.js'
 import { deathOf } from '../../src/replication/purger.js'
 import type { VirtualTime } from './virtual-time.js'
 
-/** Times of these hosts are short: a story lasts a minute or two. */
+/** These hosts use short times, since a scenario lasts only a minute or two. */
 export const travelMsMax = 3_000
 const entriesMax = 40
 const copies = 3
@@ -22,7 +22,7 @@ export interface Written {
   readonly dot: Dot
   readonly stamp: Timestamp
   readonly isDelete: boolean
-  /** The dots that the writer has replaced. */
+  /** The dots that this write replaced. */
   readonly replaced: readonly string[]
 }
 
@@ -30,18 +30,17 @@ export interface CopiesOptions {
   readonly time: VirtualTime
   readonly random: () => number
   readonly wall: () => number
-  /** What the last life has left on disk. */
+  /** The data that the previous incarnation left on disk. */
   readonly disk: Map<HomedKey, StoredObject>
-  /** The life after a stamp gives later ones only. */
+  /** The previous incarnation's last timestamp. This incarnation issues only later ones. */
   readonly stampFloor: Timestamp
-  /** The share of events that are lost, and of calls that fail. */
-  /** What was written is on disk after this time at most. */
+  /** The longest time until a write reaches the disk. */
   readonly syncMsMax: number
   readonly troubles: () => number
   readonly seen: (dots: readonly Dot[], isDurable: boolean) => void
 }
 
-/** One of several writers in a host, each with a clock of its own. */
+/** One of several writers in a host, each with its own clock. */
 interface Writer {
   readonly actor: number
   counter: number
@@ -62,9 +61,9 @@ export class Copies implements LocalCopies {
   private follower:
     | { wrote: (key: HomedKey, stamp: Timestamp) => void; missed: (until?: Promise<void>) => void }
     | undefined
-  /** No write is told. */
+  /** While true, no write is reported. */
   isSilent = false
-  /** A write is told so late. */
+  /** The longest delay before a write is reported. */
   tellMsMax = 100
 
   constructor(options: CopiesOptions) {
@@ -115,7 +114,7 @@ export class Copies implements LocalCopies {
     for (const done of waiting) done()
   }
 
-  /** Dead objects go when all copies that were under way have arrived, as in a cluster. */
+  /** Reaps dead objects once all replicas in flight must have arrived, as a real cluster does. */
   private reap(): void {
     const { time, wall } = this.options
     time.after(1_000, () => {
@@ -222,7 +221,7 @@ export class Copies implements LocalCopies {
     this.keptFrom = stamp
   }
 
-  /** For three seconds of each ten. */
+  /** Requests are late for three seconds out of every ten. */
   areRequestsLate(): boolean {
     return this.options.time.now % 10_000 < 3_000
   }

@@ -1,4 +1,5 @@
-// A small host with a real carrier. It can die at any moment, and lives on with what its disk has.
+// A minimal host with a real replicator. It can crash at any moment, and restarts from the contents of its
+// disk.
 
 import { createReplicator } from '../../src/client/home/create-replicator.js'
 import type { StoredObject } from '../../src/core/versions/object.js'
@@ -8,7 +9,7 @@ import type { Replicator } from '../../src/replication/replicator.js'
 import { Copies, type CopiesOptions, travelMsMax } from './copies.js'
 import type { VirtualTime } from './virtual-time.js'
 
-/** The beginning of the story by the right clock. */
+/** The true wall-clock time at the start of a scenario. */
 export const epoch = 1_800_000_000_000
 
 export interface HostOptions {
@@ -24,7 +25,7 @@ export interface HostOptions {
 
 export class Host {
   readonly name: string
-  /** How wrong the wall clock is. */
+  /** The error of this host's wall clock, in milliseconds. */
   clockOffset = 0
   troubles = 0
   copies: Copies | undefined
@@ -46,7 +47,7 @@ export class Host {
 
   private readonly wall = () => epoch + this.options.time.now + this.clockOffset
 
-  /** Rejects as `Carrier.start` does. */
+  /** Starts the host. Rejects if `Replicator.start` does. */
   async begin(join = false): Promise<void> {
     const { time, random, seen, syncMsMax, connect, name, forgetAfterMs, hostAwayMs } = this.options
     const { wall, disk, stampFloor } = this
@@ -75,7 +76,7 @@ export class Host {
     await replicator.start()
   }
 
-  /** The process dies: what was not synced is gone. */
+  /** Simulates a crash, which loses everything that was not synced. */
   die(): void {
     if (this.copies === undefined) return
     this.copies.isOver = true
@@ -93,7 +94,7 @@ export class Host {
   }
 }
 
-/** After the host's death no answer reaches its carrier, and no call leaves it. */
+/** Wraps a home so that no calls or responses pass once the host has died. */
 function whileAlive(life: { readonly isOver: boolean }, home: Home): Home {
   return new Proxy(home, {
     get(target, name) {

@@ -1,5 +1,5 @@
-// A bucket gets its home: the home gets all its keys, and the host hears again what it has passed over before. For that it compares itself with
-// the home.
+// When a bucket gets a home, the host uploads all of the bucket's keys, and receives the entries that it
+// skipped earlier. It does so by comparing its data with the home's.
 
 import { expect, it } from 'vitest'
 import { RingspunError } from '../../src/base/errors.js'
@@ -26,7 +26,7 @@ function withoutHome(host: Host): { join(): void } {
   }
 }
 
-it('while other hosts write', async () => {
+it('a bucket that gets a home receives its skipped entries while other hosts write', async () => {
   const scene = new Scene()
   const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
   const bucket = withoutHome(two)
@@ -41,7 +41,7 @@ it('while other hosts write', async () => {
   expect(at(two, 'stock\0lamp')).toEqual(['5'])
 })
 
-it('while the host hears all for the first time', async () => {
+it('a bucket that gets a home during the initial download receives its skipped entries', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
   put(one, 'stock\0lamp', '5')
@@ -59,7 +59,7 @@ it('while the host hears all for the first time', async () => {
   expect([at(two, 'carts\x00999'), at(two, 'stock\0lamp')]).toEqual([['milk'], ['5']])
 })
 
-it('while the host begins anew, and keeps what it had', async () => {
+it('a bucket that gets a home during a full resync keeps its existing keys', async () => {
   const scene = new Scene({ hostAwayMs: hour })
   const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
   for (let count = 0; count < 1_000; count++) put(one, `carts\0${count}`, 'milk')
@@ -76,10 +76,10 @@ it('while the host begins anew, and keeps what it had', async () => {
   expect([at(one, 'stock\0lamp'), at(two, 'stock\0lamp')]).toEqual([['5'], ['5']])
 })
 
-it('has all its keys there soon', async () => {
+it('a bucket that gets a home uploads all its keys promptly', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
-  // Written without an event, as to a bucket that has no home yet.
+  // The writes are not reported, as in a bucket that has no home yet.
   const follower = one.copies?.follow(
     () => {},
     () => {},
@@ -93,7 +93,7 @@ it('has all its keys there soon', async () => {
   expect(scene.home.stored.entries).toHaveLength(20)
 })
 
-it('finds out anew whether the host can keep all deleted keys in mind', async () => {
+it("a bucket that gets a home resets the purger's overflow flag", async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
   const { purger } = (one.replicator as unknown as { parts: { purger: Purger } }).parts

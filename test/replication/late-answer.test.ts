@@ -1,4 +1,4 @@
-// The answer to a put that comes after the watch has told a later entry of the key.
+// Tests a response to a put that arrives after the watch has delivered a later entry for the same key.
 
 import { expect, it } from 'vitest'
 import type { Stored } from '../../src/lab/sim/home/simulated-home.js'
@@ -8,11 +8,14 @@ import { put, Scene } from './scene.js'
 
 const key = 'names\0ann'
 
-it('does not hide that the later entry lacks the write', async () => {
+it('a late response to a put does not hide that a later entry is missing the write', async () => {
   const scene = new Scene()
   const { stored } = scene.home
   let isTwice = false
-  /** As a home that accepts a second put for one revision, by another host. The first one is never told: it is replaced at once. */
+  /**
+   * Simulates a home that accepts a second put for the same revision from another host. The first put is
+   * replaced at once, so the watch never delivers it.
+   */
   const twice = async (name: HomeKey, bytes: Uint8Array): Promise<Revision> => {
     isTwice = false
     const last = stored.lastOf(`key ${name}`) as Stored

@@ -1,4 +1,4 @@
-// Hosts bring back what their home has lost, as after a set-back, a failover or damage.
+// Hosts restore the entries that their home has lost through a rollback, a failover or corruption.
 
 import { describe, expect, it } from 'vitest'
 import { SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
@@ -8,7 +8,7 @@ import { at, put, Scene } from './scene.js'
 const key = 'carts\0ann'
 const statusOf = (host: Host | undefined) => host?.replicator?.status()
 
-describe('a home that loses what it had', () => {
+describe('a home that loses data', () => {
   it('gets all of it back from its hosts', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
@@ -21,7 +21,7 @@ describe('a home that loses what it had', () => {
     expect(statusOf(one)).toMatchObject({ connected: true, owedKeys: 0 })
   })
 
-  it('gets back its last entry, also if others have its number before the next beat', async () => {
+  it('gets its last entry back, even if that revision is reused before the next heartbeat', async () => {
     const scene = new Scene()
     const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
     put(one, key, 'milk')
@@ -36,7 +36,7 @@ describe('a home that loses what it had', () => {
     expect(scene.inHome(key)).toEqual(['milk'])
   })
 
-  it('and is back later, gets what hosts have brought to another one meanwhile', async () => {
+  it('gets the writes that a host uploaded to a replacement home in the meantime', async () => {
     const scene = new Scene()
     const other = new SimulatedHome({ clock: scene.home.clock, random: () => 0.5 })
     let current = scene.home
@@ -59,7 +59,7 @@ describe('a home that loses what it had', () => {
     expect([at(host, key), scene.inHome(key)]).toEqual([['milk'], ['milk']])
   })
 
-  it('gets back an entry that it has damaged, when the host compares', async () => {
+  it('gets a corrupt entry repaired when a host compares its data with the home', async () => {
     const scene = new Scene()
     const [one] = await scene.begin('one')
     put(one as Host, key, 'milk')

@@ -1,4 +1,4 @@
-// What the watch tells of this host's own puts.
+// Tests how a host recognizes its own puts when the watch delivers them.
 
 import { expect, it } from 'vitest'
 import type { Home, Revision } from '../../src/replication/home.js'
@@ -18,7 +18,7 @@ function begin(answer: Home['put']) {
   return { own, time }
 }
 
-it('is known once, when the put has its answer', async () => {
+it('an acknowledged put is recognized exactly once', async () => {
   const { own } = begin(async () => 5)
   expect(await own.put('name', put, 0)).toBe(5)
   expect(own.match('other', entryOf(5))).toBeUndefined()
@@ -26,7 +26,7 @@ it('is known once, when the put has its answer', async () => {
   expect(own.match('name', entryOf(5))).toBeUndefined()
 })
 
-it('is the answer, when the home does not give one', async () => {
+it('the watch acknowledges a put if the home does not respond', async () => {
   const { own, time } = begin(() => new Promise(() => {}))
   const [told, silent] = [own.put('name', put, 0), own.put('silent', put, 0)]
   expect(own.match('name', entryOf(4, 'eggs'))).toBeUndefined()
@@ -42,7 +42,7 @@ it('is the answer, when the home does not give one', async () => {
 it.each([
   ['the home has given the revision to another host', entryOf(5, 'eggs')],
   ['another host has brought the same object since', entryOf(6)],
-])('is not taken for it if %s', async (_why, entry) => {
+])("an entry is not mistaken for the host's own put if %s", async (_why, entry) => {
   const { own } = begin(async () => 5)
   await own.put('name', put, 0)
   expect(own.match('name', entry)).toBeUndefined()
@@ -51,7 +51,7 @@ it.each([
 it.each([
   ['was refused', async () => 'changed' as const],
   ['has failed', () => Promise.reject(new Error('no connection'))],
-])('is decoded if the put %s', async (_how, answer) => {
+])("an entry is not recognized as the host's own put if that put %s", async (_how, answer) => {
   const { own } = begin(answer)
   await own.put('name', put, 0).catch(() => {})
   expect(own.match('name', entryOf(5))).toBeUndefined()

@@ -1,4 +1,5 @@
-// The parts of the carrier, each by itself: formats, owed keys, position, hosts, what is under way.
+// Unit tests for the replicator's components: formats, pending keys, the position, host tracking and flow
+// control.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -37,7 +38,7 @@ const codeOf = (run: () => unknown) => {
 describe('an entry', () => {
   const binary = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString('latin1'))
 
-  it('is the same on all hosts, whatever their seeds and places are', () => {
+  it('is encoded identically on all hosts, regardless of their seeds and placement', () => {
     fc.assert(
       fc.property(
         anyObject,
@@ -47,7 +48,7 @@ describe('an entry', () => {
         (object, name, volatile, copies) => {
           const key = `carts\0${name}`
           const here = withPlace(object, volatile, copies)
-          // As it comes from a store, sealed by a seed of this host.
+          // Like an object from a store, it was encoded with this host's checksum seed.
           encodeObject(here, 12345)
           const bytes = encodeEntry(key, here)
           expect(Buffer.compare(bytes, encodeEntry(key, withPlace(object, false, 3)))).toBe(0)
@@ -61,7 +62,7 @@ describe('an entry', () => {
     )
   })
 
-  it('is refused when a byte is damaged, cut off or added', () => {
+  it('is refused when a byte is corrupt, missing or added', () => {
     const bytes = encodeEntry('carts\0ann', { clock: clockOf([1, 1]), siblings: [made(1, 1)] })
     for (let at = 0; at < bytes.length; at++) {
       const damaged = Uint8Array.from(bytes)
@@ -72,12 +73,12 @@ describe('an entry', () => {
     expect(readEntry(Buffer.concat([bytes, Buffer.from([0])]))).toBeUndefined()
   })
 
-  it('has a name of 22 characters that every engine takes', () => {
+  it('has a 22-character name that every engine accepts', () => {
     expect(homeKeyOf('carts\0ann')).toMatch(/^[\w-]{22}$/)
     expect(homeKeyOf('carts\0ann')).not.toBe(homeKeyOf('carts\0anna'))
   })
 
-  it('names values, and not clocks', () => {
+  it('is compared by its versions, not by its clock', () => {
     const one: StoredObject = { clock: clockOf([1, 1]), siblings: [made(1, 1)] }
     const other = { clock: clockOf([1, 1], [2, 5]), siblings: [made(1, 1)] }
     expect(versionsOf(one)).toBe(versionsOf(other))
@@ -101,7 +102,7 @@ describe('records', () => {
     proofs: [{ at: 13.5, through: 14 }],
   }
 
-  it('come back as they were', () => {
+  it('round-trip', () => {
     expect(parseHostText(hostText(record))).toEqual(record)
     expect(parseHostText(hostText({ ...record, renewSince: 5 }))).toEqual({ ...record, renewSince: 5 })
     expect(parseHomeText(homeText(record))).toEqual({ set: record.set, secret: record.secret })
@@ -127,18 +128,18 @@ describe('records', () => {
     '{"format":1}',
     '{"format":2,"parts":1}',
     '{"format":1,"parts":1,"set":"","secret":[1,2]}',
-  ])('are refused as %s', (text) => {
+  ])('are refused if they read %s', (text) => {
     expect(codeOf(() => parseHomeText(text))).toBe('home-invalid')
     expect(codeOf(() => parseHostText(text))).toBe('data-dir-invalid')
   })
 
-  it('say when a later version is needed', () => {
+  it('report when they need a later version', () => {
     expect(() => parseHomeText('{"format":2,"parts":1}')).toThrow('use a later version')
     expect(() => parseHostText('{"format":2}')).toThrow('a later version of ringspun')
   })
 })
 
-describe('owed keys', () => {
+describe('pending keys', () => {
   const begin = () => {
     const full: number[] = []
     const owed = new PendingKeys(
@@ -148,7 +149,7 @@ describe('owed keys', () => {
     return { owed, full }
   }
 
-  it('come when they are due, the earliest first, and one at a time', () => {
+  it('are taken when due, earliest first, with one upload per key at a time', () => {
     const { owed } = begin()
     owed.markPending('b', 0, { stamp: 5, due: 20 })
     owed.markPending('a', 0, { stamp: 6, due: 10 })
@@ -165,7 +166,7 @@ describe('owed keys', () => {
     expect(owed.size).toBe(1)
   })
 
-  it('keep the least stamp until it is paid', () => {
+  it('keep the lowest timestamp until its write is uploaded', () => {
     const { owed } = begin()
     owed.markPending('a', 0, { stamp: 5, due: 0 })
     const debt = owed.take(0) as PendingKey
@@ -183,7 +184,7 @@ describe('owed keys', () => {
     expect([owed.leastTimestamp, owed.size, owed.since]).toEqual([Number.POSITIVE_INFINITY, 0, undefined])
   })
 
-  it('tell a waiter when all is carried that was held at its call', () => {
+  it('notify a waiter once everything written before its call is uploaded', () => {
     const { owed } = begin()
     const told: string[] = []
     const waiter = (name: string) => ({
@@ -196,13 +197,13 @@ describe('owed keys', () => {
     owed.markPending('a', 0, { stamp: 1, due: 0, waiter: waiter('second') })
     owed.uploaded(debt, 1_000)
     expect(told).toEqual(['first'])
-    // A waiting user is not made to wait for further writes.
+    // A key with a waiter is due at once, and does not wait for further writes.
     owed.failed(owed.take(0) as PendingKey, 7)
     owed.abandon(new Error('closed'))
     expect(told).toEqual(['first', 'no second'])
   })
 
-  it('have a limit, beyond which only the stamp is noted', () => {
+  it('have a limit, beyond which only the timestamp is recorded', () => {
     const { owed, full } = begin()
     for (let at = 0; at < pendingKeysMax; at++) owed.markPending(`key ${at}`, 0, { stamp: at, due: 0 })
     owed.markPending('one more', 0, { stamp: 77, due: 0 })
@@ -212,7 +213,7 @@ describe('owed keys', () => {
 })
 
 describe('the position', () => {
-  it('follows what is merged without a gap, some seconds later', () => {
+  it('advances over contiguous merged entries, after a delay', () => {
     const position = new Position(5)
     const merged = [6, 9, 12].map((revision) => position.begin(revision))
     merged[2]?.()
@@ -229,7 +230,7 @@ describe('the position', () => {
     expect(position.settled).toBe(12)
   })
 
-  it('does not go back when earlier entries are told again', () => {
+  it('does not move backward when earlier entries are redelivered', () => {
     const position = new Position(5)
     position.begin(3)()
     position.settle(0)
@@ -238,8 +239,8 @@ describe('the position', () => {
   })
 })
 
-describe('stamps of writes that are under way', () => {
-  it('are bounded by the least clock of that time, in both directions', () => {
+describe('the timestamps of writes in flight', () => {
+  it('are bounded by the lowest recent clock reading, whichever way the clock jumps', () => {
     const walls = new WallWindow(3_000, 1_000, 50_000)
     const millis = () => walls.least / 2048
     for (const wall of [51_000, 52_000, 9_000_000]) walls.note(wall)
@@ -254,7 +255,7 @@ describe('stamps of writes that are under way', () => {
 describe('tombstones', () => {
   const forgetAfterMs = 1_000
 
-  it('stay until the home has had them for that long, whatever else it told', () => {
+  it('are kept until the home has held them for forgetAfterMs, for any sequence of heartbeats', () => {
     const beats = fc.array(fc.record({ ms: fc.integer({ min: 1, max: 400 }), behindMs: fc.nat(5_000) }))
     fc.assert(
       fc.property(beats, (all) => {
@@ -269,7 +270,7 @@ describe('tombstones', () => {
         const isOver = (each: number) => (told[each + 1]?.at ?? at) <= at - forgetAfterMs
         const needed = told.filter((_, each) => !isOver(each)).map(({ through }) => through)
         expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockTimestamp(at - forgetAfterMs), ...needed))
-        // The next life of the host keeps as many.
+        // The host's next incarnation keeps the same tombstones.
         proofs = new Proofs(forgetAfterMs, proofs.list)
         proofs.add(at, clockTimestamp(at))
         expect(proofs.keepFrom).toBeLessThanOrEqual(Math.min(clockTimestamp(at - forgetAfterMs), ...needed))
@@ -277,7 +278,7 @@ describe('tombstones', () => {
     )
   })
 
-  it('go soon after that, also when a clock was a year ahead', () => {
+  it('are released soon after forgetAfterMs, even if a clock was once a year ahead', () => {
     const proofs = new Proofs(forgetAfterMs, [])
     proofs.add(365 * 86_400_000, 0)
     for (let at = 10_000; at <= 11_200; at += 50) proofs.add(at, clockTimestamp(at))
@@ -287,7 +288,7 @@ describe('tombstones', () => {
 })
 
 describe('hosts', () => {
-  it('let go only what all have heard, without those that are away too long', () => {
+  it('purge only entries that all have received, ignoring hosts that are offline too long', () => {
     const hosts = new Hosts([{ host: 'old', position: 3, at: 100 }])
     hosts.recordHeartbeat('one', 50, 60, 1_000)
     hosts.recordHeartbeat('two', 40, 61, 1_000)
@@ -297,19 +298,19 @@ describe('hosts', () => {
     expect(new Hosts([]).receivedByAll(0, 1)).toBe(0)
   })
 
-  it('have heard nothing for certain after the home was set back', () => {
+  it('lose their recorded positions when the home is rolled back', () => {
     const hosts = new Hosts([])
     hosts.recordHeartbeat('one', 50, 60, 1_000)
     hosts.resetPositions()
     expect(hosts.receivedByAll(1_000, 10_000)).toBe(0)
-    // This one has not noticed yet.
+    // This host has not noticed the rollback yet.
     hosts.recordHeartbeat('one', 50, 20, 1_000)
     expect(hosts.receivedByAll(1_000, 10_000)).toBe(0)
     hosts.recordHeartbeat('one', 21, 22, 1_000)
     expect(hosts.receivedByAll(1_000, 10_000)).toBe(21)
   })
 
-  it('share tasks: each has exactly one host', () => {
+  it('divide the keys so that each is assigned to exactly one host', () => {
     const hosts = new Hosts([])
     const names = ['one', 'two', 'three']
     for (const name of names) hosts.recordHeartbeat(name, 1, 2, 1_000)
@@ -323,12 +324,12 @@ describe('hosts', () => {
     expect(Math.min(...counts)).toBeGreaterThan(50)
   })
 
-  it.each(['', '[]', 'null', '{"directory":1}'])('a beat that reads %s says nothing', (text) => {
+  it.each(['', '[]', 'null', '{"directory":1}'])('ignore a heartbeat that reads %s', (text) => {
     expect(parseHeartbeat(text)).toBeUndefined()
   })
 })
 
-it('named keys are found again, and no others', () => {
+it('NamedKeys contains exactly the keys that were added', () => {
   const named = new NamedKeys()
   const keys = Array.from({ length: 20_000 }, (_, at) => homeKeyOf(`b\0${at}`))
   for (const key of keys.slice(0, 10_000)) named.add(key)
@@ -336,7 +337,7 @@ it('named keys are found again, and no others', () => {
   expect(keys.filter((key) => named.has(key))).toEqual(keys.slice(0, 10_000))
 })
 
-describe('a host that begins anew', () => {
+describe('a host that resyncs from scratch', () => {
   const dot = () => ({ actor: 900, counter: 1 })
   const objectOf = (...siblings: ReturnType<typeof made>[]): StoredObject => ({
     clock: clockOf(...siblings.map((each) => [each.dot.actor, each.dot.counter] as const)),
@@ -368,15 +369,15 @@ describe('a host that begins anew', () => {
     expect(left.join(' ')).toBe(expected)
   })
 
-  it('deletes with a stamp that loses against each later write', () => {
+  it('deletes with a timestamp that loses to every later write', () => {
     const rest = withoutPurged(objectOf(old), undefined, since, dot)
     expect(rest?.siblings).toMatchObject([{ deleted: true, stamp: 11, dot: dot() }])
     expect(withoutPurged(rest as StoredObject, undefined, since, dot)).toBeUndefined()
   })
 })
 
-describe('what is under way', () => {
-  it('does not end a watch that has much to tell before the next beat', async () => {
+describe('flow control', () => {
+  it('does not abandon a watch that has a long backlog before the next heartbeat', async () => {
     const scene = new Scene()
     const one = await scene.beginWith('one', (home) => {
       const watch = home.watch.bind(home)
@@ -395,7 +396,7 @@ describe('what is under way', () => {
     expect(scene.calls.get('watch')).toBe(watches)
   })
 
-  it('holds back the watch, also when it has just told a beat', async () => {
+  it('applies backpressure to the watch, even right after a heartbeat', async () => {
     const scene = new Scene()
     const isHeld: boolean[] = []
     const two = await scene.beginWith('two', (home) => {
@@ -414,7 +415,7 @@ describe('what is under way', () => {
     expect(isHeld.at(-1)).toBe(true)
   })
 
-  it('has few bytes on the way to the home, and from it', async () => {
+  it('limits the bytes in flight to and from the home', async () => {
     const scene = new Scene()
     const most = { sent: 0, merged: 0 }
     const counted = async <A>(kind: keyof typeof most, open: Set<object>, work: Promise<A>): Promise<A> => {
@@ -436,7 +437,7 @@ describe('what is under way', () => {
     await scene.time.pass(5_000)
     expect(scene.home.stored.entries).toHaveLength(40)
     expect(two.copies?.memory.size).toBe(40)
-    // Of some the watch has told the entry, and the answer is still on its way.
+    // For some puts, the watch has already delivered the entry while the response is still in flight.
     expect(most.sent).toBeLessThanOrEqual(8)
     expect(most.merged).toBeLessThanOrEqual(9)
   })

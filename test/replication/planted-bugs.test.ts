@@ -1,4 +1,4 @@
-// Tests the checks of the stories: each planted bug is found by one of the checks that should find it.
+// Tests the checks of the random scenarios. Each planted bug must be detected by one of its expected checks.
 
 import { expect, it } from 'vitest'
 import { plant, plantedBugs } from './planted.js'

@@ -1,5 +1,5 @@
-// Planted bugs of the carrier: each replaces one method. One of the checks in `found` must find it, in stories with the troubles in `only`. The
-// hunt begins at the seed `near`.
+// Planted bugs for the replicator, each of which replaces one method. One of the checks in `found` must
+// detect the bug, in scenarios with the faults in `only`. The search starts at the seed `near`.
 
 import { clockTimestamp } from '../../src/core/versions/timestamp.js'
 import { Position } from '../../src/replication/entry.js'
@@ -18,7 +18,7 @@ type Method = (this: Anything, ...all: Anything[]) => Anything
 export interface PlantedBug {
   readonly name: string
   readonly of: { readonly prototype: object; readonly name: string }
-  /** Of a method, or of a property with a getter. */
+  /** The name of a method or a getter. */
   readonly method: string
   readonly plant: (method: Method) => Method
   readonly found: readonly Violation['check'][]
@@ -146,7 +146,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
 ]
 
-/** Returns a function that takes the bug out again. */
+/** Plants the bug, and returns a function that removes it. */
 export function plant({ of, method, plant: make }: PlantedBug): () => void {
   const found = Object.getOwnPropertyDescriptor(of.prototype, method)
   const original = found?.get ?? found?.value

@@ -1,4 +1,5 @@
-// Entries of the home that a host cannot hold, say because their bucket has no home there: it says so, and hears all others.
+// A host may be unable to store an entry from the home, for example because the bucket has no home on that
+// host. It reports the error and still receives all other entries.
 
 import { expect, it } from 'vitest'
 import { RingspunError } from '../../src/base/errors.js'
@@ -6,7 +7,7 @@ import type { Copies } from './copies.js'
 import type { Host } from './host.js'
 import { at, put, Scene } from './scene.js'
 
-it('a host passes over what it cannot hold', async () => {
+it('a host skips entries that it cannot store', async () => {
   const scene = new Scene()
   const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
   const copies = two.copies as Copies
@@ -15,7 +16,7 @@ it('a host passes over what it cannot hold', async () => {
     key.startsWith('stock')
       ? Promise.reject(new RingspunError('option-invalid', 'the bucket has no home on this host'))
       : merge.call(copies, key, object)
-  // More than it merges at a time.
+  // More entries than the host merges concurrently.
   for (let count = 0; count < 600; count++) put(one, `stock\0${count}`, 'lamp')
   await scene.time.pass(3_000)
   put(one, 'carts\0ann', 'milk')

@@ -1,10 +1,11 @@
-// Hosts share a home that does bad things, and die at any moment. In the end nothing is lost, nothing is back, and all are equal.
+// Hosts share a misbehaving home and crash at random times. At the end, nothing is lost, nothing is
+// resurrected, and all hosts agree.
 
 import { expect, it } from 'vitest'
 import { seeds } from '../support/runs.js'
 import { Story } from './story.js'
 
-it('hosts and their home converge, whatever has happened', async () => {
+it('hosts and their home converge after any sequence of faults', async () => {
   for (const seed of seeds(1, 1_500)) {
     const violations = await new Story({ seed }).run()
     expect(violations, `seed ${seed}`).toEqual([])

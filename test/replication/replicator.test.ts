@@ -1,4 +1,4 @@
-// What the carrier does for a host and its home, scene by scene. The home behaves, unless the scene says otherwise.
+// Tests the replicator in scripted scenarios. The home behaves correctly unless a scenario says otherwise.
 
 import { describe, expect, it } from 'vitest'
 import { SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
@@ -9,7 +9,7 @@ const key = 'carts\0ann'
 const statusOf = (host: Host | undefined) => host?.replicator?.status()
 
 describe('two hosts', () => {
-  it('have what each of them writes and deletes', async () => {
+  it("see each other's writes and deletes", async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
@@ -21,7 +21,7 @@ describe('two hosts', () => {
     expect(statusOf(one)).toMatchObject({ connected: true, owedKeys: 0, behindMs: 0, lastError: undefined })
   })
 
-  it('keep both values of concurrent writes, and one where the last write wins', async () => {
+  it('keep both of two concurrent writes as siblings, or one with last-write-wins', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     for (const [host, value] of [
@@ -40,7 +40,7 @@ describe('two hosts', () => {
     expect(at(one as Host, 'names\0ann')).toHaveLength(1)
   })
 
-  it('make few entries of many writes to one key', async () => {
+  it('coalesce many writes to one key into few uploads', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     const before = scene.calls.get('put') ?? 0
@@ -54,7 +54,7 @@ describe('two hosts', () => {
   })
 })
 
-it('shows a home that has answered as connected, from the start on', async () => {
+it('the status shows a responsive home as connected from the start', async () => {
   const scene = new Scene()
   const host = scene.add('one')
   const looks: (boolean | undefined)[] = []
@@ -72,8 +72,8 @@ it('shows a home that has answered as connected, from the start on', async () =>
   expect(looks.at(-1)).toBe(false)
 })
 
-describe('while the home is away', () => {
-  it('a host owes what it writes, asks the home seldom, and carries all when it is back', async () => {
+describe('while the home is unreachable', () => {
+  it('a host builds a backlog, rarely retries, and uploads everything once the home is back', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     scene.home.cutOff('one')
@@ -86,7 +86,7 @@ describe('while the home is away', () => {
     expect(statusOf(one)).toMatchObject({ connected: false, owedKeys: 500, lastError: expect.any(String) })
     expect(statusOf(one)?.oldestOwedMs).toBeGreaterThan(120_000)
     expect(statusOf(one)?.behindMs).toBeGreaterThan(120_000)
-    // The other host beats once a second.
+    // The other host sends one heartbeat a second.
     expect(calls() - before).toBeLessThan(200)
     scene.home.reconnect('one')
     await scene.time.pass(20_000)
@@ -94,7 +94,7 @@ describe('while the home is away', () => {
     expect(at(two as Host, 'carts\x00499')).toEqual(['milk'])
   })
 
-  it('for a moment, it gets soon what many puts have failed to bring', async () => {
+  it('briefly, the failed uploads are retried promptly', async () => {
     const scene = new Scene()
     const [one] = (await scene.begin('one')) as [Host]
     scene.home.cutOff('one')
@@ -105,7 +105,7 @@ describe('while the home is away', () => {
     expect(statusOf(one)?.owedKeys).toBe(0)
   })
 
-  it('for long, a write that waits for it waits two seconds at most when it is back', async () => {
+  it("for a long time, a waiting write completes within about two seconds of the home's return", async () => {
     const scene = new Scene()
     let isAway = false
     const one = await scene.beginWith('one', (home) => {
@@ -121,7 +121,7 @@ describe('while the home is away', () => {
     await scene.wait(one.replicator?.carried(key) as Promise<void>, 2_200)
   })
 
-  it('a host that it knows starts, and a new one is refused', async () => {
+  it('a known host can start, but a new one is refused', async () => {
     const scene = new Scene()
     const [one] = await scene.begin('one')
     put(one as Host, key, 'milk')
@@ -134,7 +134,7 @@ describe('while the home is away', () => {
     await expect(scene.wait(two.begin())).rejects.toMatchObject({ code: 'unavailable' })
   })
 
-  it('a write that waits for it is told when the home has it, or when the cluster closes', async () => {
+  it('a waiting write resolves when the home has it, and rejects when the cluster closes', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
@@ -156,7 +156,7 @@ describe('while the home is away', () => {
 })
 
 describe('a process', () => {
-  it('that dies owes afterwards what it owed before', async () => {
+  it('that crashes keeps its backlog', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(40_000)
@@ -170,7 +170,7 @@ describe('a process', () => {
     expect(at(two as Host, key)).toEqual(['milk'])
   })
 
-  it('that loses what its disk did not have yet hears it again, also what it has carried itself', async () => {
+  it('that loses unsynced data receives it again from the home, including its own writes', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(20_000)
@@ -184,7 +184,7 @@ describe('a process', () => {
     expect([at(host, key), at(two as Host, key)]).toEqual([['milk'], ['milk']])
   })
 
-  it('that closes carries first what it owes', async () => {
+  it('that closes first uploads its backlog', async () => {
     const scene = new Scene()
     const [one] = await scene.begin('one')
     for (let count = 0; count < 300; count++) put(one as Host, `carts\0${count}`, 'milk')
@@ -193,7 +193,7 @@ describe('a process', () => {
     expect(scene.home.stored.entries).toHaveLength(300)
   })
 
-  it('that closes writes one last record, whatever comes meanwhile', async () => {
+  it('that closes writes exactly one final checkpoint, even if more work arrives', async () => {
     const scene = new Scene()
     const [one] = (await scene.begin('one')) as [Host]
     const { replicator } = one
@@ -210,7 +210,7 @@ describe('a process', () => {
 })
 
 describe('an object that is too large', () => {
-  it('stays owed, shows in the status, and is carried when it has shrunk', async () => {
+  it('stays pending, shows in the status, and is uploaded once it has shrunk', async () => {
     const scene = new Scene({ entryBytesMax: 1_000 })
     const [one] = await scene.begin('one')
     put(one as Host, key, 'x'.repeat(2_000))
@@ -225,8 +225,8 @@ describe('an object that is too large', () => {
   })
 })
 
-describe('clusters that have never met', () => {
-  /** Two homes, each with a host that has data. */
+describe('clusters with unrelated histories', () => {
+  /** Creates two homes, each with one host that has data. */
   async function strangers() {
     const scene = new Scene()
     const clock = scene.home.clock
@@ -240,7 +240,7 @@ describe('clusters that have never met', () => {
     return { scene, one: one as Host, two }
   }
 
-  it('are refused: another home than before, or data on both sides', async () => {
+  it('are refused if the home has changed, or if both sides have data', async () => {
     const { scene, two } = await strangers()
     const { file = '', disk } = two
     two.die()
@@ -259,7 +259,7 @@ describe('clusters that have never met', () => {
     expect(scene.inHome('carts\0bob')).toBeUndefined()
   })
 
-  it('do not mix when the home says late that it is another', async () => {
+  it('do not mix their data when the home is slow to reveal that it is a different one', async () => {
     const { scene, two } = await strangers()
     const host = scene.add('moved')
     host.file = two.file
@@ -270,7 +270,7 @@ describe('clusters that have never met', () => {
     expect(at(host, key)).toEqual([])
   })
 
-  it('become one when the user says so', async () => {
+  it('are merged when the user sets join', async () => {
     const { scene, one, two } = await strangers()
     const host = scene.add('moved')
     for (const [each, object] of two.disk) host.disk.set(each, object)
@@ -281,7 +281,7 @@ describe('clusters that have never met', () => {
     expect([at(one, 'carts\0bob'), at(host, key)]).toEqual([['bread'], ['milk']])
   })
 
-  it('a host without data joins a home with data, and one with data an empty home', async () => {
+  it('are accepted if either the host or the home is empty', async () => {
     const scene = new Scene()
     const [one] = await scene.begin('one')
     put(one as Host, key, 'milk')
@@ -297,8 +297,8 @@ describe('clusters that have never met', () => {
   })
 })
 
-describe('two hosts by one name', () => {
-  it('are told, and lose nothing', async () => {
+describe('two hosts with the same name', () => {
+  it('report the conflict, and lose nothing', async () => {
     const scene = new Scene({ forgetAfterMs: 10_000 })
     const [one, twin] = [scene.add('web'), scene.add('web')]
     await scene.wait(one.begin())
@@ -314,7 +314,7 @@ describe('two hosts by one name', () => {
 })
 
 describe('a wrong clock', () => {
-  it('shows in the status, and in one line of the log', async () => {
+  it('shows in the status, and is logged once', async () => {
     const scene = new Scene()
     const [one] = await scene.begin('one')
     const host = one as Host
@@ -328,7 +328,7 @@ describe('a wrong clock', () => {
     expect(Math.round((statusOf(host)?.clockSkewMs ?? 0) / 1_000)).toBe(-5)
   })
 
-  it('that is set back for long hides no write from the next life', async () => {
+  it('that moves backward for a long time hides no write from the next incarnation', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(40_000)
@@ -336,7 +336,7 @@ describe('a wrong clock', () => {
     host.clockOffset = -hour
     await scene.time.pass(40_000)
     scene.home.cutOff('one')
-    // Its writer has given no later stamp yet.
+    // This key's writer has not yet issued a later timestamp.
     put(host, key, 'milk')
     await scene.time.pass(400)
     host.die()
@@ -346,7 +346,7 @@ describe('a wrong clock', () => {
     expect(at(two as Host, key)).toEqual(['milk'])
   })
 
-  it('that was set back between two lives hides no write', async () => {
+  it('that moves backward just before a crash hides no write', async () => {
     const scene = new Scene()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(40_000)
@@ -364,7 +364,7 @@ describe('a wrong clock', () => {
 })
 
 describe('a deleted key', () => {
-  it('leaves the home when all hosts have heard of it, and not sooner', async () => {
+  it('is purged from the home only after all hosts have received the deletion', async () => {
     const scene = new Scene({ forgetAfterMs: 20_000 })
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
@@ -380,7 +380,7 @@ describe('a deleted key', () => {
     expect([...(one?.copies?.memory.keys() ?? []), ...(two?.copies?.memory.keys() ?? [])]).toEqual([])
   })
 
-  it('is not forgotten sooner because a clock is a year ahead', async () => {
+  it('is not purged early when a clock is a year ahead', async () => {
     const scene = new Scene({ forgetAfterMs: 60_000 })
     const [one] = await scene.begin('one')
     put(one as Host, key, undefined)
@@ -389,7 +389,7 @@ describe('a deleted key', () => {
     expect(scene.inHome(key)).toEqual([])
   })
 
-  it('does not come back with a host that was away too long', async () => {
+  it('is not resurrected by a host that was offline too long', async () => {
     const scene = new Scene({ forgetAfterMs: 20_000, hostAwayMs: 200_000 })
     const [one, two] = await scene.begin('one', 'two')
     for (const name of ['gone', 'again', 'stays']) put(one as Host, `carts\0${name}`, 'old')
@@ -412,7 +412,7 @@ describe('a deleted key', () => {
     }
   })
 
-  it('does not come back with a backup of a data directory', async () => {
+  it('is not resurrected by restoring a backup of a data directory', async () => {
     const scene = new Scene({ forgetAfterMs: 20_000 })
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
@@ -432,14 +432,14 @@ describe('a deleted key', () => {
   })
 })
 
-describe('a home that is set back does not bring back what was deleted', () => {
+describe('a rolled-back home does not resurrect a key that was deleted', () => {
   const forgetAfterMs = 100_000
   const left = (scene: Scene, hosts: readonly Host[]) => [
     ...(scene.inHome(key) ?? []),
     ...hosts.flatMap((host) => at(host, key)),
   ]
 
-  it('while it was away, however long that took', async () => {
+  it('before a long outage of the home', async () => {
     const scene = new Scene({ forgetAfterMs })
     const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
     put(one, key, 'milk')
@@ -453,7 +453,7 @@ describe('a home that is set back does not bring back what was deleted', () => {
     expect(left(scene, [one, two])).toEqual([])
   })
 
-  it('long before it heard of that, also when the host has begun again since', async () => {
+  it('long before the home received the deletion, even if the host has restarted since', async () => {
     const scene = new Scene({ forgetAfterMs })
     const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
     put(one, key, 'milk')

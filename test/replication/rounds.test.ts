@@ -1,4 +1,4 @@
-// When the carrier takes a write to the home: in rounds, or at once when a user waits for it.
+// Tests when the replicator uploads a write: in batches, or immediately if a caller is waiting for it.
 
 import { describe, expect, it } from 'vitest'
 import type { Copies } from './copies.js'
@@ -7,7 +7,7 @@ import { put, Scene } from './scene.js'
 
 const key = 'carts\0ann'
 
-it('the last writes are carried before the end, although the nodes tell of them after their answers', async () => {
+it('the last writes are uploaded on close, although the nodes report them after acknowledging them', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
   const copies = one.copies as Copies
@@ -17,8 +17,8 @@ it('the last writes are carried before the end, although the nodes tell of them 
   expect(scene.inHome(key)).toEqual(['milk'])
 })
 
-describe('a write for which no user waits', () => {
-  /** When the carrier begins to carry a key. */
+describe('a write that no caller is waiting for', () => {
+  /** Starts a host, and records the times at which its replicator starts uploading a key. */
   const begin = async (scene: Scene) => {
     const [one] = (await scene.begin('one')) as [Host]
     const copies = one.copies as Copies
@@ -31,7 +31,7 @@ describe('a write for which no user waits', () => {
     return { one, times }
   }
 
-  it('is carried with others of its time', async () => {
+  it('is uploaded in a batch with other recent writes', async () => {
     const scene = new Scene()
     const { one, times } = await begin(scene)
     for (let count = 0; count < 200; count++) {
@@ -43,7 +43,7 @@ describe('a write for which no user waits', () => {
     expect(new Set(times).size).toBeLessThan(50)
   })
 
-  it('is carried at once when a user begins to wait', async () => {
+  it('is uploaded immediately once a caller starts waiting', async () => {
     const scene = new Scene()
     const { one, times } = await begin(scene)
     put(one, key, 'milk')
@@ -53,7 +53,7 @@ describe('a write for which no user waits', () => {
     expect(times[0]).toBe(begunAt)
   })
 
-  it('waits while requests are late, but not long, and not when a user waits', async () => {
+  it('is briefly deferred while requests are late, unless a caller is waiting', async () => {
     const scene = new Scene()
     const { one } = await begin(scene)
     const copies = one.copies as Copies
@@ -72,7 +72,7 @@ describe('a write for which no user waits', () => {
     expect(scene.home.stored.entries).toHaveLength(keys + 1)
   })
 
-  it('waits for no others when a user waits, also if the home has an entry that this host has forgotten', async () => {
+  it("skips the backlog once a caller waits, even if the host no longer knows the key's revision", async () => {
     const scene = new Scene()
     const { one } = await begin(scene)
     put(one, key, 'milk')

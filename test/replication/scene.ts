@@ -1,4 +1,4 @@
-// Hosts with one home, in virtual time, for tests that tell a single scene.
+// Sets up hosts with one home in virtual time, for tests with a scripted scenario.
 
 import { seededRandom } from '../../src/base/random.js'
 import type { Conflicts, StoredObject } from '../../src/core/versions/object.js'
@@ -20,7 +20,7 @@ export interface SceneOptions {
 export class Scene {
   readonly time = new VirtualTime()
   readonly home: SimulatedHome
-  /** Calls of the home, by name. */
+  /** The number of calls to the home, by method name. */
   readonly calls = new Map<string, number>()
   private readonly options: SceneOptions
   private lastSeed = 0
@@ -36,7 +36,7 @@ export class Scene {
     this.home = new SimulatedHome({ clock, random: seededRandom(1), ...options })
   }
 
-  /** Not begun yet. `connect`: to another home than that of the scene. */
+  /** Creates a host without starting it. Pass `connect` to use a different home. */
   add(name: string, connect = () => this.home.connect(name)): Host {
     const { forgetAfterMs = 7 * day, hostAwayMs = 30 * day } = this.options
     const random = seededRandom(2, ++this.lastSeed)
@@ -53,7 +53,7 @@ export class Scene {
     })
   }
 
-  /** Resolves as the work does, while time passes. */
+  /** Advances virtual time until `work` settles, and returns its result. */
   async wait<T>(work: Promise<T>, msMax = 60_000): Promise<T> {
     let isOver = false
     const end = () => {
@@ -72,7 +72,7 @@ export class Scene {
     return hosts
   }
 
-  /** `change`: what is special about the home for this host. */
+  /** Starts a host whose connection to the home is modified by `change`. */
   async beginWith(name: string, change: (home: Home) => void): Promise<Host> {
     const host = this.add(name, () => {
       const home = this.home.connect(name)
@@ -84,7 +84,7 @@ export class Scene {
     return host
   }
 
-  /** Live values of the key in the home. */
+  /** Returns the key's live values in the home. */
   inHome(key: HomedKey): string[] | undefined {
     for (const { bytes } of this.home.stored.entries) {
       const entry = readEntry(bytes)
@@ -101,7 +101,7 @@ export function valuesOf(object: StoredObject | undefined): string[] {
 
 export const at = (host: Host, key: HomedKey) => valuesOf(host.copies?.memory.get(key))
 
-/** `value`: undefined deletes. */
+/** Writes a value, or deletes the key if `value` is undefined. */
 export function put(
   host: Host,
   key: HomedKey,

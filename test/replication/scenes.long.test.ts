@@ -1,5 +1,5 @@
-// Hosts that share their buckets through real servers of NATS, while networks, servers and processes fail: nothing acknowledged is lost, no
-// deleted value is back, and all hosts have the same in the end.
+// Hosts share buckets through real NATS servers while networks, servers and processes fail. No acknowledged
+// write is lost, no deleted value is resurrected, and all hosts agree at the end.
 
 import { jetstreamManager } from '@nats-io/jetstream'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -9,14 +9,14 @@ import { startProxy } from './hosts/proxy.js'
 
 const hour = 3_600_000
 const soon = { timeout: 60_000, interval: 100 }
-/** Answers that the clients of a host get before the next thing happens. */
+/** The number of responses that each host's clients receive between two steps of a scenario. */
 const some = 150
 
 if (!hasNats) process.stdout.write('skipped: the scenes of several hosts need nats-server\n')
 
 const allWrite = (hosts: readonly Host[]) => Promise.all(hosts.map((host) => host.writes(some)))
 
-/** All hosts write, before something happens, meanwhile, and afterwards. */
+/** Keeps all hosts writing before, during and after `happens`. */
 async function under(hosts: readonly Host[], happens: () => Promise<unknown>): Promise<void> {
   await Promise.all(hosts.map((host) => host.ask('start')))
   await allWrite(hosts)
@@ -37,7 +37,7 @@ describe.skipIf(!hasNats)('one server', { timeout: 200_000 }, () => {
     nats = await startNats()
   })
 
-  test('a host that is cut off writes on, and catches up', async () => {
+  test('a host that is cut off continues to write, and then catches up', async () => {
     const hosts = new Hosts()
     const proxy = await startProxy(nats.servers[0] as string)
     const [far, near] = (await hosts.open(
@@ -57,7 +57,7 @@ describe.skipIf(!hasNats)('one server', { timeout: 200_000 }, () => {
     await hosts.settle(far, near)
   })
 
-  test('a host that is killed under load returns with what it was acknowledged', async () => {
+  test('a host that is killed under load keeps its acknowledged writes', async () => {
     const hosts = new Hosts()
     const { servers } = nats
     const [one, two] = (await hosts.open({ host: 'one', servers }, { host: 'two', servers })) as [Host, Host]
@@ -81,7 +81,7 @@ describe.skipIf(!hasNats)('one server', { timeout: 200_000 }, () => {
     await hosts.settle(one, two, late)
   })
 
-  test('two hosts with one name are told, and lose nothing', async () => {
+  test('two hosts with the same name report the conflict, and lose nothing', async () => {
     const hosts = new Hosts()
     const { servers } = nats
     const [one, twin, two] = (await hosts.open(
@@ -95,7 +95,7 @@ describe.skipIf(!hasNats)('one server', { timeout: 200_000 }, () => {
     await hosts.settle(one, two)
   })
 
-  test('a host whose clock is an hour ahead loses nothing, and is told', async () => {
+  test('a host whose clock is an hour ahead loses nothing, and logs a warning', async () => {
     const hosts = new Hosts()
     const { servers } = nats
     const [ahead, right] = (await hosts.open(
@@ -109,7 +109,7 @@ describe.skipIf(!hasNats)('one server', { timeout: 200_000 }, () => {
     expect(hosts.logged.join('\n')).toContain('ahead warn: home: the clock of this host is')
   })
 
-  test('what one host writes with `home: true`, another reads with it', async () => {
+  test('a write with `home: true` is visible to a read with `home: true` on another host', async () => {
     const hosts = new Hosts()
     const { servers } = nats
     const [one, two] = (await hosts.open({ host: 'one', servers }, { host: 'two', servers })) as [Host, Host]
@@ -126,7 +126,7 @@ describe.skipIf(!hasNats)('three servers', { timeout: 200_000 }, () => {
     nats = await startNats(3)
   })
 
-  test('the leader of the stream is killed under load', async () => {
+  test("nothing is lost when the stream's leader is killed under load", async () => {
     const hosts = new Hosts()
     const { servers } = nats
     const [one, two] = (await hosts.open({ host: 'one', servers }, { host: 'two', servers })) as [Host, Host]
@@ -141,7 +141,7 @@ describe.skipIf(!hasNats)('three servers', { timeout: 200_000 }, () => {
     await hosts.settle(one, two)
   })
 
-  test('all servers are killed under load, and begin again', async () => {
+  test('nothing is lost when all servers are killed under load and restarted', async () => {
     const hosts = new Hosts()
     const { servers } = nats
     const [one, two] = (await hosts.open({ host: 'one', servers }, { host: 'two', servers })) as [Host, Host]

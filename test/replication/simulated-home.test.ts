@@ -1,4 +1,5 @@
-// The simulated home passes the contract while it behaves, and does each bad thing that it is told to do.
+// The simulated home passes the contract when it has no faults, and exhibits each fault that it is configured
+// with.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.js'
@@ -21,7 +22,7 @@ describeHome('the simulated home', () => {
   return { connect: (host) => home.connect(host), end: () => {} }
 })
 
-describe('the simulated home misbehaves', () => {
+describe('the simulated home with faults', () => {
   function begin(faults: Partial<typeof noHomeFaults> = {}) {
     const time = new VirtualTime()
     const clock = {
@@ -31,7 +32,7 @@ describe('the simulated home misbehaves', () => {
     }
     const home = new SimulatedHome({ clock, random: seededRandom(2), faults: { ...noHomeFaults, ...faults } })
     const connection = home.connect('one')
-    /** The answer, an error, or undefined if there is none within ten seconds. */
+    /** Returns the response or the error, or undefined if neither arrives within ten seconds. */
     const ask = async <T>(call: Promise<T>): Promise<T | Error | undefined> => {
       let answer: T | Error | undefined
       call.then(
@@ -56,7 +57,7 @@ describe('the simulated home misbehaves', () => {
     expect(home.replace('key a', bytes('3'), 1)).toBe(3)
   })
 
-  it('names an earlier entry', async () => {
+  it('returns a stale entry', async () => {
     const late = begin({ late: 1 })
     late.home.replace('key a', bytes('1'), 0)
     late.home.replace('key a', bytes('2'), 1)
@@ -64,7 +65,7 @@ describe('the simulated home misbehaves', () => {
     expect(await late.ask(late.connection.get('a'))).toMatchObject({ revision: 2 })
   })
 
-  it('loses an answer after it has stored, refuses, and fails', async () => {
+  it('loses the response to a stored put, refuses a put, and fails a put', async () => {
     const lost = begin({ lost: 1 })
     expect(await lost.ask(lost.connection.put('a', bytes('1'), 0))).toBeUndefined()
     expect(lost.home.stored.lastOf('key a')?.revision).toBe(1)
@@ -75,7 +76,7 @@ describe('the simulated home misbehaves', () => {
     expect(failed.home.stored.revision).toBe(0)
   })
 
-  it('is set back, and gives its numbers again', async () => {
+  it('is rolled back, and reuses its revisions', async () => {
     const { home, connection, ask } = begin()
     home.stored.join('text')
     home.replace('key a', bytes('1'), 0)
@@ -91,7 +92,7 @@ describe('the simulated home misbehaves', () => {
     expect(await ask(connection.join('new text'))).toBe('new text')
   })
 
-  it('falls silent, and its watches alone', async () => {
+  it('can silence only its watches', async () => {
     const { home, connection, ask, time } = begin()
     const told: string[] = []
     await ask(connection.watch(0, (news) => void told.push(news.type)))

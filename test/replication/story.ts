@@ -1,5 +1,6 @@
-// A story of two or three hosts that share a home: they write and delete, die and return, and their home misbehaves. Then all is well again, and
-// the end is checked: nothing that was on a disk is lost, all hosts and the home are equal, and no value is back that was deleted.
+// A random scenario with two or three hosts that share a home. The hosts write, delete, crash and restart
+// while the home misbehaves. All faults are then healed and the final state is checked: no durable write is
+// lost, all hosts agree with the home, and no deleted value is resurrected.
 
 import { randomBelow, seededRandom } from '../../src/base/random.js'
 import type { Conflicts, Dot, StoredObject } from '../../src/core/versions/object.js'
@@ -11,7 +12,10 @@ import { nameOf, type Written } from './copies.js'
 import { epoch, Host } from './host.js'
 import { VirtualTime } from './virtual-time.js'
 
-/** Hosts write the same key for so many steps, and then go on to the next: what is lost is not written again. */
+/**
+ * Hosts write the same key for this many steps and then move on, so that a later write cannot mask a lost
+ * one.
+ */
 const stepsPerKey = 5
 const conflictsOf = (key: HomedKey): Conflicts => (key.startsWith('carts') ? 'siblings' : 'last-write-wins')
 const stepMs = 250
@@ -24,14 +28,14 @@ export interface Violation {
 
 interface Fate {
   written?: Written
-  /** Another host or the home has had it, or a disk. */
+  /** The write has reached a disk, the home or another host. */
   hasHappened: boolean
   isDurable: boolean
 }
 
 export interface StoryOptions {
   readonly seed: number
-  /** Such faults happen, and no others. Undefined: the seed says which. */
+  /** Restricts the scenario to these faults. By default, the seed selects them. */
   readonly only?: readonly Trouble[]
 }
 
@@ -45,7 +49,10 @@ export class Story {
   private readonly random: () => number
   private readonly fates = new Map<string, Fate>()
   private readonly kinds: ReadonlySet<Trouble>
-  /** What a host may still have owed when it left for too long: it may bring this back (docs/internals/homes.md). */
+  /**
+   * Writes that may still have been pending when their host went offline for too long. The host is allowed to
+   * resurrect these (docs/internals/homes.md).
+   */
   private readonly mayReturn = new Set<string>()
   private readonly keys = new Set<HomedKey>()
   private values = 0
@@ -64,7 +71,7 @@ export class Story {
     const faults = kinds.has('faults') ? drawHomeFaults(random) : noHomeFaults
     this.home = new SimulatedHome({ clock, random: seededRandom(seed, 1), faults })
     const seen = (dots: readonly Dot[], isDurable: boolean) => this.seen(dots, isDurable)
-    // A home that loses its tombstones needs those of the hosts.
+    // A home that loses its tombstones needs the hosts to still have theirs.
     const forgetAfterMs = kinds.has('set-backs') ? hour : 12_000
     const hostAwayMs = kinds.has('absence') ? 40_000 : 30 * 24 * hour
     this.hosts = Array.from({ length: 2 + randomBelow(random, 2) }, (_, at) => {
@@ -95,7 +102,7 @@ export class Story {
 
   async run(): Promise<readonly Violation[]> {
     for (const host of this.hosts) this.begin(host)
-    // A host that the others do not know yet cannot expect that they keep tombstones for it.
+    // Wait for every handshake, since hosts keep no tombstones for a host that they do not know yet.
     const hasMet = ({ file }: Host) => file !== undefined && parseHostText(file).beat > 0
     for (let second = 0; second < 60 && !this.hosts.every(hasMet); second++) await this.time.pass(1_000)
     await this.time.pass(1_000)
@@ -108,7 +115,7 @@ export class Story {
     return this.end()
   }
 
-  /** Hosts that are alive for the first time may not reach the home at once. */
+  /** Retries the start, since a new host may fail to reach the home at first. */
   private begin(host: Host): void {
     host.begin(true).catch(() => {
       host.die()
@@ -149,7 +156,7 @@ export class Story {
     if (happens('silence', 0.01)) home.confuse(random() * 10_000)
     if (happens('set-backs', 0.015)) {
       const { revision } = home.stored
-      // A new host would give an empty home another name.
+      // A new host would give an empty home a different identity.
       const mayBeEmpty = this.hosts.every(({ file }) => file !== undefined)
       const kept = mayBeEmpty && random() < 0.3 ? 0 : revision - randomBelow(random, 40)
       home.rollBack(Math.max(mayBeEmpty ? 0 : 1, kept), 7_000 + random() * 3_000)
@@ -191,7 +198,7 @@ export class Story {
       unequal = this.unfinished() ?? this.unequal()
     }
     if (unequal !== undefined) return [{ check: 'unsettled', text: unequal }]
-    // A host that begins anew may still delete what was deleted elsewhere.
+    // A host that is resyncing may still delete keys that were deleted elsewhere.
     await this.time.pass(10_000)
     const { revision } = this.home.stored
     await this.time.pass(3_000)
@@ -224,7 +231,7 @@ export class Story {
     return undefined
   }
 
-  /** What differs between the hosts and their home. */
+  /** Describes the first difference between a host and the home, if there is one. */
   private unequal(): string | undefined {
     const stored = this.inHome()
     for (const { name, copies } of this.hosts) {
@@ -245,7 +252,7 @@ export class Story {
     return mayReturn ? [] : checkLatest(all, object)
   }
 
-  /** Each durable write is there, or one is that has replaced it. */
+  /** Checks that each durable write is either present or was replaced by a write that is accounted for. */
   private checkSiblings(all: readonly [string, Fate][], object: StoredObject | undefined): Violation[] {
     const present = new Set((object?.siblings ?? []).map(({ dot }) => nameOf(dot)))
     const replacers = new Map<string, string[]>()
@@ -276,7 +283,7 @@ export class Story {
   }
 }
 
-/** No durable write is later than the one that is left. */
+/** Checks that no durable write is later than the surviving one. */
 function checkLatest(all: readonly [string, Fate][], object: StoredObject | undefined): Violation[] {
   const left = object?.siblings[0]
   const isLive = left !== undefined && !left.deleted
@@ -298,7 +305,7 @@ function shown(name: string, written: Written | undefined): string {
   return `${written?.isDelete ? 'the delete' : 'the write'} ${name} of ${written?.key.replace('\0', '/')}`
 }
 
-/** Live values, by the events that wrote them. */
+/** Returns the dots of the live values. */
 function valuesOf(object: StoredObject | undefined): string {
   return (object?.siblings ?? [])
     .filter(({ deleted }) => !deleted)

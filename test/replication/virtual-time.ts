@@ -1,4 +1,5 @@
-// Time that passes only as events happen. Between two events all promises settle, so a story is the same in each run.
+// A clock that advances only from event to event. All promises settle between two events, so a scenario is
+// deterministic.
 
 import { Heap } from '../../src/base/heap.js'
 
@@ -40,7 +41,7 @@ export class VirtualTime {
   }
 }
 
-/** The next tick comes when no promise has anything left to do. */
+/** Resolves on the next tick, which runs after the microtask queue has drained. */
 function settled(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve))
 }

@@ -1,4 +1,4 @@
-// The carrier looks by their stamps for writes that it has not been told of.
+// The replicator scans by timestamp for writes that were never reported to it.
 
 import { expect, it } from 'vitest'
 import type { Progress } from '../../src/replication/progress.js'
@@ -7,7 +7,7 @@ import type { Copies } from './copies.js'
 import type { Host } from './host.js'
 import { put, Scene } from './scene.js'
 
-it('finds what was written before all nodes told of writes, however long that took', async () => {
+it('a scan finds the writes made before all nodes were reporting, however long that took', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
   const copies = one.copies as Copies
@@ -30,7 +30,7 @@ it('finds what was written before all nodes told of writes, however long that to
   expect(progress.through).toBeGreaterThan(stamp)
 })
 
-it('does not ask the home for old keys when another bucket gets a home', async () => {
+it('old keys are not fetched from the home when another bucket gets a home', async () => {
   const scene = new Scene()
   const [one] = (await scene.begin('one')) as [Host]
   for (let count = 0; count < 500; count++) put(one, `carts\0${count}`, 'milk')

@@ -1,5 +1,6 @@
-// Random batches between MULTI and EXEC, against a model that runs one command after the other. The fake cluster answers in any
-// order and refuses some keys. Where redis-server is installed, it must give the replies of the model.
+// Compares random MULTI/EXEC batches with a model that runs the commands sequentially. The fake cluster
+// responds in any order and refuses some keys. If redis-server is installed, its replies must match the model
+// too.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -8,14 +9,14 @@ import { runs } from '../support/runs.js'
 import { Client, request, startServer } from './harness.js'
 import { startRedis } from './real-redis.js'
 
-/** The key that no node answers for. */
+/** The key for which no node is available. */
 const unreachable = 'down'
 const refusal = '-UNAVAILABLE\r\n'
 
 const bulk = (text) => (text === undefined ? '$-1\r\n' : `$${text.length}\r\n${text}\r\n`)
 const array = (replies) => `*${replies.length}\r\n${replies.join('')}`
 
-/** Each as Redis defines it, over the databases of the model. */
+/** The model of each command, with Redis semantics. */
 const commands = {
   SET: ({ keys }, key, value) => keys.set(key, value) && '+OK\r\n',
   SETNX: ({ keys }, key, value) => (keys.has(key) ? ':0\r\n' : keys.set(key, value) && ':1\r\n'),
@@ -47,7 +48,7 @@ const commands = {
 }
 const writes = ['SET', 'SETNX', 'GETSET', 'PERSIST', 'DEL', 'MSET', 'FLUSHDB']
 
-/** What EXEC answers, and what is in both databases afterwards. */
+/** Returns the expected reply to EXEC, and the contents of both databases afterwards. */
 function expected(batch) {
   const model = { databases: [new Map(), new Map()], keys: undefined }
   model.keys = model.databases[0]
@@ -111,7 +112,7 @@ async function stored(client) {
 
 const redis = await startRedis()
 
-test('a batch answers and leaves what its commands would, one after the other', async () => {
+test('a batch has the same replies and effects as its commands run sequentially', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   const real = redis === undefined ? undefined : await Client.open(redis)

@@ -1,6 +1,6 @@
-// Common clients against the server: ioredis, redis (node-redis), redis-cli and redis-benchmark; tools that are not installed are
-// skipped. The same stories run over the fake cluster (clients.test.ts) and over real threads
-// (test/scenarios/application/redis-clients.long.test.ts).
+// Tests the server with common clients: ioredis, redis (node-redis), redis-cli and redis-benchmark. Tools
+// that are not installed are skipped. The same scenarios run on the fake cluster (clients.test.ts) and on
+// real threads (test/scenarios/application/redis-clients.long.test.ts).
 
 import { execFile, spawnSync } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -8,7 +8,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 
-/** Begins a server with nothing in it, and sees to its end when the test is over. */
+/** Starts an empty server, which is stopped when the test finishes. */
 export type StartServer = () => Promise<{ readonly server: { readonly host: string; readonly port: number } }>
 
 /** Seconds may pass between two commands on a busy machine. */
@@ -36,7 +36,7 @@ function ioredisStories(startServer: StartServer): void {
   describe('ioredis', () => {
     const open = () => openRedis(startServer)
 
-    test('values, binary and empty, conditions and expiry', async () => {
+    test('handles binary and empty values, conditions and expiry', async () => {
       const redis = await open()
       expect(await redis.set('k', 'v')).toBe('OK')
       expect(await redis.get('k')).toBe('v')
@@ -55,7 +55,7 @@ function ioredisStories(startServer: StartServer): void {
       await expect(redis.lpush('l', 'x')).rejects.toThrow(/NOTSUPPORTED 'lpush'/)
     })
 
-    test('a pipeline of ten thousand', async () => {
+    test('runs a pipeline of ten thousand commands', async () => {
       const redis = await open()
       const pipeline = redis.pipeline()
       for (let i = 0; i < 10_000; i++) pipeline.set(`k${i}`, i)
@@ -65,7 +65,7 @@ function ioredisStories(startServer: StartServer): void {
       expect(values).toEqual(Array.from({ length: 10_000 }, (_, i) => String(i)))
     })
 
-    test('scanning sees every key once, with patterns too', async () => {
+    test('scans every key once, including with patterns', async () => {
       const redis = await open()
       await redis.mset(new Map(Array.from({ length: 1_000 }, (_, i) => [`user:${i}`, 'x'])))
       await redis.set('other', 'x')
@@ -76,7 +76,7 @@ function ioredisStories(startServer: StartServer): void {
       expect((await redis.keys('user:99?')).length).toBe(10)
     })
 
-    test('the own commands', async () => {
+    test('calls the RS commands', async () => {
       const redis = await open()
       const context = await redis.call('RS.PUT', 'carts', 'k', 'v1')
       await redis.call('RS.PUT', 'carts', 'k', 'v2')
@@ -90,7 +90,7 @@ function ioredisStories(startServer: StartServer): void {
 }
 
 function transactionStories(startServer: StartServer): void {
-  test('ioredis: transactions, and a database of its own', async () => {
+  test('ioredis runs transactions and selects a separate database', async () => {
     const redis = await openRedis(startServer)
     await redis.set('balance', '100')
     const replies = await redis.multi().set('balance', '50').get('balance').del('nosuch').exec()
@@ -118,7 +118,7 @@ function transactionStories(startServer: StartServer): void {
 
 function nodeRedisStories(startServer: StartServer): void {
   describe.each([2, 3] as const)('node-redis with RESP%i', (RESP) => {
-    test('values, expiry, several keys, scan, pipelines', async () => {
+    test('handles values, expiry, multi-key commands, scans and pipelines', async () => {
       const { server } = await startServer()
       const client = createClient({ RESP, socket: { host: server.host, port: server.port } })
       onTestFinished(() => client.destroy())
@@ -145,7 +145,7 @@ function nodeRedisStories(startServer: StartServer): void {
 }
 
 function toolStories(startServer: StartServer): void {
-  test.skipIf(!installed('redis-cli'))('redis-cli (skipped where it is not installed)', async () => {
+  test.skipIf(!installed('redis-cli'))('redis-cli works (skipped if it is not installed)', async () => {
     const { server } = await startServer()
     const cli = async (...args: string[]): Promise<string> =>
       (await run('redis-cli', ['-p', String(server.port), ...args])).stdout.trim()
@@ -156,7 +156,7 @@ function toolStories(startServer: StartServer): void {
   })
 
   test.skipIf(!installed('redis-benchmark'))(
-    'redis-benchmark (skipped where it is not installed)',
+    'redis-benchmark works (skipped if it is not installed)',
     async () => {
       const { server } = await startServer()
       const args = [

@@ -1,4 +1,4 @@
-// The stories of Redis clients over the fake cluster.
+// Runs the Redis client scenarios on the fake cluster.
 
 import { clientStories } from './client-stories.js'
 import { startServer } from './harness.js'

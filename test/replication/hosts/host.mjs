@@ -1,5 +1,5 @@
-// One host of a scene, in a process of its own: a cluster with its home in NATS, and clients that write. It tells the test each write that was
-// acknowledged, and does what the test asks (hosts.ts).
+// One host of a scenario, in its own process: a cluster with a home in NATS, and clients that write to it. It
+// reports each acknowledged write to the test, and executes the test's requests (hosts.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '@nats-io/transport-node'
@@ -17,7 +17,8 @@ if (aheadMs > 0) clock.advance(aheadMs)
 const home = jetstream({
   name,
   host,
-  // The servers tell clients of each other: this host must not find a way around the test's proxy.
+  // The servers advertise each other to clients. Ignore that, so that this host cannot bypass the test's
+  // proxy.
   connect: () =>
     connect({ servers, ignoreClusterUpdates: true, reconnectTimeWait: 100, maxReconnectAttempts: -1 }),
 })
@@ -25,7 +26,7 @@ const log = (level, text) => process.send({ log: `${host} ${level}: ${text}` })
 const cluster = await Cluster.open({ dir, home, log, nodes: 3, partitions: 8, memory: 32 * 1024 * 1024 })
 const merge = (a, b) => [...new Set([...a, ...b])].sort()
 const carts = cluster.bucket('carts', { conflicts: 'siblings', merge, home: 'all' })
-/** Each key is written once, by one host, and perhaps deleted by any. */
+/** Each key is written once by one host, and may be deleted by any host. */
 const once = {
   tickets: cluster.bucket('tickets', { conflicts: 'siblings', home: 'all' }),
   notes: cluster.bucket('notes', { conflicts: 'last-write-wins', home: 'all' }),
@@ -34,10 +35,10 @@ const once = {
 let isWriting = false
 let written = 0
 let writers = []
-/** What the test has not been told: [what, bucket, key, item]. */
+/** Events not yet reported to the test, as [what, bucket, key, item]. */
 let news = []
 
-/** Resolves when the test will hear it, even if this process is killed. */
+/** Reports the events. Resolves once the test will receive them even if this process is killed. */
 function tell() {
   const told = news
   news = []
@@ -45,7 +46,7 @@ function tell() {
 }
 setInterval(tell, 20).unref()
 
-/** Keys of all hosts, to delete some of them. */
+/** The keys seen from all hosts, as candidates for deletion. */
 const seen = { tickets: [], notes: [] }
 
 async function look() {
@@ -62,7 +63,7 @@ async function keysOf(bucket) {
 }
 
 const any = (all) => all[Math.floor(Math.random() * all.length)]
-/** The same host may have written before it was killed. */
+/** Includes the pid, because the same host may have written before it was killed. */
 const nextName = () => `${host}-${process.pid}-${++written}`
 
 async function addToCart() {
@@ -141,6 +142,6 @@ process.on('message', async ({ id, ask, about }) => {
   }
   if (ask === 'close') process.disconnect()
 })
-// The test has ended.
+// Exit when the test process is gone.
 process.once('disconnect', () => process.exit())
 process.send({ id: 0 })

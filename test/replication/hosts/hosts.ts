@@ -1,5 +1,6 @@
-// Hosts of a scene, each a process with a data directory of its own, and what they were acknowledged. In the end nothing of that may be lost or
-// back, and all hosts must have the same.
+// Runs the hosts of a scenario, each as a process with its own data directory, and records their acknowledged
+// writes. At the end, no acknowledged write may be lost, no deleted value may be back, and all hosts must
+// agree.
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -11,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, vi } from 'vitest'
 import type { HomeStatus } from '../../../dist/client/api-reports.js'
 
-/** On a machine that does much else. */
+/** Generous, since the machine may be busy. */
 const settleMsMax = 90_000
 const script = fileURLToPath(new URL('./host.mjs', import.meta.url))
 
@@ -21,7 +22,7 @@ type News = readonly [what: string, bucket: string, key: string, item: string]
 interface HostOptions {
   readonly host: string
   readonly servers: readonly string[]
-  /** How far its clock is ahead. */
+  /** How far the host's clock is ahead, in milliseconds. */
   readonly aheadMs?: number
 }
 
@@ -35,7 +36,7 @@ interface Answers {
   close: undefined
 }
 
-/** All hosts of one home. */
+/** All the hosts that share one home. */
 export class Hosts {
   readonly name = `scene-${randomBytes(6).toString('hex')}`
   readonly news: News[] = []
@@ -50,7 +51,7 @@ export class Hosts {
     })
   }
 
-  /** Opens them side by side. */
+  /** Starts the hosts concurrently. */
   async open(...given: readonly HostOptions[]): Promise<Host[]> {
     const hosts = given.map((options, at) => {
       const dir = join(this.folder, `${this.all.length + at}`)
@@ -61,7 +62,9 @@ export class Hosts {
     return hosts
   }
 
-  /** Waits until hosts and home have the same, and checks that it is what was acknowledged. */
+  /**
+   * Waits until the hosts and the home have converged, and checks their data against the acknowledged writes.
+   */
   async settle(...hosts: readonly Host[]): Promise<void> {
     let found: Contents[] = []
     await vi.waitFor(
@@ -123,7 +126,7 @@ export class Host {
   private child: ChildProcess | undefined
   private readonly open = new Map<number, { resolve(answer: never): void; reject(error: Error): void }>()
   private last = 0
-  /** What it was acknowledged, and was refused. */
+  /** The number of outcomes that the host has reported, including failures. */
   private told = 0
 
   constructor(hosts: Hosts, options: HostOptions & { readonly dir: string; readonly name: string }) {
@@ -132,7 +135,7 @@ export class Host {
     this.host = options.host
   }
 
-  /** Resolves when its cluster is open. */
+  /** Spawns the host, and resolves when its cluster is open. */
   begin(): Promise<void> {
     const child = fork(script, [JSON.stringify(this.options)], {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
@@ -166,13 +169,13 @@ export class Host {
     })
   }
 
-  /** Resolves when its clients have had so many more answers. */
+  /** Resolves when the host's clients have reported `count` more outcomes. */
   async writes(count: number): Promise<void> {
     const until = this.told + count
     while (this.told < until) await sleep(10)
   }
 
-  /** By SIGKILL. */
+  /** Kills the host with SIGKILL. */
   kill(): Promise<void> {
     const { child } = this
     this.child = undefined

@@ -1,4 +1,5 @@
-// A way to a server that a test can cut: on loopback, and for one host. While it is cut no byte passes, and the connections stay.
+// A loopback proxy between one host and a server, which a test can cut. While it is cut, connections stay
+// open but no bytes pass.
 
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
@@ -6,7 +7,7 @@ import { onTestFinished } from 'vitest'
 export interface Proxy {
   readonly address: string
   cut(): void
-  /** Connections from before end now. */
+  /** Restores the link, and closes all existing connections. */
   mend(): void
 }
 
