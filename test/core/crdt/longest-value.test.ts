@@ -1,5 +1,5 @@
-// Operations and `valueBytesMax`: none makes a value grow beyond it. One that is longer already, because its copies were merged or the
-// limit was lowered, can shrink and change.
+// No operation makes a value grow beyond `valueBytesMax`. A value that already exceeds it, because its
+// replicas were merged or the limit was lowered, can still shrink and change.
 
 import { describe, expect, test } from 'vitest'
 import { type Operation, operation } from '../../../src/core/crdt/operation.js'
@@ -23,21 +23,21 @@ describe('a value that has reached the limit', () => {
     ['put-new-field', (time) => operation('put-new-field', field(`f${time}`, long))],
     ['add-members', (time) => operation('add-members', parts(`${long}${time}`))],
     ['add-members-to-field', (time) => operation('add-members-to-field', parts('f', `${long}${time}`))],
-  ])('is not made longer by %s', (_action, change) => {
+  ])('cannot be made longer by %s', (_action, change) => {
     const replicas = new Replicas(1)
     expect([0, 1, 2].map((time) => limited(replicas, 0, change(time)))).toEqual([true, true, false])
     expect(bytesAt(replicas)).toBeGreaterThanOrEqual(800)
     expect(bytesAt(replicas)).toBeLessThanOrEqual(limit)
   })
 
-  test('a range far behind the end of a text takes no memory', () => {
+  test('cannot be extended by a range far past its end, which allocates no memory', () => {
     const far = operation('replace-range', parts('x'), { amount: 2n ** 52n })
     expect(new Replicas(1).operate(0, far)).toBeUndefined()
   })
 })
 
 describe('a value that is longer than the limit', () => {
-  test('a map: fields are replaced, counted and deleted, and none is added', () => {
+  test('as a map allows fields to be replaced, incremented and deleted, but not added', () => {
     const replicas = new Replicas(3)
     for (const at of [0, 1, 2]) replicas.operate(at, operation('put-fields', field(`f${at}`, long)))
     for (const at of [0, 1, 2])
@@ -50,7 +50,7 @@ describe('a value that is longer than the limit', () => {
     expect(put(0, 'f0', long.toUpperCase())).toBe(true)
     expect(put(0, 'f0', `${long}.`)).toBe(false)
     expect(put(0, 'g', '')).toBe(false)
-    // Another node than the one that began to count has an item of its own.
+    // This increment adds an item, because each node that increments a field has its own.
     expect(limited(replicas, 0, operation('add-to-field', parts('n1'), { amount: 1n }))).toBe(true)
     expect(limited(replicas, 0, operation('add-to-field', parts('n3'), { amount: 1n }))).toBe(false)
     expect(limited(replicas, 0, operation('delete-fields', parts('f1')))).toBe(true)
@@ -58,7 +58,7 @@ describe('a value that is longer than the limit', () => {
     expect(put(0, 'g', '')).toBe(true)
   })
 
-  test('a set that two nodes have filled loses members through a third', () => {
+  test('as a set allows members to be removed, but not added', () => {
     const replicas = new Replicas(3)
     replicas.operate(0, operation('add-members', parts(`${long}1`, `${long}2`)))
     replicas.operate(1, operation('add-members', parts(`${long}3`, 'a')))
@@ -69,7 +69,7 @@ describe('a value that is longer than the limit', () => {
     expect(limited(replicas, 2, operation('take-members', [], { amount: 1n }))).toBe(true)
   })
 
-  test('a text is overwritten in its middle, and does not get longer', () => {
+  test('as a string can be overwritten in place, but not extended', () => {
     const replicas = new Replicas(1)
     replicas.put(0, 'x'.repeat(limit + 9))
     expect(limited(replicas, 0, operation('replace-range', parts('abc'), { amount: 1_006n }))).toBe(true)

@@ -1,5 +1,6 @@
-// The laws of data types, on histories of several nodes whose copies meet in any order: replicas become equal, additions all count and
-// none twice, an addition to a set wins over a removal that has not seen it, and a value stays small however many nodes write.
+// The CRDT laws, on histories of several nodes whose replicas merge in any order. Replicas converge, every
+// increment counts exactly once, an addition to a set wins over a concurrent removal, and a value stays small
+// however many nodes write.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -79,7 +80,7 @@ const steps = (...kinds: fc.Arbitrary<Step>[]) => fc.array(fc.oneof(...kinds, he
 const bytesOf = (object: StoredObject | undefined) =>
   object === undefined ? '' : Buffer.from(encodeObject(object, keyHash)).toString('hex')
 
-describe('copies of a value of a data type', () => {
+describe('replicas of a CRDT', () => {
   it('merge in any order and any number of times to the same bytes', () => {
     fc.assert(
       fc.property(steps(add, inSet, field, put, replace, expire), (all) => {
@@ -96,7 +97,7 @@ describe('copies of a value of a data type', () => {
     )
   })
 
-  it('are equal when all have met, whatever was put, changed and deleted', () => {
+  it('converge after any sequence of puts, operations and deletes', () => {
     fc.assert(
       fc.property(steps(add, inSet, field, put, replace, expire), fc.boolean(), (all, hasSiblings) => {
         const replicas = play(all, hasSiblings ? 'siblings' : 'last-write-wins')
@@ -108,12 +109,12 @@ describe('copies of a value of a data type', () => {
   })
 })
 
-describe('a bucket of siblings', () => {
+describe('a bucket that keeps siblings', () => {
   it('does not bring back a value that operations have replaced', () => {
     const replicas = new Replicas(2, 'siblings')
     replicas.put(1, '5')
     replicas.store(0, replicas.copies[1] as StoredObject)
-    // The second node misses the addition, and hears of the put that follows it.
+    // The second node misses the increment, and receives only the put that follows it.
     replicas.operate(0, adding(1))
     replicas.put(0, '7')
     replicas.store(1, replicas.copies[0] as StoredObject)
@@ -122,14 +123,14 @@ describe('a bucket of siblings', () => {
 })
 
 describe('a counter', () => {
-  it('adds up all additions, and counts those with the same name once', () => {
+  it('sums all increments, and counts those with the same ID once', () => {
     fc.assert(
       fc.property(steps(add), (all) => {
         const amounts = new Map<string, number>()
         const replicas = play(
           all.map((step) => {
             if (step.kind !== 'add' || step.id === '') return step
-            // An addition that is tried again has the same amount.
+            // A retried increment has the same amount.
             const same = amounts.get(step.id) ?? step.amount
             amounts.set(step.id, same)
             return { ...step, amount: same }
@@ -149,7 +150,7 @@ describe('a counter', () => {
     )
   })
 
-  it('goes on from a number that was put, on all nodes at once', () => {
+  it('continues from a number that was put, even when all nodes increment concurrently', () => {
     const replicas = new Replicas(3)
     replicas.put(0, '1000')
     for (const at of [1, 2]) replicas.store(at, replicas.copies[0] as StoredObject)
@@ -158,7 +159,7 @@ describe('a counter', () => {
     expect(numberOfCounter(object?.siblings[0]?.value as Uint8Array)).toBe(950n)
   })
 
-  it('stays small when names are many, and when nodes write for years', () => {
+  it('stays small with many increment IDs, and shrinks once they expire', () => {
     const replicas = new Replicas(3)
     for (let time = 0; time < 500; time++) {
       replicas.operate(time % 3, adding(1, `name ${time}`))
@@ -167,7 +168,7 @@ describe('a counter', () => {
     const settled = replicas.settle() as StoredObject
     expect(numberOfCounter(settled.siblings[0]?.value as Uint8Array)).toBe(500n)
     expect(settled.siblings[0]?.value.length).toBeLessThan(3 * 65 * 50)
-    // The names are old.
+    // Let the IDs expire.
     replicas.wall += 700_000
     for (const at of [0, 1, 2]) replicas.operate(at, adding(1))
     const later = replicas.settle() as StoredObject
@@ -181,7 +182,7 @@ describe('a set', () => {
     fc.assert(
       fc.property(steps(inSet), (all) => {
         const replicas = new Replicas(nodes)
-        // For each member the events that added it, as far as each copy has seen them, and which are removed.
+        // The model: for each replica, the add events that it has seen, and those that it knows were removed.
         const seen = Array.from({ length: nodes }, () => new Set<string>())
         const removed = Array.from({ length: nodes }, () => new Set<string>())
         const sentSets: (readonly [Set<string>, Set<string>])[] = []
@@ -213,7 +214,7 @@ describe('a set', () => {
 })
 
 describe('a map', () => {
-  it('has the bytes of its items, in their order, after any change', () => {
+  it('keeps its items sorted and canonically encoded after any change', () => {
     const names = fc.uniqueArray(fc.string({ maxLength: 2 }), { minLength: 1, maxLength: 6 })
     const change = fc.tuple(fc.constantFrom('put-fields', 'delete-fields', 'add-members-to-field'), names)
     fc.assert(
@@ -248,7 +249,7 @@ describe('a map', () => {
     )
   })
 
-  it('keeps writes of different fields, the later of two writes of one field, and all additions', () => {
+  it('keeps writes to different fields, the later of two writes to one field, and all increments', () => {
     const replicas = new Replicas(3)
     const put = (at: number, name: string, value: string) =>
       replicas.operate(at, operation('put-fields', [...parts(name), Buffer.from(`\0${value}`)]))
@@ -266,7 +267,7 @@ describe('a map', () => {
     expect(replicas.settle()?.siblings[0]).toMatchObject({ deleted: true })
   })
 
-  it('adds to a number that was written as text, and refuses other text', () => {
+  it('increments a field that holds a numeric string, and refuses other strings', () => {
     const replicas = new Replicas(1)
     const field = (text: string) => operation('put-fields', [...parts('n'), Buffer.from(`\0${text}`)])
     const one = operation('add-to-field', parts('n'), { amount: 1n })
@@ -281,7 +282,7 @@ describe('a map', () => {
 
 describe('a replacement', () => {
   it.each(['last-write-wins', 'siblings'] as const)(
-    'survives every late copy of earlier writes (%s)',
+    'survives the late arrival of any earlier write (%s)',
     (mode) => {
       fc.assert(
         fc.property(steps(add, inSet, field, put, replace, expire), node, (earlier, at) => {

@@ -1,4 +1,5 @@
-// Numbers in stored bytes, sums of decimal fractions with the digits of Redis, and the encodings of operations and results.
+// Parsing numbers from stored bytes, adding decimals with the same digits as Redis, and encoding operations
+// and results.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -15,8 +16,8 @@ import { runs } from '../../support/runs.js'
 
 const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })
 
-describe('a whole number', () => {
-  it('is read from text and from MessagePack', () => {
+describe('an integer', () => {
+  it('is parsed from a string and from MessagePack', () => {
     fc.assert(
       fc.property(int64, (number) => {
         expect(integerOf(codecs.text, Buffer.from(number.toString()))).toBe(number)
@@ -28,7 +29,7 @@ describe('a whole number', () => {
     )
   })
 
-  it('is not read from anything else', () => {
+  it('is not parsed from any other value', () => {
     for (const text of ['', ' 1', '1 ', '+1', '01', '-0', '1.5', 'x', '9223372036854775808', '1e3'])
       expect(integerOf(codecs.bytes, Buffer.from(text)), text).toBeUndefined()
     for (const value of [1.5, null, true, [1], { a: 1 }, '1'])
@@ -50,7 +51,7 @@ describe('a sum of decimal fractions', () => {
     expect(addDecimals(a, b)).toBe(sum)
   })
 
-  it('refuses text that is none', () => {
+  it('refuses a string that is not a decimal number', () => {
     for (const text of ['', '.', 'x', '1 ', ' 1', '1e', '1e99999', 'nan'])
       expect(addDecimals('1', text), text).toBeUndefined()
   })
@@ -59,7 +60,7 @@ describe('a sum of decimal fractions', () => {
 describe('an operation', () => {
   const bytes = fc.uint8Array({ maxLength: 40 }).map((each) => Buffer.from(each))
 
-  it('is the same after its encoding, and so is a result', () => {
+  it('and a result each survive an encoding round trip', () => {
     fc.assert(
       fc.property(
         int64,

@@ -1,5 +1,6 @@
-// A cluster of copies of one key, without messages and quorums: nodes apply operations to their own copy, and copies merge in any order.
-// Late copies, copies that come twice, and nodes that are never heard of follow from the draws.
+// The replicas of one key, without messages or quorums. Each node applies operations to its own replica, and
+// replicas merge in any order. The generated steps produce delayed and duplicated merges, and nodes whose
+// writes are never delivered.
 
 import { type Operation, operation } from '../../../src/core/crdt/operation.js'
 import { merge } from '../../../src/core/versions/merge.js'
@@ -15,7 +16,7 @@ const begin = 1_700_000_000_000
 
 export class Replicas {
   readonly copies: (StoredObject | undefined)[]
-  /** Copies on their way. */
+  /** Every state that a replica has had, any of which may still be delivered. */
   readonly sent: StoredObject[] = []
   wall = begin
   private events = 0
@@ -26,7 +27,7 @@ export class Replicas {
     this.copies = Array.from({ length: nodes }, () => undefined)
   }
 
-  /** Undefined: refused. */
+  /** Applies an operation at one node. Returns undefined if it is refused. */
   operate(at: number, wanted: Operation | 'expire', expires = 0, random = () => 0): Operated | undefined {
     this.wall++
     const local = this.copies[at]
@@ -49,7 +50,10 @@ export class Replicas {
     return made
   }
 
-  /** A put or a delete, as a gateway sends it, or without a context beside what the node holds. */
+  /**
+   * Performs a put or a delete: a direct put with last-write-wins, and otherwise a blind write that becomes a
+   * sibling.
+   */
   put(at: number, value: string | undefined): void {
     const stamp = ++this.wall * perMilli
     const isLatestOnly = this.conflicts === 'last-write-wins'
@@ -61,14 +65,16 @@ export class Replicas {
     this.store(at, write(local, undefined, only, this.conflicts, Math.floor(this.wall / 1000)))
   }
 
-  /** Every object passes through its bytes, as between nodes. */
+  /**
+   * Merges an object into a replica. The object is encoded and decoded first, as it would be between nodes.
+   */
   store(at: number, object: StoredObject): void {
     const copy = decodeObject(encodeObject(object, keyHash), keyHash)
     this.copies[at] = merge(this.copies[at], copy, this.conflicts)
     this.sent.push(this.copies[at] as StoredObject)
   }
 
-  /** All copies meet all others, twice. Returns the one that all have then. */
+  /** Merges every replica into every other, twice. Returns the object that they converge on. */
   settle(): StoredObject | undefined {
     for (let round = 0; round < 2; round++) {
       for (const copy of [...this.copies]) {

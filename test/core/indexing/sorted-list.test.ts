@@ -1,4 +1,4 @@
-// A sorted list answers as a sorted array does, whichever of its pieces are loaded.
+// A sorted list behaves like a sorted array, whichever of its pieces are loaded.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -59,7 +59,7 @@ describe('a sorted list', () => {
     },
   )
 
-  it('unites pages up to the first place behind which one of them is cut', () => {
+  it('merges pages only up to the first point at which one of them is truncated', () => {
     const pages = [
       { entries: ['a', 'c'], isCut: true },
       { entries: ['a', 'b', 'd'], isCut: false },

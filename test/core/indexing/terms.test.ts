@@ -1,5 +1,5 @@
-// Entries of an order sort as the fields of the values do, and the same whether a node reads them from stored bytes or a client gives them
-// as bounds.
+// Index entries sort in the order of the indexed fields. A node that extracts the terms from stored bytes
+// gets the same ones as a client that passes the values as bounds.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -36,8 +36,8 @@ const indexed = fc.oneof(
   fc.constantFrom('', '\0', 'a', 'a\0', 'a\0\0', 'a\u00ff', 'ab', 0, -0, 1, -1),
 )
 
-describe('an entry', () => {
-  it('sorts as the values of its fields, and then as its key', () => {
+describe('an index entry', () => {
+  it('sorts by the values of its fields, and then by its key', () => {
     fc.assert(
       fc.property(indexed, indexed, fc.constantFrom('a', 'b', 'ÿ', '\0'), (a, b, key) => {
         const [one, other] = [entryOf({ x: a }, ['x'], key), entryOf({ x: b }, ['x'], 'b')] as [
@@ -50,7 +50,7 @@ describe('an entry', () => {
     )
   })
 
-  it('has the terms that a client makes of the same values, and behind them the key', () => {
+  it('consists of the terms that a client computes from the same values, followed by the key', () => {
     fc.assert(
       fc.property(fc.array(indexed, { minLength: 1, maxLength: 3 }), (values) => {
         const value = { before: [1, { a: 'b' }], ...values, behind: new Uint8Array(300) }
@@ -94,7 +94,7 @@ describe('an entry', () => {
     expect([...new Set(terms)].sort()).toEqual(terms)
   })
 
-  it('never fails on bytes that are no MessagePack', () => {
+  it('never throws on bytes that are not valid MessagePack', () => {
     const stored = pack({ a: 1, b: 'text', c: new Date(0) }, 1_000)
     fc.assert(
       fc.property(fc.nat(stored.length - 1), fc.nat(255), fc.nat(stored.length), (at, byte, length) => {
@@ -105,7 +105,7 @@ describe('an entry', () => {
     )
   })
 
-  it('of a long text keeps its beginning, which no bound equals', () => {
+  it('of a long string keeps only a prefix, which no bound equals', () => {
     const long = 'x'.repeat(2_000)
     const entry = entryOf({ x: long }, ['x']) as string
     expect(entry.length).toBeLessThan(1_100)

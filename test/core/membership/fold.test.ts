@@ -1,5 +1,5 @@
-// The ring of a history: the same for the same set of entries, in whatever order they arrive. A successor gets exactly
-// the partitions of the node that it replaces.
+// The ring derived from a membership history depends only on the set of entries, not on their order of
+// arrival. A successor gets exactly the partitions of the node that it replaces.
 
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
@@ -36,7 +36,7 @@ const replacing = (node: number, successor: number, weight = 1): Change => ({
 })
 
 describe('the ring of a history', () => {
-  it('is the ring that is planned from nothing for the founding nodes', () => {
+  it('equals the ring that is planned from scratch for the founding nodes', () => {
     const options = { ...base, epoch: 2, nodes: [1, 2, 3] }
     expect(ring(begun)).toEqual(createRing(options))
     expect(ring(emptyHistory)).toBeUndefined()
@@ -74,7 +74,7 @@ describe('the ring of a history', () => {
     )
   })
 
-  it('is the same when it is derived from an earlier ring, and when that one does not fit', () => {
+  it('is the same when derived from an earlier ring, even one of an unrelated history', () => {
     fc.assert(
       fc.property(generatedHistory, fc.nat(8), generatedHistory, (history, length, other) => {
         const earlier = { entries: history.entries.slice(0, length) }
@@ -115,7 +115,8 @@ describe('the ring of a history', () => {
     // A successor with a greater weight also gets other partitions.
     const heavier = ring(appendChange(begun, 1, 2_000, [replacing(2, 9, 3)])) as Ring
     expect(heavier.owners.filter((owner) => owner === 9).length).toBeGreaterThan(6)
-    // So does one in another zone, since copies that were apart may not be apart any more.
+    // A successor in another zone also causes a rebalance, since replicas that were in separate zones may no
+    // longer be.
     for (const [place, times] of [
       [{ host: 'h' }, 1],
       [{ zone: 'z' }, 2],
@@ -134,7 +135,7 @@ describe('the ring of a history', () => {
     expect(swapped.owners).toEqual(before.owners.map((owner) => ([0, 2, 1, 3] as const)[owner] as number))
   })
 
-  it('has as many copies as members, up to the configured number', () => {
+  it('has as many replicas as members, up to the configured number', () => {
     const one = ring(founded([1])) as Ring
     expect(one.copies).toBe(1)
     const four = appendChange(founded([1]), 1, 2_000, [joining(2), joining(3), joining(4)])

@@ -1,4 +1,4 @@
-// Generators of histories of membership, and a simple way to distribute partitions, for the tests of membership.
+// Generators of membership histories, and a simple rebalancing function, for the membership tests.
 
 import fc from 'fast-check'
 import type { Change, Entry } from '../../../src/core/membership/change.js'
@@ -25,7 +25,7 @@ const change: fc.Arbitrary<Change> = fc.oneof(
   fc.record({ kind: fc.constant('weight'), node, weight }),
 )
 
-/** Keeps the changes of a plan that name each node only once. */
+/** A plan, filtered so that it names each node only once. */
 export const plan: fc.Arbitrary<readonly Change[]> = fc
   .array(change, { minLength: 1, maxLength: 4 })
   .map((changes) => {
@@ -39,7 +39,7 @@ export const plan: fc.Arbitrary<readonly Change[]> = fc
   })
   .filter((changes) => changes.length > 0)
 
-/** Times, issuers and serials that coincide, also for entries with different changes. */
+/** An entry whose time, issuer and serial often coincide with those of an entry with different changes. */
 export const anyEntry: fc.Arbitrary<Entry> = fc.record({
   at: fc.oneof(fc.integer({ min: 0, max: 6 }), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
   issuer: fc.integer({ min: 1, max: 3 }),

@@ -1,5 +1,6 @@
-// Histories as bytes: decoding returns the encoded history. Damaged bytes give `Malformed` or another valid history,
-// never another exception, and take no more memory than their length justifies.
+// The encoding of membership histories. Decoding returns the history that was encoded. Corrupt bytes yield
+// `Malformed` or another valid history, never another exception, and allocate no more memory than their
+// length justifies.
 
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
@@ -25,7 +26,7 @@ function decodedOrMalformed(bytes: Uint8Array): History | Malformed {
   }
 }
 
-/** With the right checksum, as for deliberate changes. */
+/** Recomputes the checksum, as a deliberate change would. */
 function resealed(bytes: Uint8Array): Uint8Array {
   const writer = new Writer(16)
   writer.raw(bytes.subarray(0, -4))
@@ -35,8 +36,8 @@ function resealed(bytes: Uint8Array): Uint8Array {
 
 const plain = (history: History): unknown => JSON.parse(JSON.stringify(history))
 
-describe('a history is encoded and decoded', () => {
-  it('the same, byte for byte and digest for digest', () => {
+describe('an encoded history', () => {
+  it('decodes to the same history, with the same digest and bytes', () => {
     fc.assert(
       fc.property(generatedHistory, (history) => {
         const bytes = encodeHistory(history)
@@ -48,22 +49,22 @@ describe('a history is encoded and decoded', () => {
     )
   })
 
-  it('in few bytes', () => {
+  it('is compact', () => {
     expect(encodeHistory(emptyHistory).length).toBe(6)
-    // 30 nodes founded together: 12 bytes each, and 13 for the entry.
+    // 30 nodes founded together take 12 bytes each, plus 9 for the entry.
     const nodes = Array.from({ length: 30 }, (_, i) => i + 1)
     expect(encodeHistory(founded(nodes, 1_700_000_000_000)).length).toBe(6 + 9 + 30 * 12)
   })
 })
 
-describe('damaged bytes', () => {
+describe('corrupt bytes', () => {
   function expectInOrder(result: History | Malformed): void {
     if (result instanceof Malformed) return
     expect(plain(historyOf(result.entries))).toEqual(plain(result))
     for (const { changes } of result.entries) expect(problemIn(changes)).toBeUndefined()
   }
 
-  it('truncated anywhere, or with extra bytes at their end', () => {
+  it('are malformed when truncated anywhere or followed by extra bytes', () => {
     fc.assert(
       fc.property(generatedHistory, fc.nat(), (history, length) => {
         const bytes = encodeHistory(history)
@@ -73,7 +74,7 @@ describe('damaged bytes', () => {
     )
   })
 
-  it('changed in a few places', () => {
+  it('are malformed after a few changes, or decode to a valid history if the checksum was fixed', () => {
     const change = fc.tuple(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), fc.nat(255))
     fc.assert(
       fc.property(generatedHistory, fc.array(change, { minLength: 1, maxLength: 4 }), (history, changes) => {
@@ -86,7 +87,7 @@ describe('damaged bytes', () => {
     )
   })
 
-  it('of no history at all', () => {
+  it('that are random noise are malformed or decode to a valid history', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 4, maxLength: 120 }), fc.boolean(), (noise, isMarked) => {
         if (isMarked) noise[0] = 1
@@ -97,7 +98,7 @@ describe('damaged bytes', () => {
     )
   })
 
-  it('in the wrong order, or with an entry twice', () => {
+  it('are malformed if entries are out of order or duplicated', () => {
     const [a, b] = [founded([1], 1_000).entries[0], founded([2], 2_000).entries[0]] as never[]
     for (const entries of [
       [b, a],
@@ -107,10 +108,10 @@ describe('damaged bytes', () => {
     }
   })
 
-  it('that declare more than they hold take no memory', () => {
+  it('that declare a huge length allocate no memory for it', () => {
     const lengths = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f]
     const texts = [
-      // Entries; changes of an entry; bytes of a host's name.
+      // The huge length is that of the entries, of an entry's changes, and of a host's name.
       [1, ...lengths],
       [1, 1, 0, 1, 1, ...lengths],
       [1, 1, 0, 1, 1, 1, 0, 1, 0, 0, 0, 0, 0, 0, 0xf0, 0x3f, ...lengths],

@@ -1,5 +1,5 @@
-// The history of membership, Dynamo 4.8.1: a set of entries that merges by union, and the members that follow from
-// entries which were issued concurrently.
+// The membership history (Dynamo 4.8.1): a set of entries that merges by union, and the members that result
+// from concurrently issued entries.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -20,8 +20,8 @@ import { anyEntry, founded, generatedHistory, historyOf, joining, leaving } from
 const nodesOf = (history: History) => membersOf(history).map(({ node }) => node)
 const texts = (history: History) => history.entries.map((entry) => JSON.stringify(Object.assign({}, entry)))
 
-describe('two histories merge to what either knows', () => {
-  it('to the union of both, in order, whatever they are', () => {
+describe('merging two histories', () => {
+  it('yields the sorted union of their entries', () => {
     fc.assert(
       fc.property(generatedHistory, generatedHistory, (a, b) => {
         const merged = mergeHistories(a, b)
@@ -34,7 +34,7 @@ describe('two histories merge to what either knows', () => {
     )
   })
 
-  it('in either order, in any grouping, any number of times', () => {
+  it('is commutative, associative and idempotent', () => {
     fc.assert(
       fc.property(generatedHistory, generatedHistory, generatedHistory, (a, b, c) => {
         expect(mergeHistories(a, b)).toEqual(mergeHistories(b, a))
@@ -47,7 +47,7 @@ describe('two histories merge to what either knows', () => {
     )
   })
 
-  it('and have one digest when they are equal, and only then', () => {
+  it('yields the same digest in either order, and only equal histories share a digest', () => {
     fc.assert(
       fc.property(generatedHistory, generatedHistory, (a, b) => {
         expect(digestOf(mergeHistories(a, b))).toBe(digestOf(mergeHistories(b, a)))
@@ -58,7 +58,7 @@ describe('two histories merge to what either knows', () => {
     )
   })
 
-  it('entries have one total order', () => {
+  it('relies on a total order of entries', () => {
     fc.assert(
       fc.property(anyEntry, anyEntry, anyEntry, (a, b, c) => {
         expect(Math.sign(compareEntries(a, b))).toBe(0 - Math.sign(compareEntries(b, a)))
@@ -82,19 +82,19 @@ describe('the members', () => {
     expect(membersOf(back)[2]).toEqual({ node: 3, weight: 2, host: 'h', zone: 'z' })
   })
 
-  it('two nodes that join through two others at once are both members', () => {
+  it('include both nodes after two concurrent joins', () => {
     const [a, b] = [of(begun, 1, 2_000, joining(4)), of(begun, 2, 2_000, joining(5))]
     expect(nodesOf(mergeHistories(a, b))).toEqual([1, 2, 3, 4, 5])
   })
 
-  it('a node that joins through two others at once is a member by the earlier entry', () => {
+  it('include a node once after two concurrent joins of it, as the earlier entry describes it', () => {
     const [a, b] = [of(begun, 1, 2_000, joining(4, 2)), of(begun, 2, 1_999, joining(4, 3))]
     expect(membersOf(mergeHistories(a, b)).filter(({ node }) => node === 4)).toMatchObject([{ weight: 3 }])
     // One leave suffices.
     expect(nodesOf(of(mergeHistories(a, b), 1, 3_000, leaving(4)))).toEqual([1, 2, 3])
   })
 
-  it('of a concurrent leave and join of one node the later counts; at equal times that of the larger issuer', () => {
+  it('follow the later of a concurrent leave and join, with ties going to the larger issuer', () => {
     const out = of(begun, 1, 2_000, leaving(3))
     const cases = [
       { leftAt: 3_000, joinedAt: 3_001, isIn: true },
@@ -102,7 +102,7 @@ describe('the members', () => {
       { leftAt: 3_000, joinedAt: 3_000, isIn: true },
     ]
     for (const { leftAt, joinedAt, isIn } of cases) {
-      // Node 1 does not know that it has left, so for it node 3 may leave.
+      // Node 1 does not know that node 3 has already left, so it accepts the leave.
       const left = of(begun, 1, leftAt, leaving(3))
       const joined = of(out, 2, joinedAt, joining(3))
       expect(nodesOf(mergeHistories(left, joined)).includes(3)).toBe(isIn)
@@ -110,20 +110,20 @@ describe('the members', () => {
     }
   })
 
-  it('a change whose issuer knows of another comes after it, whatever the clock says', () => {
+  it('reflect a change after those that its issuer knew of, whatever the clock says', () => {
     const left = of(begun, 1, 9_000_000, leaving(3))
     const back = of(left, 2, 5, joining(3))
     expect(nodesOf(back)).toEqual([1, 2, 3])
     expect(back.entries.at(-1)).toMatchObject({ at: 9_000_001, issuer: 2, serial: 1 })
   })
 
-  it('when the last two nodes leave at the same time, one of them stays', () => {
+  it('keep one node when the last two leave concurrently', () => {
     const two = founded([1, 2])
     const merged = mergeHistories(of(two, 1, 2_000, leaving(1)), of(two, 2, 2_001, leaving(2)))
     expect(nodesOf(merged)).toEqual([2])
   })
 
-  it('of two successors of one node the earlier takes its place, and the other is no member', () => {
+  it('include only the earlier of two concurrent successors of one node', () => {
     const replace = (successor: number): Change => ({
       kind: 'replace',
       node: 3,
@@ -136,7 +136,7 @@ describe('the members', () => {
     expect(nodesOf(merged)).toEqual([1, 2, 4])
   })
 
-  it('an issuer that lost its data and counts from 1 again undoes nothing', () => {
+  it('are not affected when an issuer that lost its data reuses a serial number', () => {
     const before = of(emptyHistory, 1, 2_000, joining(1))
     const after = of(emptyHistory, 1, 2_000, joining(1), joining(2))
     expect(after.entries[0]).toMatchObject({ at: 2_000, issuer: 1, serial: 1 })
@@ -146,7 +146,7 @@ describe('the members', () => {
     expect(nodesOf(merged)).toEqual([1, 2])
   })
 
-  it('any entries are folded without an exception, and once there is a member there is always one', () => {
+  it('can be derived from any entries, and are never empty after the founding', () => {
     fc.assert(
       fc.property(fc.array(anyEntry, { maxLength: 12 }), (entries) => {
         const { entries: sorted } = historyOf(entries)
@@ -162,7 +162,7 @@ describe('the members', () => {
   })
 })
 
-describe('a plan is issued', () => {
+describe('a plan', () => {
   const begun = founded([1, 2, 3])
 
   const code = (plan: unknown, history = begun) => {
@@ -175,10 +175,10 @@ describe('a plan is issued', () => {
     }
   }
 
-  it('when all its changes are possible', () => {
+  it('is issued when all its changes are possible', () => {
     expect(code([leaving(1), joining(4), { kind: 'weight', node: 2, weight: 3 }])).toBe('issued')
     expect(code([leaving(1), leaving(2)])).toBe('issued')
-    // The only member may leave when another joins by the same plan.
+    // The only member may leave if another node joins in the same plan.
     expect(code([leaving(1), joining(2)], founded([1]))).toBe('issued')
     const replaced = { kind: 'replace', node: 3, successor: 9, weight: 1, host: 'h', zone: 'z' }
     expect(code([replaced])).toBe('issued')
@@ -215,11 +215,11 @@ describe('a plan is issued', () => {
       [{ kind: 'join', node: 4, weight: 1 }],
       'host and zone are at most 64 printable ASCII characters, without spaces',
     ],
-  ])('and refused when not: %j', (changes, reason) => {
+  ])('is refused with a reason: %j', (changes, reason) => {
     expect(code(changes)).toBe(`membership-invalid: ${reason}`)
   })
 
-  it('not beyond the limit, which only a merge may exceed', () => {
+  it('is refused when the history is full, although a merge may exceed the limit', () => {
     const full: History = {
       entries: Array.from({ length: limits.membershipChangesMax - 3 }, (_, i) => ({
         at: 2_000 + i,
@@ -233,7 +233,7 @@ describe('a plan is issued', () => {
     expect(mergeHistories(merged, founded([5], 9_999_999)).entries.length).toBe(merged.entries.length + 1)
   })
 
-  it('with a later time than all known entries, and a serial of its own', () => {
+  it('gets a later time than all known entries, and a unique serial number', () => {
     let history = begun
     for (let i = 0; i < 20; i++) {
       const issuer = 1 + (i % 3)

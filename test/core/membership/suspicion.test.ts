@@ -1,10 +1,14 @@
-// The failure detector alone, on a simulated clock. A node that does not answer a request is probed, then suspected,
-// then probed ever more rarely. An answer clears it. A node without open requests is not checked.
+// The failure detector in isolation, on a simulated clock. A node that does not respond to a request is
+// probed, then suspected, then probed with increasing backoff. A response clears the suspicion. A node
+// without outstanding requests is not checked.
 
 import { describe, expect, it } from 'vitest'
 import { probeMsMax, Suspicion, silenceMs } from '../../../src/core/membership/suspicion.js'
 
-/** Runs the detector to `until`, and answers when it probed and when it began to suspect. */
+/**
+ * Runs the detector to the time `until`. Returns the times at which it sent a probe, and at which it began to
+ * suspect a node.
+ */
 function run(suspicion: Suspicion, from: number, until: number) {
   const probes: number[] = []
   const changes: number[] = []
@@ -15,8 +19,8 @@ function run(suspicion: Suspicion, from: number, until: number) {
   return { probes, changes }
 }
 
-describe('a node with an open request', () => {
-  it('that does not answer is probed, then suspected, then probed ever more rarely', () => {
+describe('a node with an outstanding request', () => {
+  it('that does not respond is probed, then suspected, then probed with increasing backoff', () => {
     const suspicion = new Suspicion()
     suspicion.noteRequest(2, 1_000)
     suspicion.noteRequest(2, 1_100)
@@ -32,7 +36,7 @@ describe('a node with an open request', () => {
     expect(suspicion.nextDue()).toBeUndefined()
   })
 
-  it('that answers in time, or answers the probe, is not suspected', () => {
+  it('that responds in time, or responds to the probe, is not suspected', () => {
     const suspicion = new Suspicion()
     for (let at = 0; at < 10_000; at += 200) {
       suspicion.noteRequest(2, at)
@@ -45,7 +49,7 @@ describe('a node with an open request', () => {
     expect(run(suspicion, 10_300, 60_000)).toEqual({ probes: [], changes: [] })
   })
 
-  it('is not suspected after a pause of the asking node itself: it is probed first', () => {
+  it('is probed first, not suspected, after the sender itself was paused', () => {
     const suspicion = new Suspicion()
     suspicion.noteRequest(2, 0)
     const probed: number[] = []
@@ -55,7 +59,7 @@ describe('a node with an open request', () => {
   })
 })
 
-it('a node without open requests is never suspected, however long it is silent', () => {
+it('a node without outstanding requests is never suspected, however long it sends nothing', () => {
   const suspicion = new Suspicion()
   suspicion.clear(3)
   expect(suspicion.nextDue()).toBeUndefined()

@@ -37,7 +37,7 @@ function leavesThatDiffer(a: VersionTree, b: VersionTree): number[] {
   return found
 }
 
-describe('a tree of versions', () => {
+describe('a hash tree', () => {
   it('does not depend on the order of changes', () => {
     fc.assert(
       fc.property(changes, fc.infiniteStream(fc.nat()), (all, order) => {
@@ -84,7 +84,7 @@ describe('a tree of versions', () => {
     )
   })
 
-  it('has its leaves in hash order, each as large as the next', () => {
+  it('divides the hash range of its partition into equal leaves, in order', () => {
     for (const partitions of [1, 16, 100, 256, 65_536]) {
       const leaves = leavesOf(partitions)
       expect(depthOf(leaves)).toBe(leaves === fanOut ? 1 : 2)
@@ -98,7 +98,7 @@ describe('a tree of versions', () => {
     }
   })
 
-  it('takes at most 8 MiB a node, however many partitions there are', () => {
+  it('takes at most 16 MiB per node for all its leaves, however many partitions there are', () => {
     for (const partitions of [1, 256, 1024, 1025, 65_536]) {
       expect(partitions * leavesOf(partitions) * 8).toBeLessThanOrEqual(16 * 1024 * 1024)
     }
@@ -112,7 +112,7 @@ describe('a signature', () => {
     return signature
   }
 
-  it('is empty only without contents', () => {
+  it('is zero only for an absent object', () => {
     expect(signatureOf(undefined, 5)).toEqual({ high: 0, low: 0 })
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 8, maxLength: 64 }), word, (bytes, hash) => {
@@ -122,7 +122,7 @@ describe('a signature', () => {
     )
   })
 
-  it('differs when a stamp, a checksum, a length or a key differs', () => {
+  it('differs when the timestamp, checksum, length or key differs', () => {
     const seen = new Set<string>()
     const base = Buffer.alloc(40, 7)
     const variants: [Buffer, number][] = [

@@ -1,6 +1,6 @@
-// Acknowledgements that are packed into one frame arrive one by one and in order. Other messages, and acknowledgements
-// between partitions or from hinted handoff, are sent by themselves. A new life never gets the acknowledgements for the
-// old one, even when both are sent in one turn.
+// Acknowledgements that are packed into one frame arrive individually and in order. Other messages are sent
+// unpacked, as are acknowledgements between partitions or from hinted handoff. A new incarnation never gets
+// the acknowledgements meant for the old one, even when both are sent in one turn.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -64,7 +64,7 @@ test('acknowledgements are unpacked as they were packed, in order', () => {
   )
 })
 
-test('every other message is sent by itself, and decoded as it was', () => {
+test('only plain acknowledgements are packed, and any envelope can be decoded on its own', () => {
   fc.assert(
     fc.property(anyEnvelope, (envelope) => {
       const { message, to, from, deadline } = envelope
@@ -82,7 +82,7 @@ test('every other message is sent by itself, and decoded as it was', () => {
   )
 })
 
-test('one between partitions, to hinted handoff or from it is encoded with both addresses', () => {
+test('an acknowledgement between partitions, or to or from hinted handoff, is not packed', () => {
   const message = { type: 'replicated', level: 'memory' } as const
   const rest = { request: 1, deadline: 0, message }
   expect(Acknowledgements.accepts({ to: vnodeAddress(2, 1), from: vnodeAddress(1, 2), ...rest })).toBe(false)
@@ -94,7 +94,7 @@ test('one between partitions, to hinted handoff or from it is encoded with both 
   ).toBe(false)
 })
 
-test('damaged bytes are malformed, or acknowledge something else', () => {
+test('corrupt bytes either decode or throw Malformed', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       try {
@@ -106,7 +106,7 @@ test('damaged bytes are malformed, or acknowledge something else', () => {
   )
 })
 
-test('when a life ends between two acknowledgements of a turn, each life gets only its own', () => {
+test('when a node restarts between two acknowledgements of a turn, each incarnation gets only its own', () => {
   const ring = createRing({
     epoch: 1,
     partitions: 4,

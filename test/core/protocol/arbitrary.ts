@@ -1,4 +1,5 @@
-// Any envelope that may travel between threads: one generator for each type of message. codec.test.ts names the missing ones.
+// Generators for every envelope that can travel between threads, one per message type. codec.test.ts reports
+// any that are missing.
 
 import fc from 'fast-check'
 import { type ErrorCode, errorTable } from '../../../src/base/errors.js'

@@ -1,5 +1,6 @@
-// Envelopes as bytes: decoding returns the encoded envelope, for every message that travels between threads. Damaged bytes give `Malformed` or
-// another envelope, never another exception, and take no more memory than their length justifies.
+// The encoding of envelopes. Decoding returns the envelope that was encoded, for every message that travels
+// between threads. Corrupt bytes yield `Malformed` or another envelope, never another exception, and allocate
+// no more memory than their length justifies.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -25,7 +26,10 @@ function decodedOrMalformed(bytes: Buffer): Envelope | Malformed {
   }
 }
 
-/** Records of fast-check and MessagePack maps have other prototypes; typed arrays come back as Buffers. */
+/**
+ * Normalizes a value for comparison. fast-check records and MessagePack maps have different prototypes, and
+ * typed arrays are decoded as Buffers.
+ */
 function comparable(value: unknown): unknown {
   if (value instanceof Uint8Array) return `bytes ${Buffer.from(value).toString('hex')}`
   if (value instanceof Uint16Array) return `words ${[...value].join(' ')}`
@@ -39,7 +43,7 @@ it('every message that travels between threads has a generator in arbitrary.ts',
   expect([...messageTypes].sort()).toEqual([...crossThreadTypes].sort())
 })
 
-describe('a message is the same after encoding and decoding', () => {
+describe('a message survives an encoding round trip', () => {
   it.each(messageTypes)('%s', (type) => {
     fc.assert(
       fc.property(envelopeOf(type), (envelope) => {
@@ -49,7 +53,7 @@ describe('a message is the same after encoding and decoding', () => {
     )
   })
 
-  it('also from the middle of a buffer, and its addresses are the shared objects', () => {
+  it('from the middle of a buffer, and its addresses are the interned objects', () => {
     fc.assert(
       fc.property(anyEnvelope, fc.nat(40), (envelope, before) => {
         const bytes = encoded(envelope)
@@ -63,7 +67,7 @@ describe('a message is the same after encoding and decoding', () => {
   })
 })
 
-describe('damaged bytes', () => {
+describe('corrupt bytes', () => {
   const known = new Set<string>(messageTypes)
 
   function expectHarmless(bytes: Buffer): void {
@@ -72,7 +76,7 @@ describe('damaged bytes', () => {
     expect(known.has(result.message.type), `a message of type ${result.message.type}`).toBe(true)
   }
 
-  it('cut off anywhere', () => {
+  it('that are truncated anywhere are malformed or decode to a known message type', () => {
     fc.assert(
       fc.property(
         anyEnvelope,
@@ -86,7 +90,7 @@ describe('damaged bytes', () => {
     )
   })
 
-  it('changed in a few places', () => {
+  it('with a few changes are malformed or decode to a known message type', () => {
     const change = fc.tuple(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), fc.nat(255))
     fc.assert(
       fc.property(anyEnvelope, fc.array(change, { minLength: 1, maxLength: 4 }), (envelope, changes) => {
@@ -98,7 +102,7 @@ describe('damaged bytes', () => {
     )
   })
 
-  it('of no message at all', () => {
+  it('that are random noise are malformed or decode to a known message type', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), fc.nat(7), (noise, code) => {
         const bytes = Buffer.from(noise)
@@ -109,9 +113,10 @@ describe('damaged bytes', () => {
     )
   })
 
-  it('that declare more than they hold take no memory', () => {
+  it('that declare a huge length allocate no memory for it', () => {
     const header = encoded({ ...sample, message: { type: 'probe' } }).subarray(0, 20)
-    // Lengths of MessagePack's arrays, maps, strings, bytes and extensions: 32 bits, nothing behind them.
+    // MessagePack's arrays, maps, strings, binaries and extensions with a 32-bit length, and no data after
+    // it.
     for (const tag of [0xdd, 0xdf, 0xdb, 0xc6, 0xc9]) {
       for (const length of [
         [0x01, 0xc9, 0xc3, 0x80],

@@ -1,4 +1,5 @@
-// The tally against a slow reference that keeps sets and considers the best case of all open answers.
+// Compares the tallies with a slow reference model, which keeps sets and considers the best case for all
+// outstanding responses.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -65,15 +66,15 @@ class ReadModel {
   verdict(n: number, r: number): ReadVerdict {
     const answered = new Set([...this.complete, ...this.incomplete])
     if (this.complete.size >= r || answered.size === n) return 'enough'
-    // The best case: every replica that is still silent answers, and lacks nothing.
+    // The best case: every replica that has not responded yet responds, and is complete.
     const open = indexes(n).filter((index) => !answered.has(index) && !this.failed.has(index))
     if (open.length === 0) return 'lost'
     return this.complete.size + open.length >= r || answered.size + open.length === n ? 'waiting' : 'lost'
   }
 }
 
-describe('writes', () => {
-  it('agree with the model after every note, for every n, w and dw', () => {
+describe('a write tally', () => {
+  it('agrees with the model after every response, for every n, w and dw', () => {
     const met = new Set<WriteVerdict>()
     fc.assert(
       fc.property(quorum, fc.nat(16), notes, ({ n, r: w }, level, all) => {
@@ -93,7 +94,7 @@ describe('writes', () => {
     expect([...met].sort()).toEqual(['lost', 'ok', 'waiting'])
   })
 
-  it('once ok, stay ok, whatever is noted later', () => {
+  it('stays ok once it is ok, whatever responses follow', () => {
     fc.assert(
       fc.property(quorum, notes, ({ n, r: w }, all) => {
         const tally = new WriteTally(n, w, Math.min(1, w))
@@ -109,7 +110,7 @@ describe('writes', () => {
     )
   })
 
-  it('wait for the level too: w replicas have stored it, none durably yet', () => {
+  it('keeps waiting when w replicas have stored the write, but none durably', () => {
     const tally = new WriteTally(3, 2, 1)
     noteStored(tally, 0, false)
     noteStored(tally, 1, false)
@@ -118,7 +119,7 @@ describe('writes', () => {
     expect(writeVerdict(tally)).toBe('ok')
   })
 
-  it('a replica that stored and then failed counts as stored, and will not become durable', () => {
+  it('counts a replica that stored and then failed as stored, but never as durable', () => {
     const tally = new WriteTally(2, 1, 1)
     noteStored(tally, 0, false)
     noteFailed(tally, 0)
@@ -127,7 +128,7 @@ describe('writes', () => {
     expect(writeVerdict(tally)).toBe('lost')
   })
 
-  it('a repeated message counts once', () => {
+  it('counts a duplicated response once', () => {
     const tally = new WriteTally(3, 2, 0)
     for (let i = 0; i < 100; i++) noteStored(tally, 2, true)
     expect(writeVerdict(tally)).toBe('waiting')
@@ -137,13 +138,13 @@ describe('writes', () => {
     expect(writeVerdict(tally)).toBe('lost')
   })
 
-  it('with w and dw of 0 nothing is waited for', () => {
+  it('is ok immediately when w and dw are 0', () => {
     expect(writeVerdict(new WriteTally(3, 0, 0))).toBe('ok')
   })
 })
 
-describe('reads', () => {
-  it('agree with the model after every note, for every n and r', () => {
+describe('a read tally', () => {
+  it('agrees with the model after every response, for every n and r', () => {
     const met = new Set<ReadVerdict>()
     fc.assert(
       fc.property(quorum, notes, ({ n, r }, all) => {
@@ -160,7 +161,7 @@ describe('reads', () => {
     expect([...met].sort()).toEqual(['enough', 'lost', 'waiting'])
   })
 
-  it('a replica that is catching up does not count toward r', () => {
+  it('does not count a replica that is catching up toward r', () => {
     const tally = readTally(3, 2)
     noteRead(tally, 0, true)
     noteRead(tally, 1, false)
@@ -169,7 +170,7 @@ describe('reads', () => {
     expect(readVerdict(tally)).toBe('enough')
   })
 
-  it('unless all n have answered: no further answer can add anything', () => {
+  it('is satisfied by n incomplete replicas, because no further response can add anything', () => {
     const tally = readTally(3, 2)
     for (const index of [0, 1, 2]) {
       expect(readVerdict(tally)).toBe('waiting')
@@ -185,7 +186,7 @@ describe('reads', () => {
     expect(readVerdict(tally)).toBe('lost')
   })
 
-  it('a replica that answers again when it has caught up counts then', () => {
+  it('counts a replica that responds again after it has caught up', () => {
     const tally = readTally(2, 1)
     noteRead(tally, 0, false)
     noteRead(tally, 0, true)

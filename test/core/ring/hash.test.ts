@@ -1,4 +1,4 @@
-// The default hash against its published vectors, and at its edges.
+// The default hash function, checked against its published test vectors and in edge cases.
 
 import { describe, expect, test } from 'vitest'
 import { type HashSeed, hashKey } from '../../../src/core/ring/hash.js'
@@ -28,11 +28,14 @@ describe('HalfSipHash-2-4', () => {
     expect(published).toHaveLength(64)
   })
 
-  test.each(published.map((bytes, length) => [length, bytes] as const))('%i bytes: %s', (length, bytes) => {
-    expect(hashKey(publishedSeed, message(length))).toBe(Buffer.from(bytes, 'hex').readUInt32LE(0))
-  })
+  test.each(published.map((bytes, length) => [length, bytes] as const))(
+    'matches the vector for %i bytes: %s',
+    (length, bytes) => {
+      expect(hashKey(publishedSeed, message(length))).toBe(Buffer.from(bytes, 'hex').readUInt32LE(0))
+    },
+  )
 
-  test('bytes above 127 count in full, in every place of a word', () => {
+  test('bytes above 127 count in full, at every position in a word', () => {
     const hashes = new Set<number>()
     for (let place = 0; place < 8; place++) {
       for (const byte of [0x00, 0x7f, 0x80, 0xff]) {

@@ -1,5 +1,5 @@
-// A key packed after the prefix of its bucket equals both packed as one text, wherever the text is cut: the same words,
-// the same hash and the same place on the ring.
+// Packing a key after its bucket's prefix equals packing both as one string, wherever the string is split. It
+// gives the same words, the same hash and the same position on the ring.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -10,11 +10,11 @@ import { runs } from '../../support/runs.js'
 
 const binary = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString('latin1'))
 
-test('its words are the bytes in native byte order, and the last word is padded with zeros', () => {
+test('a packed key holds its bytes in native byte order, and the last word is padded with zeros', () => {
   fc.assert(
     fc.property(binary, fc.array(binary, { minLength: 1, maxLength: 5 }), (head, keys) => {
       const sought = new KeyWords(head)
-      // One after the other: the next key has no bytes of the last one, whichever is longer.
+      // Reuse the buffer, to check that no bytes of the previous key remain, whichever key is longer.
       for (const key of keys) {
         const all = sought.pack(key)
         const bytes = Buffer.from(head + key, 'latin1')
@@ -31,7 +31,7 @@ test('its words are the bytes in native byte order, and the last word is padded 
   )
 })
 
-test('the answer tells whether the string is binary', () => {
+test('the return value of pack shows whether the string has non-ASCII or non-Latin-1 characters', () => {
   for (let length = 1; length < 12; length++) {
     for (let at = 0; at < length; at++) {
       const key = `${'a'.repeat(at)}€${'a'.repeat(length - at - 1)}`
@@ -42,7 +42,7 @@ test('the answer tells whether the string is binary', () => {
 })
 
 test.each(['halfsip', 'md5'] as const)(
-  'a key lies where the whole of it lies, in each generation (%s)',
+  'a packed key has the ring position of the whole key, in every generation (%s)',
   (hash) => {
     const ring = createRing({ epoch: 1, partitions: 64, copies: 3, hash, seed: [5, 6], nodes: [1, 2, 3] })
     fc.assert(
@@ -58,7 +58,7 @@ test.each(['halfsip', 'md5'] as const)(
   },
 )
 
-test('a copy is the same key, and stays when the original changes', () => {
+test('a copy holds the same key, and is unaffected when the original changes', () => {
   fc.assert(
     fc.property(binary, fc.array(binary, { minLength: 1, maxLength: 5 }), (head, keys) => {
       const sought = new KeyWords(head)

@@ -13,12 +13,12 @@ const vectors = [
   ['1234567890'.repeat(8), 0x57edf4a2],
 ] as const
 
-describe('MD5 position', () => {
-  test.each(vectors)('of %j', (text, position) => {
+describe('the MD5 position', () => {
+  test.each(vectors)('of %j matches the RFC', (text, position) => {
     expect(md5Position(text)).toBe(position)
   })
 
-  test('a character is a byte, not its UTF-8', () => {
+  test('treats each character as one byte, not as UTF-8', () => {
     expect(md5Position('\xe9')).not.toBe(md5Position('\xc3\xa9'))
   })
 })

@@ -1,5 +1,5 @@
-// Dynamo 6.2, strategy 3: the plan of owners against an exhaustive search for better ones. Dynamo 4.2: the nodes that take over
-// from a dead node, by a walk of every preference list.
+// Compares the initial plan of owners (Dynamo 6.2, strategy 3) with an exhaustive search for a better one.
+// Also checks which nodes take over from a dead node (Dynamo 4.2), by walking every preference list.
 
 import assert from 'node:assert/strict'
 import { describe, expect, test } from 'vitest'
@@ -7,7 +7,9 @@ import { placeOwners } from '../../../src/core/ring/placement.js'
 import { runs, some } from '../../support/runs.js'
 import { fewestRows, nodesOf, violations } from './planning/members.js'
 
-/** The reference implementation: checks every row of `span` partitions. */
+/**
+ * The reference implementation: counts the groups of `span` adjacent partitions that contain a node twice.
+ */
 function countRows(owners: ArrayLike<number>, span: number): number {
   let count = 0
   for (let start = 0; start < owners.length; start++) {
@@ -19,8 +21,9 @@ function countRows(owners: ArrayLike<number>, span: number): number {
 }
 
 /**
- * Whether any balanced plan has fewer than `bound` violating rows: tries all, up to the names of the nodes
- * (a new node is always the lowest unused one), leaving a branch when it has too many rows already.
+ * Whether any balanced plan has fewer than `bound` violating groups. It tries all plans up to a renaming of
+ * the nodes (a new node is always the lowest unused one), and abandons a branch that already has too many
+ * violations.
  */
 function existsBetter(partitions: number, nodeCount: number, span: number, bound: number): boolean {
   const plan: number[] = []
@@ -55,7 +58,7 @@ function shares(owners: Uint16Array, nodes: readonly number[]): number[] {
 }
 
 describe('a plan of owners', () => {
-  test('begins with the same nodes as any other ring of them, and their order changes from round to round', () => {
+  test('starts with the nodes in order, and varies their order from round to round', () => {
     const owners = placeOwners(40, [1, 2, 3, 4, 5, 6, 7, 8], 3)
     const rounds = Array.from({ length: 5 }, (_, round) => owners.subarray(round * 8, round * 8 + 8).join())
     expect(rounds[0]).toMatch(/^1,2,3,/)
@@ -68,30 +71,30 @@ describe('a plan of owners', () => {
     expect(violations(owners, 3)).toBe(0)
   })
 
-  test('is taken in turn when every node owns the same', () => {
+  test('is round-robin when every node owns the same number of partitions', () => {
     expect([...placeOwners(6, [7, 8, 9], 3)]).toEqual([7, 8, 9, 7, 8, 9])
   })
 
-  test('is the same whenever it is made', () => {
+  test('is deterministic', () => {
     expect(placeOwners(256, nodesOf(7), 3)).toEqual(placeOwners(256, nodesOf(7), 3))
   })
 
-  test('gives each of a few partitions its own node', () => {
+  test('gives each partition its own node when there are fewer partitions than nodes', () => {
     expect([...placeOwners(2, [4, 5, 6], 3)]).toEqual([4, 5])
   })
 
-  test('256 partitions on 3 nodes, 3 copies: the two rows over the wrap are the fewest possible', () => {
+  test('of 256 partitions on 3 nodes with n = 3 has only the two unavoidable violating groups, at the wraparound', () => {
     const owners = placeOwners(256, [1, 2, 3], 3)
     expect(violations(owners, 3)).toBe(2)
-    // Only the rows that start at 254 and 255 cross the wrap; the 254 others are clean.
+    // Only the groups that start at 254 and 255 cross the wraparound. The other 254 have no violation.
     for (let start = 0; start + 3 <= 256; start++) {
       expect(new Set(owners.subarray(start, start + 3)).size).toBe(3)
     }
   })
 })
 
-describe('against every balanced plan there is', () => {
-  // Q to 12 for all S to 6 and n to 4; wider rows (n to 6) and Q to 14 where the search is small.
+describe('in an exhaustive search of balanced plans', () => {
+  // Every Q up to 14, with every S and n up to 6.
   const cases: [number, number, number][] = []
   for (let partitions = 1; partitions <= 14; partitions++) {
     for (let nodeCount = 1; nodeCount <= 6; nodeCount++) {
@@ -99,7 +102,7 @@ describe('against every balanced plan there is', () => {
     }
   }
 
-  test.each([1, 2, 3, 4, 5, 6])('%i nodes: none has fewer violations', (nodeCount) => {
+  test.each([1, 2, 3, 4, 5, 6])('no plan for %i nodes has fewer violations', (nodeCount) => {
     for (const [partitions, , copies] of cases.filter(([, count]) => count === nodeCount)) {
       const name = `Q=${partitions} S=${nodeCount} n=${copies}`
       const span = Math.min(copies, nodeCount, partitions)
@@ -120,9 +123,9 @@ describe('against every balanced plan there is', () => {
   })
 })
 
-describe('the plans of real rings', () => {
+describe('plans for rings of realistic size', () => {
   test.each([256, 1024, 4096].slice(0, runs(3)))(
-    '%i partitions, 1 to 64 nodes, 1 to 16 copies',
+    'are balanced and have the fewest violations with %i partitions, 1 to 64 nodes and 1 to 16 replicas',
     (partitions) => {
       // Large rings take long to plan.
       const counted = nodesOf(64).filter((count) => partitions === 256 || count % 9 === 1)
@@ -143,7 +146,7 @@ describe('the plans of real rings', () => {
     300_000,
   )
 
-  test('the violating rows are the last ones before the wrap', () => {
+  test('have their violating groups only at the wraparound', () => {
     for (let nodeCount = 2; nodeCount <= 16; nodeCount++) {
       const owners = placeOwners(1000, nodesOf(nodeCount), nodeCount)
       for (let start = 0; start + nodeCount <= 1000; start++) {
@@ -155,8 +158,8 @@ describe('the plans of real rings', () => {
 })
 
 /**
- * The reference implementation: counts the partitions that each survivor takes over from `dead`; answers the largest
- * and the mean.
+ * The reference implementation: counts the partitions that each survivor takes over from `dead`, and returns
+ * the largest and the mean count.
  */
 function takenOver(owners: Uint16Array, dead: number, copies: number): { largest: number; mean: number } {
   const extra = new Map([...new Set(owners)].filter((node) => node !== dead).map((node) => [node, 0]))
@@ -174,7 +177,7 @@ function takenOver(owners: Uint16Array, dead: number, copies: number): { largest
   return { largest: Math.max(...extra.values()), mean: total / extra.size }
 }
 
-describe('what a dead node held goes to all others', () => {
+describe('the load of a dead node is spread over all others', () => {
   test.each([
     [5, 256],
     [6, 256],
@@ -192,7 +195,7 @@ describe('what a dead node held goes to all others', () => {
     }
   })
 
-  test('where there are hardly more partitions than pairs of nodes, no node takes more than two', () => {
+  test('with barely more partitions than pairs of nodes, no node takes more than two', () => {
     const owners = placeOwners(256, nodesOf(30), 3)
     for (const dead of nodesOf(30)) expect(takenOver(owners, dead, 3).largest).toBeLessThanOrEqual(2)
   })

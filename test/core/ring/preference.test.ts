@@ -1,4 +1,4 @@
-// Dynamo 4.3: the preference list on rings small enough to see.
+// Preference lists (Dynamo 4.3) on rings that are small enough to check by eye.
 
 import { describe, expect, test } from 'vitest'
 import { preferenceList } from '../../../src/core/ring/preference.js'
@@ -17,7 +17,7 @@ function ringOf(owners: readonly number[], nodes: readonly number[], epoch = 1):
 }
 
 describe('the preference list', () => {
-  test('goes clockwise from the owner, over the wrap, and skips what it has seen', () => {
+  test('goes clockwise from the owner, wraps around, and skips repeated nodes', () => {
     const ring = ringOf([1, 2, 1, 3, 2], [1, 2, 3])
     expect(preferenceList(ring, 0)).toEqual([1, 2, 3])
     expect(preferenceList(ring, 1)).toEqual([2, 1, 3])
@@ -32,7 +32,7 @@ describe('the preference list', () => {
     expect(preferenceList(ring, 2)).toEqual([5, 3, 1, 2, 4])
   })
 
-  test('256 partitions on 3 nodes: three distinct replicas also where the owners repeat at the wrap', () => {
+  test('has three distinct replicas even where owners repeat at the wraparound', () => {
     const ring = createRing({
       epoch: 1,
       partitions: 256,
@@ -46,7 +46,7 @@ describe('the preference list', () => {
     expect(preferenceList(ring, 255)).toEqual([1, 2, 3])
   })
 
-  test('is made once: a second call gives the same array, also after another ring was asked', () => {
+  test('is cached per ring: a second call returns the same array', () => {
     const one = ringOf([1, 2, 3], [1, 2, 3])
     const other = ringOf([3, 2, 1], [1, 2, 3], 2)
     const list = preferenceList(one, 1)
@@ -55,7 +55,7 @@ describe('the preference list', () => {
     expect(list).toEqual([2, 3, 1])
   })
 
-  test('equal lists are one array, so that a large ring stays small', () => {
+  test('shares one array among equal lists, so that a large ring stays small', () => {
     const nodes = Array.from({ length: 64 }, (_, i) => i + 1)
     const ring = createRing({
       epoch: 1,
@@ -66,7 +66,7 @@ describe('the preference list', () => {
       nodes,
     })
     const arrays = new Set(Array.from({ length: 65_536 }, (_, partition) => preferenceList(ring, partition)))
-    // Of 65,536 lists, those of one block of 64 rounds, and no other.
+    // The 65,536 lists repeat those of a single block of 64 rounds.
     expect(arrays.size).toBeLessThanOrEqual(4096)
   })
 })

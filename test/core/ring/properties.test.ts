@@ -11,7 +11,7 @@ import { violations } from './planning/members.js'
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff })
 const nodeSet = fc.uniqueArray(fc.integer({ min: 1, max: 64 }), { minLength: 1, maxLength: 64 })
 
-/** A ring as the cluster makes it. */
+/** A ring as the cluster plans it. */
 const planned = fc
   .record({ nodes: nodeSet, partitions: fc.integer({ min: 1, max: 2000 }), seed: fc.tuple(u32, u32) })
   .chain(({ nodes, partitions, seed }) =>
@@ -20,7 +20,7 @@ const planned = fc
       .map((copies) => createRing({ epoch: 1, partitions, copies, hash: 'halfsip', seed, nodes })),
   )
 
-/** A ring with owners in any order, as a change of members may leave it. */
+/** A ring with owners in any order, as a membership change may leave it. */
 const arbitrary = fc
   .record({ nodes: nodeSet, picks: fc.array(fc.nat(1000), { minLength: 1, maxLength: 300 }) })
   .map(({ nodes, picks }) => {
@@ -50,7 +50,7 @@ function walk(ring: Ring, partition: number): number[] {
 }
 
 describe('the preference list', () => {
-  test('is what a walk around the ring meets', () => {
+  test('lists the nodes in the order of a walk around the ring', () => {
     fc.assert(
       fc.property(anyRing, fc.nat(), (ring, pick) => {
         const partition = pick % ring.partitions
@@ -73,7 +73,7 @@ describe('the preference list', () => {
     )
   })
 
-  test('for n copies is a prefix of the list for n + 1: the ring of more copies with equal owners agrees', () => {
+  test('for n replicas is a prefix of the list for n + 1, given the same owners', () => {
     fc.assert(
       fc.property(planned, (ring) => {
         fc.pre(ring.copies < Math.min(16, ring.nodes.length))
@@ -131,7 +131,7 @@ describe('partitions', () => {
           const first = firstOf(partition)
           const end = firstOf(partition + 1)
           const found = [partitionOf(ring, first), partitionOf(ring, end - 1)]
-          // One comparison for each partition: expect() itself is slow.
+          // Use a plain comparison for each partition, because expect() is slow.
           if (found[0] !== partition || found[1] !== partition || Math.abs(end - first - size) >= 1) {
             expect.fail(`Q=${partitions}: ${first} to ${end} should be ${partition}, are in ${found}`)
           }
@@ -150,7 +150,7 @@ describe('a plan of owners', () => {
     copies: fc.integer({ min: 1, max: 16 }),
   })
 
-  test('is balanced within one, and clean exactly when no node has more partitions than fit apart', () => {
+  test('is balanced within one, and free of violations exactly when the largest share allows it', () => {
     fc.assert(
       fc.property(size, ({ partitions, nodeCount, copies }) => {
         const nodes = Array.from({ length: nodeCount }, (_, i) => 64 - i)
@@ -168,7 +168,7 @@ describe('a plan of owners', () => {
     )
   }, 300_000)
 
-  test('is clean with more nodes than copies, once a node owns copies - 1 partitions or more', () => {
+  test('is free of violations with more than n nodes, once each owns at least n - 1 partitions', () => {
     fc.assert(
       fc.property(size, ({ partitions, nodeCount, copies }) => {
         fc.pre(nodeCount > copies && partitions >= nodeCount * (copies - 1))

@@ -1,4 +1,5 @@
-// Laws of changes of members (Dynamo 4.2, 6.2), for any sequence of them: shares, rows and moves.
+// Laws that hold for any sequence of membership changes (Dynamo 4.2, 6.2): shares, violating groups and
+// moves.
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -55,7 +56,7 @@ function exactShares(members: readonly Member[], partitions: number): number[] {
 function checkShares(owners: Uint16Array, members: readonly Member[]): void {
   for (const [i, exact] of exactShares(members, owners.length).entries()) {
     const found = countOf(owners, (members[i] as Member).node)
-    // One within which it was rounded; weights like 0.1 are not exact.
+    // The share is rounded up or down. The tolerance allows for weights like 0.1, which are not exact.
     expect(found).toBeGreaterThanOrEqual(Math.floor(exact + 1e-6))
     expect(found).toBeLessThanOrEqual(Math.ceil(exact - 1e-6))
   }
@@ -77,7 +78,7 @@ function surelyApart(
 }
 
 describe('any sequence of changes', () => {
-  test('of equal members leaves a ring that is balanced, and clean exactly when one can be', () => {
+  test('of equal members leaves a balanced ring, with no more violations or moves than a plan from scratch', () => {
     fc.assert(
       fc.property(
         fc.record({ ...size, changes: changesWith(fc.constant(1)) }),
@@ -103,7 +104,7 @@ describe('any sequence of changes', () => {
     )
   })
 
-  test('of weights leaves no node twice in successive partitions, when that is possible', () => {
+  test('of weights leaves no node twice in a group, whenever that is possible', () => {
     const weight = fc.constantFrom(0.5, 1, 1, 2, 3)
     fc.assert(
       fc.property(fc.record({ ...size, changes: changesWith(weight) }), ({ partitions, copies, changes }) => {
@@ -120,9 +121,9 @@ describe('any sequence of changes', () => {
     )
   })
 
-  test('of hosts in zones keeps them apart whenever they can be', () => {
+  test('keeps hosts and zones separated, whenever that is possible', () => {
     const labels: Labels = (number) => ({ host: `host ${number}`, zone: `zone ${number % 4}` })
-    // The hosts can be apart, and their zones cannot.
+    // An example in which the hosts can be separated, but their zones cannot.
     const joins = [0, 1, 4].map((label): Change => ({ type: 'join', weight: 1, label }))
     const unchanged: Change = { type: 'weigh', which: 0, weight: 1 }
     const hostsApartInOneZone = { partitions: 8, copies: 2, changes: [...joins, unchanged] }
@@ -148,7 +149,7 @@ describe('any sequence of changes', () => {
   })
 })
 
-describe('one change', () => {
+describe('after a single change', () => {
   const ring = fc.record({
     partitions: fc.constantFrom(100, 256, 500, 1024),
     nodeCount: fc.integer({ min: 8, max: 30 }),
@@ -157,7 +158,7 @@ describe('one change', () => {
   const membersTo = (count: number): Member[] =>
     Array.from({ length: count }, (_, i) => ({ node: i + 1, weight: 1, host: '', zone: '' }))
 
-  test('a join moves no more than the share of the new node, and to no other node', () => {
+  test('a joining node gets no more than its share, and no partition moves to another node', () => {
     fc.assert(
       fc.property(ring, ({ partitions, nodeCount }) => {
         const before = placeOwners(
@@ -174,7 +175,7 @@ describe('one change', () => {
     )
   })
 
-  test('a node that leaves and comes back may own other partitions, and nothing else has moved', () => {
+  test('a node that leaves and rejoins may own different partitions, but nothing else has moved', () => {
     fc.assert(
       fc.property(ring, ({ partitions, nodeCount, seed }) => {
         const all = membersTo(nodeCount)
@@ -198,7 +199,7 @@ describe('one change', () => {
     )
   })
 
-  test('three zones, three copies: every preference list begins in three zones', () => {
+  test('with three zones and n = 3, the primaries of every partition are in three zones', () => {
     const zones = fc.record({
       rounds: fc.integer({ min: 3, max: 100 }),
       each: fc.integer({ min: 1, max: 5 }),
@@ -236,7 +237,7 @@ describe('one change', () => {
         const share = partitions / others.length
         expect(report.balance.after).toBeCloseTo(share / Math.ceil(share), 9)
         expect(report.violations.after.nodes).toBe(violations(after, 3))
-        // With three copies, a partition that changes its owner changes at most three replica sets.
+        // With n = 3, a partition that changes its owner affects at most three replica sets.
         expect(report.replicaMoves).toBeGreaterThanOrEqual(report.moved)
         expect(report.replicaMoves).toBeLessThanOrEqual(3 * report.moved)
       }),

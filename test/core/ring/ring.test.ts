@@ -1,4 +1,4 @@
-// The ring as a value: what it accepts, where keys fall, and its way to disk and back.
+// The ring as a value: which options it accepts, where it places keys, and its round trip through JSON.
 
 import { describe, expect, test } from 'vitest'
 import { RingspunError } from '../../../src/base/errors.js'
@@ -31,12 +31,12 @@ function codeOf(act: () => unknown): string {
   return 'no error'
 }
 
-describe('making a ring', () => {
-  test('two hosts that know the nodes in another order make the same ring', () => {
+describe('creating a ring', () => {
+  test('gives the same ring whatever the order of the nodes', () => {
     expect(createRing({ ...options, nodes: [4, 2, 5, 1, 3] })).toEqual(createRing(options))
   })
 
-  test('later changes of the arguments do not affect the ring', () => {
+  test('copies its arguments, so later changes to them have no effect', () => {
     const nodes = [1, 2, 3]
     const seed: [number, number] = [1, 2]
     const ring = createRing({ ...options, nodes, seed })
@@ -70,13 +70,13 @@ describe('making a ring', () => {
     ['a negative seed', 'option-invalid', { seed: [-1, 0] }],
     ['a seed of 33 bits', 'option-invalid', { seed: [0, 2 ** 32] }],
     ['a seed that is no number', 'option-invalid', { seed: [0, Number.NaN] }],
-  ])('%s: %s', (_, code, change) => {
+  ])('with %s gives %s', (_, code, change) => {
     expect(codeOf(() => createRing({ ...options, ...change } as RingOptions))).toBe(code)
   })
 })
 
-describe('where a key falls', () => {
-  test('the ring names its hash function and its seed', () => {
+describe('key placement', () => {
+  test('uses the hash function and seed of the ring', () => {
     expect(hashOf(createRing(options), 'default\0k')).toBe(hashKey(options.seed, 'default\0k'))
     expect(hashOf(createRing({ ...options, hash: 'md5' }), 'default\0k')).toBe(md5Position('default\0k'))
   })
@@ -93,24 +93,24 @@ describe('where a key falls', () => {
     [3, 0xaaaa_aaab, 2],
     [65_536, 0x1234_ffff, 0x1234],
     [65_535, 0xffff_ffff, 65_534],
-  ])('of %i partitions, hash %i is in %i', (partitions, hash, partition) => {
+  ])('with %i partitions puts hash %i in partition %i', (partitions, hash, partition) => {
     expect(partitionOf(createRing({ ...options, partitions }), hash)).toBe(partition)
   })
 })
 
-describe('to JSON and back', () => {
+describe('a ring in JSON', () => {
   test.each<[string, Partial<RingOptions>]>([
     ['the default', {}],
     ['md5', { hash: 'md5', seed: [0, 0xffff_ffff] }],
     ['few partitions', { partitions: 3 }],
     ['many partitions', { partitions: 65_536, epoch: 2 ** 53 - 1 }],
-  ])('%s', (_, change) => {
+  ])('survives a round trip: %s', (_, change) => {
     const ring = createRing({ ...options, ...change })
     const text = JSON.stringify(ringToJson(ring))
     expect(ringFromJson(JSON.parse(text))).toEqual(ring)
   })
 
-  test('owners need not be as placeOwners would plan them', () => {
+  test('may have owners that placeOwners would not plan', () => {
     const json = { ...ringToJson(createRing(options)), owners: new Array(256).fill(2) }
     expect(new Set(ringFromJson(json).owners)).toEqual(new Set([2]))
   })
@@ -135,7 +135,7 @@ describe('to JSON and back', () => {
     ['an owner as text', { ...good, owners: ['1', ...good.owners.slice(1)] }],
     ['a hole among the owners', { ...good, owners: Array(256) }],
     ['a false length', { ...good, owners: { length: 256 } }],
-  ])('%s is not a ring', (_, json) => {
+  ])('is refused if it is invalid: %s', (_, json) => {
     expect(codeOf(() => ringFromJson(json))).toBe('data-dir-invalid')
   })
 })

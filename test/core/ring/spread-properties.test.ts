@@ -38,18 +38,18 @@ function chiSquare(ring: Ring, keyOf: (i: number) => string): number {
   return counts.reduce((sum, count) => sum + (count - mean) ** 2 / mean, 0)
 }
 
-// 255 degrees of freedom: mean 255, deviation 22.6. A fair hash is above 400 about once in 10^8 tries, and
-// one that is too even to be random (below 150) about as seldom.
+// With 255 degrees of freedom, the mean is 255 and the standard deviation 22.6. A fair hash exceeds 400 about
+// once in 10^8 tries, and falls below 150 (too even to be random) about as rarely.
 const chiSquareMin = 150
 const chiSquareMax = 400
 
-describe('100,000 keys over 256 partitions', () => {
+describe('100,000 keys spread evenly over 256 partitions', () => {
   const seeds: readonly (readonly [number, number])[] = [
     [0, 0],
     [1, 0],
     [0x01234567, 0x89abcdef],
   ]
-  test.each(families)('%s, by the seeded hash', (_, keyOf) => {
+  test.each(families)('with the seeded hash: %s', (_, keyOf) => {
     for (const seed of seeds) {
       const found = chiSquare(ringOf('halfsip', seed), keyOf)
       expect(found).toBeLessThan(chiSquareMax)
@@ -57,7 +57,7 @@ describe('100,000 keys over 256 partitions', () => {
     }
   })
 
-  test.each(families.slice(0, 2))('%s, by MD5', (_, keyOf) => {
+  test.each(families.slice(0, 2))('with MD5: %s', (_, keyOf) => {
     const found = chiSquare(ringOf('md5', [0, 0]), keyOf)
     expect(found).toBeLessThan(chiSquareMax)
     expect(found).toBeGreaterThan(chiSquareMin)
@@ -70,8 +70,8 @@ describe('the seed', () => {
   const together = (a: Ring, b: Ring): number =>
     keys.filter((key) => partitionOf(a, hashOf(a, key)) === partitionOf(b, hashOf(b, key))).length
 
-  // By chance, 39 of 10,000 keys stay in their partition; 100 are ten deviations away.
-  test('another one puts keys elsewhere, though it differs in one bit', () => {
+  // By chance, 39 of 10,000 keys stay in their partition. 100 is ten standard deviations above that.
+  test('moves almost all keys when one of its bits changes', () => {
     fc.assert(
       fc.property(u32, u32, fc.nat(63), (low, high, bit) => {
         const seed: [number, number] =

@@ -1,10 +1,10 @@
-// Members for tests of planning, and simple reference checks of a plan.
+// Members for the planning tests, and simple reference checks of a plan.
 
 import type { Member } from '../../../../src/core/ring/planning/members.js'
 
 export const nodesOf = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1)
 
-/** Members that differ in nothing but what is given for them. */
+/** Returns members that are identical except for their number and the given details. */
 export function membersOf(
   nodes: readonly number[],
   details: (node: number) => Partial<Member> = () => ({}),
@@ -20,7 +20,7 @@ export function movedBetween(before: Uint16Array, after: Uint16Array): number[] 
   return [...before.keys()].filter((at) => before[at] !== after[at])
 }
 
-/** The first `copies` distinct nodes from a partition on. */
+/** Returns the first `copies` distinct nodes, starting at a partition. */
 export function replicasOf(owners: Uint16Array, partition: number, copies: number): number[] {
   const found: number[] = []
   for (let i = 0; i < owners.length && found.length < copies; i++) {
@@ -30,7 +30,7 @@ export function replicasOf(owners: Uint16Array, partition: number, copies: numbe
   return found
 }
 
-/** Rows of `span` partitions that name a label twice. */
+/** Counts the groups of `span` adjacent partitions that contain a label twice. */
 export function rowsTwice(owners: Uint16Array, span: number, labelOf: (node: number) => unknown): number {
   let count = 0
   for (let start = 0; start < owners.length; start++) {
@@ -41,7 +41,10 @@ export function rowsTwice(owners: Uint16Array, span: number, labelOf: (node: num
   return count
 }
 
-/** The same for nodes, with rows as long as can be when there are fewer owners or partitions than copies. */
+/**
+ * Counts the groups that contain a node twice. The groups are shortened if there are fewer owners or
+ * partitions than replicas.
+ */
 export function violations(owners: Uint16Array, copies: number): number {
   return rowsTwice(owners, Math.min(copies, owners.length, new Set(owners).size), (node) => node)
 }
@@ -52,29 +55,32 @@ export function substitute(owners: Uint16Array, leaver: number, successor: numbe
 }
 
 /**
- * The fewest rows that a balanced plan of equal nodes can spoil. A row is `copies` neighbouring partitions on the circle; a spoilt
- * one names a node twice. For Q partitions and S nodes let c = min(copies, S, Q), q = floor(Q/S), h = Q mod S. The h *heavy* nodes
- * own q + 1 partitions, the *light* ones q.
+ * Returns the fewest violating groups that a balanced plan of equal nodes can have. A group is `copies`
+ * adjacent partitions on the ring, and it is violating if it contains a node twice. For Q partitions and S
+ * nodes, let c = min(copies, S, Q), q = floor(Q/S) and h = Q mod S. The h *heavy* nodes own q + 1 partitions,
+ * and the *light* nodes own q.
  *
- * A PLAN WITHOUT SPOILT ROWS EXISTS EXACTLY WHEN h = 0, OR (q + 1) c <= Q.
+ * Claim 1: a plan without violating groups exists exactly when h = 0 or (q + 1) c <= Q.
  *
- * Needed: the q + 1 gaps between the places of a heavy node add up to Q, and each must be c or more.
+ * Necessity: the q + 1 gaps between the positions of a heavy node add up to Q, and each must be at least c.
  *
- * Enough: write q + 1 rounds of floor or ceil of Q/(q + 1) places, so c or more. Each begins with the heavy nodes in one order;
- * light nodes fill the rest in turn, going on from round to round. A heavy node comes again after a whole round. A light node comes
- * again after S - h places of light nodes; a round has at most that many, so a new round began in between, and with its h heavy
- * nodes the gap is S or more. With h = 0 the plan is 1, 2, ... S, 1, 2, ... S.
+ * Sufficiency: lay out q + 1 rounds, each with the floor or ceiling of Q/(q + 1) positions, which is at least
+ * c. Each round starts with the heavy nodes in a fixed order. The light nodes fill the rest in rotation,
+ * continuing from round to round. A heavy node recurs after a whole round. A light node recurs after S - h
+ * positions of light nodes. A round has at most that many, so a new round started in between, and with its h
+ * heavy nodes the gap is at least S. With h = 0 the plan is 1, 2, ... S, 1, 2, ... S.
  *
- * OTHERWISE THE FEWEST SPOILT ROWS ARE c - 1 - q (S - c).
+ * Claim 2: otherwise the minimum number of violating groups is c - 1 - q (S - c).
  *
- * Reached by q rounds of c places and a short one at the end. Only heavy nodes come again too soon, only from the short round to
- * the first, and the rows in question are neighbours.
+ * Upper bound: use q rounds of c positions and a short round at the end. Only heavy nodes recur too soon,
+ * only from the short round to the first, and the affected groups are adjacent.
  *
- * Not to be beaten: let d = (q + 1) c - Q >= 1, the places that each heavy node is short of. A gap g < c spoils c - g rows. In a
- * run of b < c spoilt rows no node has two such gaps, and different gaps have different ends, so the k-th largest number of rows
- * that a heavy node spoils there is at most max(0, b + 1 - k). For two runs of a and b rows the k-th largest sum is at most
- * a + b + 1 - k. So over all runs, B rows in total, the h-th largest is at most max(0, B + 1 - h). It must be d or more, because
- * every heavy node is short of d. Hence B >= d + h - 1 = c - 1 - q (S - c).
+ * Lower bound: let d = (q + 1) c - Q >= 1 be the number of positions that each heavy node is short of. A gap
+ * g < c makes c - g groups violating. In a run of b < c violating groups, no node has two such gaps, and
+ * different gaps have different ends. So the k-th largest number of groups that a heavy node violates there
+ * is at most max(0, b + 1 - k). For two runs of a and b groups, the k-th largest sum is at most a + b + 1 -
+ * k. So over all runs, with B groups in total, the h-th largest is at most max(0, B + 1 - h). It must be at
+ * least d, because every heavy node is short of d. Hence B >= d + h - 1 = c - 1 - q (S - c).
  */
 export function fewestRows(partitions: number, nodeCount: number, copies: number): number {
   const span = Math.min(copies, nodeCount, partitions)

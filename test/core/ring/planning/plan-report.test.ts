@@ -1,12 +1,13 @@
-// Reports of plans that are small enough to check by hand, and a comparison with simple counts for larger ones.
+// Reports of plans that are small enough to check by hand, and a comparison with simple counts for larger
+// ones.
 
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../../../src/core/ring/placement.js'
 import { describePlan, rebalance } from '../../../../src/core/ring/planning/rebalance.js'
 import { membersOf, movedBetween, nodesOf, replicasOf } from './members.js'
 
-describe('a report', () => {
-  test('of a node that joins', () => {
+describe('the report of a plan', () => {
+  test('describes a join', () => {
     const before = Uint16Array.of(1, 2, 1, 2, 1, 2)
     const after = Uint16Array.of(3, 2, 1, 3, 1, 2)
     const report = describePlan(before, after, membersOf([1, 2]), membersOf([3, 2, 1]), 2)
@@ -19,12 +20,12 @@ describe('a report', () => {
       ],
       balance: { before: 1, after: 1 },
       violations: { before: { nodes: 0, hosts: 0, zones: 0 }, after: { nodes: 0, hosts: 0, zones: 0 } },
-      // It owns two, and is second for two more.
+      // The new node owns two partitions, and is the second replica of two more.
       replicaMoves: 4,
     })
   })
 
-  test('of a node that leaves, and was named by the ring alone', () => {
+  test('describes the departure of a node that only the ring named', () => {
     const report = describePlan(
       Uint16Array.of(1, 2, 9, 1),
       Uint16Array.of(1, 2, 2, 1),
@@ -37,7 +38,7 @@ describe('a report', () => {
     expect(report.replicaMoves).toBe(1)
   })
 
-  test('of the first plan: everything is gained, nothing is lost', () => {
+  test('shows only gains for the first plan', () => {
     const nobody = new Uint16Array(6)
     const report = describePlan(nobody, Uint16Array.of(1, 2, 3, 1, 2, 3), [], membersOf([1, 2, 3]), 2)
     expect(report.moved).toBe(6)
@@ -47,14 +48,14 @@ describe('a report', () => {
     expect(report.violations.before).toEqual({ nodes: 0, hosts: 0, zones: 0 })
   })
 
-  test('weighs what a node owns', () => {
+  test('computes the balance relative to the weights', () => {
     const members = membersOf([1, 2], (node) => ({ weight: node === 1 ? 3 : 1 }))
     const plan = Uint16Array.of(1, 1, 1, 2)
     expect(describePlan(plan, plan, members, members, 1).balance.after).toBe(1)
     expect(describePlan(plan, plan, membersOf([1, 2]), membersOf([1, 2]), 1).balance.after).toBeCloseTo(2 / 3)
   })
 
-  test('counts rows that name a node, a host, a zone twice', () => {
+  test('counts the groups that contain a node, a host or a zone twice', () => {
     const labels = [
       ['a', 'x'],
       ['b', 'x'],
@@ -65,13 +66,14 @@ describe('a report', () => {
       const [host, zone] = labels[node - 1] as readonly [string, string]
       return { host, zone }
     })
-    // Rows 1 2 | 2 3 | 3 4 | 4 1 | 1 1 | 1 1: the hosts of 4 and 1 are one, the zones of 1 and 2.
+    // The groups are 1 2 | 2 3 | 3 4 | 4 1 | 1 1 | 1 1. Nodes 4 and 1 share a host, and nodes 1 and 2 share a
+    // zone.
     const plan = Uint16Array.of(1, 2, 3, 4, 1, 1)
     const { violations } = describePlan(plan, plan, members, members, 2)
     expect(violations.after).toEqual({ nodes: 2, hosts: 3, zones: 3 })
   })
 
-  test('counts no zones where there are too few, and no hosts where every node has its own', () => {
+  test('counts no violations for zones if there are too few, or for hosts if every node has its own', () => {
     const members = membersOf(nodesOf(4), (node) => ({ host: `h${node}`, zone: `z${node % 2}` }))
     const plan = placeOwners(64, nodesOf(4), 3)
     const { violations } = describePlan(plan, plan, members, members, 3)
@@ -79,13 +81,13 @@ describe('a report', () => {
   })
 })
 
-describe('agrees with slow counts', () => {
+describe('the report agrees with a brute-force count', () => {
   test.each([
     [3, 4, 256],
     [8, 7, 256],
     [5, 9, 100],
     [4, 3, 64],
-  ])('%i nodes become %i, %i partitions', (from, to, partitions) => {
+  ])('when %i nodes become %i, with %i partitions', (from, to, partitions) => {
     const before = placeOwners(partitions, nodesOf(from), 3)
     const after = rebalance(before, membersOf(nodesOf(to)), 3)
     const report = describePlan(before, after, membersOf(nodesOf(from)), membersOf(nodesOf(to)), 3)
@@ -100,12 +102,12 @@ describe('agrees with slow counts', () => {
     expect(report.replicaMoves).toBe(moves)
   })
 
-  test('a ring of the largest size whose partitions are nearly all of one node', () => {
+  test('for a ring of the largest size in which one node owns nearly all partitions', () => {
     const before = new Uint16Array(65_536).fill(1)
     before[65_535] = 2
     const after = rebalance(before, membersOf([1, 2, 3]), 3)
     const report = describePlan(before, after, membersOf([1, 2]), membersOf([1, 2, 3]), 3)
-    // Two nodes held everything; the third holds everything now.
+    // Two nodes held every partition, and the third must receive a replica of each.
     expect(report.replicaMoves).toBe(65_536)
     expect(report.balance.before).toBeCloseTo(65_536 / 2 / 65_535)
     expect(report.violations.after.nodes).toBeLessThanOrEqual(2)

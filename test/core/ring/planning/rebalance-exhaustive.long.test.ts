@@ -1,5 +1,6 @@
-// Every small ring: Q from 4 to 64, one to eight nodes, one to four copies; a node joins, leaves or is replaced. Each
-// plan is compared with an exhaustive search.
+// Every small ring: Q from 4 to 64, one to eight nodes and one to four replicas, while a node joins, leaves
+// or is replaced. Each plan is compared with the proven minimum of violating groups, and with the moves of a
+// plan made from scratch.
 
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../../../src/core/ring/placement.js'
@@ -13,7 +14,10 @@ for (let partitions = 4; partitions <= 64; partitions++) {
   }
 }
 
-/** Balanced within one, and no row spoilt that need not be. Comparisons without expect(), which is slow. */
+/**
+ * Checks that the shares differ by at most one, with no avoidable violating group. It avoids expect(), which
+ * is slow.
+ */
 function check(after: Uint16Array, nodes: readonly number[], copies: number, name: string): void {
   const counts = nodes.map((node) => countOf(after, node))
   const span = Math.min(copies, nodes.length, after.length)
@@ -46,10 +50,10 @@ function checkMoves(
   if (moved > fresh) expect.fail(`${name}: ${moved} move, ${fresh} would with a new plan`)
 }
 
-describe.each([1, 2, 3, 4])('%i copies', (copies) => {
+describe.each([1, 2, 3, 4])('with n = %i, the plan is balanced and has the fewest violations', (copies) => {
   const all = sizes.filter((size) => size.copies === copies)
 
-  test('a node joins', () => {
+  test('when a node joins', () => {
     for (const { partitions, nodeCount } of all) {
       const name = `Q=${partitions} S=${nodeCount} n=${copies}`
       const before = placeOwners(partitions, nodesOf(nodeCount), copies)
@@ -60,7 +64,7 @@ describe.each([1, 2, 3, 4])('%i copies', (copies) => {
     }
   })
 
-  test('any node leaves', () => {
+  test('when any node leaves', () => {
     for (const { partitions, nodeCount } of all) {
       const before = placeOwners(partitions, nodesOf(nodeCount), copies)
       for (const leaver of nodesOf(nodeCount)) {
@@ -74,7 +78,7 @@ describe.each([1, 2, 3, 4])('%i copies', (copies) => {
     }
   })
 
-  test('a node is replaced: what it had moves, and nothing else', () => {
+  test('when a node is replaced, and only its partitions move', () => {
     for (const { partitions, nodeCount } of all) {
       const before = placeOwners(partitions, nodesOf(nodeCount), copies)
       const nodes = nodesOf(nodeCount + 1).slice(1)
@@ -86,7 +90,7 @@ describe.each([1, 2, 3, 4])('%i copies', (copies) => {
     }
   })
 
-  test('one after the other joins until there are eight, then the oldest leave', () => {
+  test('when nodes join one by one until there are eight, and then the oldest leave', () => {
     for (let partitions = 4; partitions <= 64; partitions += 3) {
       let owners = placeOwners(partitions, [1], copies)
       const step = (nodes: readonly number[]) => {

@@ -1,4 +1,4 @@
-// Dynamo 4.2, 6.2: what moves when members come, go, are replaced or get another weight.
+// Which partitions move when members join, leave, are replaced or change their weight (Dynamo 4.2, 6.2).
 
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../../../src/core/ring/placement.js'
@@ -31,13 +31,13 @@ const sizes = [
   [63, 4096],
 ] as const
 
-describe('from nothing', () => {
-  test.each(sizes)('%i equal members, %i partitions: as placeOwners', (nodeCount, partitions) => {
+describe('a plan from scratch', () => {
+  test.each(sizes)('equals placeOwners for %i equal members and %i partitions', (nodeCount, partitions) => {
     const plan = ringOf(membersOf(nodesOf(nodeCount)), partitions)
     expect(plan).toEqual(placeOwners(partitions, nodesOf(nodeCount), 3))
   })
 
-  test('the order in which members are named makes no difference', () => {
+  test('does not depend on the order of the members', () => {
     const members = membersOf(nodesOf(9), (node) => ({ weight: (node % 3) + 1, zone: `z${node % 4}` }))
     const before = ringOf(members, 256)
     expect(ringOf([...members].reverse(), 256)).toEqual(before)
@@ -45,7 +45,7 @@ describe('from nothing', () => {
     expect(rebalance(before, [...fewer].reverse(), 3)).toEqual(rebalance(before, fewer, 3))
   })
 
-  test('the plan that is already there stays', () => {
+  test('is left unchanged by a rebalance for the same members', () => {
     for (const [nodeCount, partitions] of sizes) {
       const plan = placeOwners(partitions, nodesOf(nodeCount), 3)
       expect(rebalance(plan, membersOf(nodesOf(nodeCount)), 3)).toEqual(plan)
@@ -53,9 +53,9 @@ describe('from nothing', () => {
   })
 })
 
-describe('a node joins', () => {
+describe('when a node joins', () => {
   test.each(sizes)(
-    '%i nodes, %i partitions: only it gets any, and all give evenly',
+    '%i nodes with %i partitions, only it gains partitions, and all others give evenly',
     (nodeCount, partitions) => {
       const before = placeOwners(partitions, nodesOf(nodeCount), 3)
       const joiner = nodeCount + 1
@@ -73,11 +73,11 @@ describe('a node joins', () => {
   )
 })
 
-describe('a node leaves', () => {
+describe('when a node leaves', () => {
   const roomy = sizes.filter(([nodeCount]) => nodeCount >= 8)
 
   test.each(roomy)(
-    '%i nodes, %i partitions: only what it had moves, to all others',
+    '%i nodes with %i partitions, only its partitions move, to all others',
     (nodeCount, partitions) => {
       const before = placeOwners(partitions, nodesOf(nodeCount), 3)
       for (const leaver of [1, 2, nodeCount]) {
@@ -92,7 +92,7 @@ describe('a node leaves', () => {
     },
   )
 
-  test('and comes back: it gets as much as it had, and nothing else moves', () => {
+  test('and rejoins, it gets as many partitions as it had, and nothing else moves', () => {
     const before = placeOwners(256, nodesOf(8), 3)
     const without = rebalance(before, membersOf([1, 2, 3, 4, 5, 6, 7]), 3)
     const back = rebalance(without, membersOf(nodesOf(8)), 3)
@@ -100,9 +100,9 @@ describe('a node leaves', () => {
     for (const at of movedBetween(without, back)) expect(back[at]).toBe(8)
   })
 
-  // Any three in a row are different and four nodes remain, so the neighbours of a leaver's partition rule out most of
-  // them.
-  test('five become four: more than its share moves, but far less than a new plan would move', () => {
+  // Any three adjacent owners differ and only four nodes remain, so the neighbors of a leaver's partition
+  // rule out most candidates.
+  test('a ring of five, more than its share moves, but far less than with a new plan', () => {
     const before = placeOwners(256, nodesOf(5), 3)
     const after = rebalance(before, membersOf(nodesOf(4)), 3)
     expect(violations(after, 3)).toBe(0)
@@ -110,25 +110,25 @@ describe('a node leaves', () => {
     expect(movedBetween(before, placeOwners(256, nodesOf(4), 3)).length).toBeGreaterThan(180)
   })
 
-  test('four become three, which all hold everything: the fewest rows are spoilt', () => {
+  test('a ring of four, the remaining three have the fewest possible violating groups', () => {
     const after = rebalance(placeOwners(256, nodesOf(4), 3), membersOf([1, 3, 4]), 3)
     expect(violations(after, 3)).toBe(2)
   })
 })
 
-describe('a node is replaced', () => {
-  test('its successor takes every place', () => {
+describe('when nodes are replaced', () => {
+  test('a successor takes over every partition of its predecessor', () => {
     const before = placeOwners(256, nodesOf(5), 3)
     const wanted = substitute(before, 2, 9)
     expect([...wanted]).toEqual([...before].map((node) => (node === 2 ? 9 : node)))
     expect(rebalance(before, membersOf([1, 3, 4, 5, 9]), 3)).toEqual(wanted)
   })
 
-  test('two leave and three come at once: only what the two had moves, and the rest that the third needs', () => {
+  test('two by three at once, partitions move only to the new nodes', () => {
     const before = placeOwners(256, nodesOf(8), 3)
     const after = rebalance(before, membersOf([3, 4, 5, 6, 7, 8, 9, 10, 11]), 3)
     expect(violations(after, 3)).toBe(0)
-    // 256 / 9: 28 each and 4 with one more.
+    // 256 / 9 is 28 partitions each, and 4 nodes get one more.
     const moved = movedBetween(before, after)
     expect(moved.length).toBeLessThanOrEqual(3 * 29)
     for (const at of moved) expect(after[at]).toBeGreaterThanOrEqual(9)
@@ -136,26 +136,29 @@ describe('a node is replaced', () => {
 })
 
 describe('weights', () => {
-  test.each([256, 512, 1024])('Q = %i: a node of weight 2 has twice as much', (partitions) => {
-    for (const nodeCount of [4, 8, 16]) {
-      const members = membersOf(nodesOf(nodeCount), (node) => ({ weight: node === 3 ? 2 : 1 }))
-      const before = placeOwners(partitions, nodesOf(nodeCount), 3)
-      for (const plan of [ringOf(members, partitions), rebalance(before, members, 3)]) {
-        const others = (partitions - countOf(plan, 3)) / (nodeCount - 1)
-        expect(Math.abs(countOf(plan, 3) / others - 2)).toBeLessThanOrEqual(0.1)
-        // With four nodes it needs more than a third of all, which cannot be apart.
-        if (nodeCount > 4) expect(violations(plan, 3)).toBe(0)
+  test.each([256, 512, 1024])(
+    'with Q = %i, a node of weight 2 owns twice as many partitions',
+    (partitions) => {
+      for (const nodeCount of [4, 8, 16]) {
+        const members = membersOf(nodesOf(nodeCount), (node) => ({ weight: node === 3 ? 2 : 1 }))
+        const before = placeOwners(partitions, nodesOf(nodeCount), 3)
+        for (const plan of [ringOf(members, partitions), rebalance(before, members, 3)]) {
+          const others = (partitions - countOf(plan, 3)) / (nodeCount - 1)
+          expect(Math.abs(countOf(plan, 3) / others - 2)).toBeLessThanOrEqual(0.1)
+          // With four nodes it needs more than a third of all partitions, so violations are unavoidable.
+          if (nodeCount > 4) expect(violations(plan, 3)).toBe(0)
+        }
       }
-    }
-  })
+    },
+  )
 
-  test('a node that gets heavier takes partitions from all others, and no others move', () => {
+  test('a node whose weight increases takes partitions from the others, and nothing else moves', () => {
     const before = placeOwners(256, nodesOf(8), 3)
     const heavier = membersOf(nodesOf(8), (node) => ({ weight: node === 5 ? 2 : 1 }))
     const after = rebalance(before, heavier, 3)
     const moved = movedBetween(before, after)
     for (const at of moved) expect(after[at]).toBe(5)
-    // 56.9 are its share; 56 is within one of it and moves one less.
+    // Its exact share is 56.9. Rounding down to 56 moves one partition fewer.
     expect(countOf(after, 5)).toBe(56)
     expect(moved.length).toBe(56 - 32)
   })
@@ -166,7 +169,7 @@ describe('hosts and zones', () => {
   const zoneOf = (members: readonly Member[]) => (node: number) => members.find((m) => m.node === node)?.zone
   const hostOf = (members: readonly Member[]) => (node: number) => members.find((m) => m.node === node)?.host
 
-  test('three zones, three copies: every preference list begins in three zones', () => {
+  test('with three zones and n = 3, the primaries of every partition are in three zones', () => {
     const plan = ringOf(three, 252)
     for (let partition = 0; partition < 252; partition++) {
       const zones = replicasOf(plan, partition, 3).map(zoneOf(three))
@@ -175,7 +178,7 @@ describe('hosts and zones', () => {
     expect(nodesOf(9).map((node) => countOf(plan, node))).toEqual(new Array(9).fill(28))
   })
 
-  test('256 is no multiple of 3: shares come first, and some rows name a zone twice', () => {
+  test('with 256 partitions in three zones, shares take priority, and a few groups contain a zone twice', () => {
     const plan = ringOf(three, 256)
     const spoilt = rowsTwice(plan, 3, zoneOf(three))
     expect(spoilt).toBeGreaterThan(0)
@@ -184,7 +187,7 @@ describe('hosts and zones', () => {
     expect(violations(plan, 3)).toBe(0)
   })
 
-  test('a zone gets a third node, another loses one: four zones stay apart', () => {
+  test('four zones stay separated when one of them loses a node', () => {
     const members = membersOf(nodesOf(8), (node) => ({ zone: `zone ${node % 4}` }))
     const before = ringOf(members, 1024)
     expect(rowsTwice(before, 3, zoneOf(members))).toBe(0)
@@ -198,14 +201,17 @@ describe('hosts and zones', () => {
     [6, 7],
     [9, 10],
     [9, 8],
-  ])('where three zones cannot stay apart, %i to %i nodes move what they must', (was, is) => {
-    const inZones = (count: number) => membersOf(nodesOf(count), (node) => ({ zone: `zone ${node % 3}` }))
-    const before = ringOf(inZones(was), 256)
-    const moved = movedBetween(before, rebalance(before, inZones(is), 3)).length
-    expect(moved).toBeLessThanOrEqual(1.1 * Math.ceil(256 / Math.max(was, is)))
-  })
+  ])(
+    'where three zones cannot stay separated, going from %i to %i nodes moves little more than necessary',
+    (was, is) => {
+      const inZones = (count: number) => membersOf(nodesOf(count), (node) => ({ zone: `zone ${node % 3}` }))
+      const before = ringOf(inZones(was), 256)
+      const moved = movedBetween(before, rebalance(before, inZones(is), 3)).length
+      expect(moved).toBeLessThanOrEqual(1.1 * Math.ceil(256 / Math.max(was, is)))
+    },
+  )
 
-  test('hosts with several nodes are apart where zones are not named', () => {
+  test('replicas are on separate hosts when no zones are given', () => {
     const members = membersOf(nodesOf(12), (node) => ({ host: `host ${node % 4}` }))
     const plan = ringOf(members, 256)
     expect(rowsTwice(plan, 3, hostOf(members))).toBe(0)
@@ -215,17 +221,17 @@ describe('hosts and zones', () => {
     for (const at of movedBetween(plan, after)) expect(after[at]).toBeGreaterThan(12)
   })
 
-  test('too few zones keep nothing apart', () => {
+  test('zones are ignored if there are fewer of them than replicas', () => {
     const members = membersOf(nodesOf(6), (node) => ({ zone: `zone ${node % 2}` }))
     expect(ringOf(members, 256)).toEqual(placeOwners(256, nodesOf(6), 3))
   })
 })
 
-describe('what a dead node held goes to all others, after changes too', () => {
+describe('the load of a dead node is spread over all others', () => {
   const peak = (owners: Uint16Array, nodes: readonly number[]): number =>
     Math.max(...nodes.map((dead) => 1 / efficiency(takeover(byOwners(nodes, owners), 3, dead))))
 
-  test('a ring that grew from 4 to 16 nodes and shrank to 8', () => {
+  test('in a ring that grew from 4 to 16 nodes and shrank to 8', () => {
     let owners = placeOwners(1024, nodesOf(4), 3)
     for (let count = 5; count <= 16; count++) owners = rebalance(owners, membersOf(nodesOf(count)), 3)
     expect(peak(owners, nodesOf(16))).toBeLessThanOrEqual(1.5)
@@ -233,7 +239,7 @@ describe('what a dead node held goes to all others, after changes too', () => {
     expect(peak(owners, nodesOf(8))).toBeLessThanOrEqual(1.5)
   })
 
-  test('a ring of unequal members: in proportion to their weights', () => {
+  test('in proportion to their weights', () => {
     const members = membersOf(nodesOf(10), (node) => ({ weight: node <= 3 ? 2 : 1 }))
     const ring = byOwners(nodesOf(10), ringOf(members, 1024))
     for (const dead of nodesOf(10)) {
@@ -247,18 +253,21 @@ describe('what a dead node held goes to all others, after changes too', () => {
   })
 })
 
-describe('time', () => {
-  // Measured: 2 ms and 0.1 to 0.2 s; a busy machine may take its time.
+describe('planning time', () => {
+  // Measured at 2 ms and at 0.1 to 0.2 s. The limits leave room for a busy machine.
   test.each([
     [1024, 30, 1000],
     [65_536, 64, 10_000],
-  ])('%i partitions, %i nodes: a node leaves and comes back', (partitions, nodeCount, msMax) => {
-    const before = placeOwners(partitions, nodesOf(nodeCount), 3)
-    const begun = performance.now()
-    const without = rebalance(before, membersOf(nodesOf(nodeCount - 1)), 3)
-    rebalance(without, membersOf(nodesOf(nodeCount)), 3)
-    expect(performance.now() - begun).toBeLessThan(msMax)
-  })
+  ])(
+    'is bounded for a leave and a rejoin with %i partitions and %i nodes',
+    (partitions, nodeCount, msMax) => {
+      const before = placeOwners(partitions, nodesOf(nodeCount), 3)
+      const begun = performance.now()
+      const without = rebalance(before, membersOf(nodesOf(nodeCount - 1)), 3)
+      rebalance(without, membersOf(nodesOf(nodeCount)), 3)
+      expect(performance.now() - begun).toBeLessThan(msMax)
+    },
+  )
 })
 
 test('invalid members are an internal error', () => {

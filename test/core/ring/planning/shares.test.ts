@@ -1,4 +1,4 @@
-// The nodes whose shares are rounded up.
+// Which nodes have their shares rounded up.
 
 import { describe, expect, test } from 'vitest'
 import type { Member } from '../../../../src/core/ring/planning/members.js'
@@ -22,13 +22,13 @@ function sharesOf(
 }
 
 describe('shares', () => {
-  test('are equal within one, the first get more', () => {
+  test('differ by at most one, and the first nodes get more', () => {
     expect(sharesOf(membersOf(nodesOf(3)), 8)).toEqual([3, 3, 2])
     expect(sharesOf(membersOf(nodesOf(4)), 8)).toEqual([2, 2, 2, 2])
     expect(sharesOf(membersOf(nodesOf(5)), 3)).toEqual([1, 1, 1, 0, 0])
   })
 
-  test('the nodes that already own more are rounded up', () => {
+  test('are rounded up for the nodes that already own more', () => {
     expect(sharesOf(membersOf(nodesOf(3)), 8, [2, 3, 3])).toEqual([2, 3, 3])
   })
 
@@ -44,14 +44,15 @@ describe('shares', () => {
     ).toEqual([3, 3, 3])
   })
 
-  test('a node that would then lie twice in a preference list is not rounded up, if another can be', () => {
-    // Three copies in 16 partitions: no node can own more than 5. Node 1 has exactly 5.33, the others 3.56.
+  test('are not rounded up for a node that would then appear twice in a group, if another node can take it', () => {
+    // With n = 3 and 16 partitions, no node can own more than 5. Node 1's exact share is 5.33, and the
+    // others' is 3.56.
     const members = membersOf(nodesOf(4), (node) => ({ weight: node === 1 ? 1.5 : 1 }))
     expect(sharesOf(members, 16, [9, 0, 0, 0], 3)).toEqual([5, 4, 4, 3])
   })
 
-  test('a zone is not rounded up twice when that spoils rows', () => {
-    // Three zones of two: 85 each of 255, so one node of each zone has 43.
+  test('are not rounded up twice in one zone if that causes violating groups', () => {
+    // Three zones of two nodes get 85 of 255 partitions each, so one node in each zone has 43.
     const members = membersOf(nodesOf(6), (node) => ({ zone: `z${node % 3}` }))
     const shares = sharesOf(members, 255, [43, 43, 0, 43, 43, 0], 3)
     for (const zone of [0, 1, 2]) {
