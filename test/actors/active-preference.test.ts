@@ -1,4 +1,4 @@
-// Which node stands where for a key, for each state of the nodes: one table an answer.
+// Which nodes serve a key, for each combination of node states. Each function has its own table of cases.
 
 import { describe, expect, it, test } from 'vitest'
 import {
@@ -16,7 +16,7 @@ import {
 import { singleAddress } from '../../src/core/protocol/address.js'
 import type { NodeState } from '../../src/core/protocol/nodes.js'
 
-/** Nodes 1, 2, ... with a letter each: up, slow, Suspected, full, down. */
+/** One letter gives the state of each of the nodes 1, 2, ...: up, slow, Suspected, full or down. */
 const states: Record<string, NodeState> = { u: 'up', s: 'slow', S: 'suspected', f: 'full', d: 'down' }
 
 function known(letters: string, self = 0): KnownNodes {
@@ -36,7 +36,7 @@ test.each([
   ['S', { healthy: false, readable: false, writes: true, alive: true }],
   ['f', { healthy: false, readable: true, writes: false, alive: true }],
   ['d', { healthy: false, readable: false, writes: false, alive: false }],
-])('a node in state %s', (letter, expected) => {
+])('the predicates classify a node in state %s', (letter, expected) => {
   const nodes = known(letter)
   expect({
     healthy: isHealthy(nodes, 1),
@@ -52,7 +52,7 @@ it('a slow node is healthy to its own actors, a full one is not', () => {
   expect(isHealthy(known('f', 1), 1)).toBe(false)
 })
 
-describe('a fallback is the next healthy node behind the primaries', () => {
+describe('a fallback is the next healthy node after the primaries', () => {
   test.each([
     ['uuuuu', 3, [], 4],
     ['uuusu', 3, [], 5],
@@ -64,7 +64,7 @@ describe('a fallback is the next healthy node behind the primaries', () => {
     expect(nextFallback(known(letters), list, n, excluded)).toBe(expected)
   })
 
-  it('a read asks all of them, full ones too', () => {
+  it('a read asks all fallbacks, including those with a full disk', () => {
     expect(readableFallbacks(known('duufs'), list, 2)).toEqual([3, 4])
   })
 })

@@ -1,5 +1,6 @@
-// A cluster of gossip actors alone, with a virtual clock, a network that delays, loses and cuts messages, and hosts that persist
-// histories. All randomness comes from one seed, and every envelope between nodes is encoded and decoded.
+// A cluster of only gossip actors. It has a virtual clock, a network that delays and loses messages and cuts
+// links, and stub dispatchers that persist histories. All randomness comes from one seed, and every envelope
+// between nodes is encoded and decoded.
 
 import type { Turn } from '../../src/actors/actor.js'
 import {
@@ -20,10 +21,10 @@ import type { Envelope, GossipMessage, Message } from '../../src/core/protocol/e
 export interface GossipClusterOptions {
   readonly seed: number
   readonly nodes: readonly number[]
-  /** What a node has persisted at its start; default: nothing. */
+  /** The history that a node has persisted when it starts. By default, it is empty. */
   readonly history?: (node: number) => History
   readonly gossip?: Partial<GossipOptions>
-  /** Chance that an envelope between nodes is lost. */
+  /** The probability that an envelope between nodes is lost. */
   readonly loss?: number
   /** How far the wall clock of a node is ahead. */
   readonly aheadMs?: (node: number) => number
@@ -48,7 +49,7 @@ export class GossipCluster {
   now = 0
   /** False for a link that is cut. */
   reaches: (from: number, to: number) => boolean = () => true
-  /** The histories that hosts have persisted, in order. */
+  /** The histories that the nodes have persisted, in order. */
   readonly news: { readonly node: number; readonly at: number; readonly history: History }[] = []
   readonly answers = new Map<number, Message>()
   /** All envelopes that have arrived at another node. */
@@ -68,7 +69,7 @@ export class GossipCluster {
     for (const node of options.nodes) this.begin(node, options.history?.(node))
   }
 
-  /** Starts a life of the node, with what it has persisted. */
+  /** Starts an incarnation of the node, with its persisted history. */
   begin(node: number, history: History = emptyHistory): void {
     const actor = gossipActor({ ...gossipDefaults, seeds: [1], ...this.options.gossip, history })
     const turn = this.turn(node)
@@ -130,7 +131,7 @@ export class GossipCluster {
     node?.actor.receive(node.state, envelope as Envelope<GossipMessage>, node.turn)
   }
 
-  /** Requests a change from a node. Returns the key of the answer in `answers`. */
+  /** Requests a change from a node. Returns the key of the response in `answers`. */
   change(node: number, ...changes: Change[]): number {
     const request = ++this.requests
     const [to, from] = [singleAddress('gossip', node), singleAddress('client', node)]

@@ -1,5 +1,5 @@
-// One gossip actor, message by message: what it sends, which peers it chooses, when it answers a requested change, and that a
-// failure changes no membership.
+// One gossip actor, message by message: what it sends, which peers it chooses, when it acknowledges a
+// requested change, and that a node failure does not change the membership.
 
 import { describe, expect, it } from 'vitest'
 import type { Turn } from '../../src/actors/actor.js'
@@ -46,7 +46,7 @@ function bench(options: Partial<GossipOptions> = {}, isResting = false) {
     actor.receive(state, { to: self, from, request, deadline: 0, message }, turn)
     return sent.splice(0)
   }
-  /** Runs so many rounds. Returns how often each peer was chosen. */
+  /** Runs `count` rounds. Returns how often each peer was chosen. */
   const rounds = (count: number) => {
     const peers = new Map<string, number>()
     for (let i = 0; i < count; i++) {
@@ -72,16 +72,16 @@ const view = (states: Readonly<Record<number, NodeState>>) =>
     nodes: Object.entries(states).map(([node, state]) => ({ node: Number(node), state, generation: 1 })),
   }) as const
 
-describe('a digest', () => {
+describe('a received digest', () => {
   const begun = founded([1, 2, 3, 4, 5])
   const longer = appendChange(begun, 2, 3_000, [joining(6)])
 
-  it('equal to its own gets no answer', () => {
+  it('that equals the local one gets no response', () => {
     const { tell } = bench()
     expect(tell({ type: 'gossip', digest: digestOf(begun), count: 1, epoch: 0 })).toEqual([])
   })
 
-  it('of a longer history is answered with its own digest, which asks for that history', () => {
+  it('of a longer history gets the local digest in response, which requests that history', () => {
     const { tell } = bench()
     const [answer, ...rest] = tell({ type: 'gossip', digest: digestOf(longer), count: 2, epoch: 0 })
     expect(answer).toMatchObject({
@@ -91,7 +91,7 @@ describe('a digest', () => {
     expect(rest).toEqual([])
   })
 
-  it('of a shorter history, or another of the same length, is answered with its own history', () => {
+  it('of a shorter history, or a different one of the same length, gets the local history in response', () => {
     for (const other of [emptyHistory, founded([2])]) {
       const { tell } = bench()
       const { length } = other.entries
@@ -107,7 +107,7 @@ describe('a received history', () => {
   const longer = appendChange(begun, 2, 3_000, [joining(6)])
   const another = appendChange(begun, 3, 3_000, [leaving(5)])
 
-  it('with new entries is adopted, and sent to its host only', () => {
+  it('with new entries is adopted, and sent only to the dispatcher to be persisted', () => {
     const { tell, state } = bench()
     expect(tell({ type: 'gossip-history', history: longer })).toEqual([
       { to: 'host 1', request: 0, message: { type: 'persist-membership', version: 1, history: longer } },
@@ -115,7 +115,7 @@ describe('a received history', () => {
     expect(state.otherMembers).toEqual([2, 3, 4, 5, 6])
   })
 
-  it('without new entries is not persisted, and a peer that lacks entries gets them', () => {
+  it('without new entries is not persisted, and a peer that is missing entries gets them', () => {
     const { tell, state } = bench({ history: longer })
     expect(tell({ type: 'gossip-history', history: longer })).toEqual([])
     expect(tell({ type: 'gossip-history', history: begun })).toEqual([
@@ -135,7 +135,7 @@ describe('a received history', () => {
 })
 
 describe('a change that a client requests', () => {
-  it('goes to the host, and is answered when the host has persisted it', () => {
+  it('goes to the dispatcher, and is acknowledged once it is persisted', () => {
     const { tell, state } = bench()
     const news = tell({ type: 'change-membership', changes: [joining(7)] }, client, 33)
     expect(news.map(({ to, message }) => `${to} ${message.type}`)).toEqual(['host 1 persist-membership'])
@@ -147,7 +147,7 @@ describe('a change that a client requests', () => {
     expect(tell({ type: 'membership-persisted', version: 1 }, singleAddress('host', 1))).toEqual([])
   })
 
-  it('is answered together with earlier changes that the same write has persisted', () => {
+  it('is acknowledged together with earlier changes that the same write has persisted', () => {
     const { tell } = bench()
     tell({ type: 'change-membership', changes: [joining(7)] }, client, 1)
     tell({ type: 'change-membership', changes: [joining(8)] }, client, 2)
@@ -205,7 +205,7 @@ describe('a round', () => {
     for (const count of peers.values()) expect(Math.abs(count - 1_000)).toBeLessThan(120)
   })
 
-  it('is with a seed in a share of seedShare', () => {
+  it('is with a seed with probability seedShare', () => {
     const peers = bench({ seeds: [1, 40], seedShare: 1 / 4 }).rounds(4_000)
     expect(Math.abs((peers.get('gossip 40') ?? 0) - 1_000)).toBeLessThan(120)
   })
@@ -229,12 +229,12 @@ describe('a round', () => {
     const seeded = bench({ seeds: [40] })
     seeded.tell(view({ 2: 'down', 3: 'failed', 4: 'down', 5: 'draining' }))
     expect([...seeded.rounds(50)]).toEqual([['gossip 40', 50]])
-    // A node that `nodes-changed` does not list is on another host: its state is unknown.
+    // A node that `nodes-changed` does not list is on another host, so its state is unknown.
     tell(view({ 1: 'up' }))
     expect(rounds(200).size).toBe(4)
   })
 
-  it('comes about every second, at random times', () => {
+  it('runs about once a second, with jitter', () => {
     const { timers, rounds } = bench()
     rounds(2_000)
     const [first, ...later] = timers
@@ -244,7 +244,7 @@ describe('a round', () => {
     expect(Math.abs(later.reduce((sum, each) => sum + each, 0) / later.length - 1_000)).toBeLessThan(20)
   })
 
-  it('comes seldom while the cluster rests', () => {
+  it('runs rarely while the cluster is idle', () => {
     const { timers, rounds } = bench({}, true)
     rounds(20)
     expect(Math.min(...timers.slice(1))).toBeGreaterThanOrEqual(15_000)

@@ -1,5 +1,5 @@
-// Hinted handoff on its own, with a store that answers when the test says so: slow pages, pages that cannot be read, and
-// hints that are stored while others are dropped.
+// The hinted handoff actor in isolation, with a store that responds only when the test says so. The tests
+// cover slow pages, unreadable pages, and hints that are stored while others are being dropped.
 
 import { describe, expect, it } from 'vitest'
 import type { RowsRequest, Turn } from '../../src/actors/actor.js'
@@ -13,7 +13,7 @@ import { withMode } from '../../src/core/versions/mode.js'
 import { encodeObject } from '../../src/core/versions/object-codec.js'
 
 const self = singleAddress('hinted-handoff', 1)
-/** Node 9 is no member: it has left the cluster. */
+/** Node 9 has left the cluster. */
 const left: NodeId = 9
 const ring = createRing({
   epoch: 1,
@@ -71,7 +71,7 @@ function start() {
       { to: self, from, request, deadline: clock.now + 1_000, message } as Envelope<HintedHandoffMessage>,
       turn,
     )
-  /** Answers the latest page that was asked for; `keys` of the hints that it shows. */
+  /** Responds to a page request with the hints that have these keys. */
   const answer = (page: RowsRequest, keys: readonly string[], next?: string, failed = false) => {
     const rows = keys.map((key) => ({ key: key as Key, object: hints.get(key) as Uint8Array }))
     receive({ type: 'rows-read', rows, next, failed }, page.request)
@@ -98,13 +98,13 @@ function start() {
   return { clock, hints, sent, state, receive, answer, store, pagesFor }
 }
 
-/** After a start, when the first rounds have found no hint of an earlier life. */
+/** Starts the actor, and completes its first rounds, which find no hints from an earlier incarnation. */
 function startEmpty() {
   const world = start()
   world.clock.now += 200
   world.receive({ type: 'hints-due' })
   for (let owner = 2; owner <= 64; owner++) {
-    // For an owner that is not healthy no round has begun.
+    // No round has started for an owner that is not healthy.
     for (const page of world.pagesFor(owner)) world.answer(page, [])
   }
   expect(world.state.owners.size).toBe(0)
@@ -141,7 +141,7 @@ describe('a delivery round for an owner that has left the cluster', () => {
 })
 
 describe('hints that an operator drops', () => {
-  it('stay listed when the store cannot read them, and the reaper hears of them', () => {
+  it('stay listed when the store cannot read them, and are reported to the reaper', () => {
     const { store, receive, pagesFor, answer, state, sent } = startEmpty()
     const hint = store(4, 'a')
     receive({ type: 'drop-hints', owner: 4 })
@@ -156,7 +156,7 @@ describe('hints that an operator drops', () => {
     expect(state.owners.has(4)).toBe(false)
   })
 
-  it('leave a hint that was stored behind the page being read, and it stays listed', () => {
+  it('do not include a hint that was stored at a position the scan had already passed', () => {
     const { store, receive, pagesFor, answer, state, hints } = startEmpty()
     const [m, n] = [store(4, 'm'), store(4, 'n')]
     receive({ type: 'drop-hints', owner: 4 })
@@ -167,7 +167,7 @@ describe('hints that an operator drops', () => {
     expect(state.owners.get(4)?.count).toBe(1)
   })
 
-  it('are all dropped when one page cannot show them all, as for objects kept in memory only', () => {
+  it('are all dropped even if the last page omits some, as it can for memory-only objects', () => {
     const { store, receive, pagesFor, answer, state, hints } = startEmpty()
     const [a, b] = [store(4, 'a'), store(4, 'b')]
     receive({ type: 'drop-hints', owner: 4 })

@@ -1,5 +1,5 @@
-// The node that writes direct puts through to its log: the same one for some time, so that one fsync serves many puts,
-// and never one whose log is stuck.
+// The choice of the node that makes direct puts durable. The same node is used for a while, so that one fsync
+// serves many puts, but never a node whose log is stuck.
 
 import { describe, expect, it } from 'vitest'
 import {
@@ -14,7 +14,7 @@ const ringOf = (nodes: readonly number[]) =>
   createRing({ epoch: 1, partitions: 64, copies: 3, nodes, hash: 'halfsip', seed: [1, 2] })
 const ring = ringOf([1, 2, 3])
 
-/** The nodes that write the next puts through, one after the other, at the given instants. */
+/** Returns the log writers that are chosen for a sequence of puts at the given times. */
 function chosen(writers = startLogRotation(), times: readonly number[] = [0], dw = 1, of = ring): number[][] {
   return times.map((now, i) => {
     const list = preferenceList(of, (i * 7) % of.partitions)
@@ -23,8 +23,8 @@ function chosen(writers = startLogRotation(), times: readonly number[] = [0], dw
   })
 }
 
-describe('writers of direct puts', () => {
-  it('a thousand puts in a row, of any keys, go to one log, and then to the next', () => {
+describe('when choosing the log writers of direct puts', () => {
+  it('1,024 consecutive puts of any keys go to one log, and the next 1,024 to another', () => {
     const nodes = chosen(startLogRotation(), new Array(3 * 1024).fill(5)).map(([node]) => node)
     for (const part of [0, 1, 2]) {
       expect(new Set(nodes.slice(part * 1024, (part + 1) * 1024)).size, `part ${part}`).toBe(1)
@@ -32,7 +32,7 @@ describe('writers of direct puts', () => {
     expect(new Set(nodes)).toEqual(new Set([1, 2, 3]))
   })
 
-  it('a log that does not answer for more than 10 ms is replaced; one that answers stays', () => {
+  it('a log that does not respond for more than 10 ms is replaced, and one that responds is kept', () => {
     const silent = startLogRotation()
     const [[first], [same], [other]] = chosen(silent, [100, 105, 112]) as [number[], number[], number[]]
     expect(same).toBe(first)
@@ -42,12 +42,12 @@ describe('writers of direct puts', () => {
     const [[before]] = chosen(heard, [100]) as [number[]]
     logWriterAnswered(heard, before as number, 109)
     expect(chosen(heard, [115])).toEqual([[before]])
-    // Other nodes answer all the time, which proves nothing about this one.
+    // Responses from other nodes prove nothing about this one.
     for (const node of [1, 2, 3]) if (node !== before) logWriterAnswered(heard, node, 119)
     expect(chosen(heard, [121])).not.toEqual([[before]])
   })
 
-  it('dw of them are different replicas, and all when all must', () => {
+  it('exactly dw distinct replicas are chosen', () => {
     const five = ringOf([1, 2, 3, 4, 5])
     for (const [dw, of] of [
       [0, ring],
@@ -67,7 +67,7 @@ describe('writers of direct puts', () => {
     }
   })
 
-  it('after the ring became smaller there is still a next log', () => {
+  it('a writer is still found after the ring has shrunk', () => {
     const writers = startLogRotation()
     const five = ringOf([1, 2, 3, 4, 5])
     while (writers.node !== 5) chosen(writers, [writers.answeredAt + 11], 1, five)

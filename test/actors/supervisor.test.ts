@@ -1,5 +1,6 @@
-// The supervisor restarts a node that ended after a growing delay, and rarely when it ends too often. A silent node is slow and is not
-// restarted. All live nodes hear of every change.
+// The supervisor restarts a crashed node with exponential backoff, and only rarely once it has crashed too
+// often. An unresponsive node is marked as slow, and is not restarted. All live nodes are notified of every
+// change.
 
 import { describe, expect, it } from 'vitest'
 import type { Turn } from '../../src/actors/actor.js'
@@ -54,7 +55,7 @@ const exited = (node: number, generation = 1, failure = true) =>
   ({ type: 'node-exited', node, generation, reason: 'test', failure }) as const
 
 describe('the supervisor', () => {
-  it('sends changes to its own host and to live nodes only', () => {
+  it('sends changes only to its own dispatcher and to live nodes', () => {
     const { tell, sent, view } = bench()
     tell(ready(1))
     tell(ready(2))
@@ -64,7 +65,7 @@ describe('the supervisor', () => {
     expect(view()).toBe('1:down:1 2:up:1')
   })
 
-  it('restarts a node that ended after a delay that doubles, up to a maximum', () => {
+  it('restarts a crashed node after a delay that doubles, up to a maximum', () => {
     const { tell, sent, timers, clock } = bench()
     const waits: number[] = []
     for (let life = 1; life <= limits.restartsMax; life++) {
@@ -82,7 +83,7 @@ describe('the supervisor', () => {
     for (let i = 1; i < waits.length; i++) expect(waits[i]).toBeGreaterThanOrEqual(waits[i - 1] as number)
   })
 
-  it('marks a node as failed that ends too often in a window, and rarely restarts it until it is up', () => {
+  it('marks a node that crashes too often as failed, and retries it only rarely until it is up', () => {
     const { tell, sent, timers, clock, view } = bench()
     for (let life = 1; life <= limits.restartsMax + 1; life++) {
       tell(ready(1, life))
@@ -127,7 +128,7 @@ describe('the supervisor', () => {
     expect(view()).toBe('2:up:2')
   })
 
-  it('marks a silent node as slow, and does not restart it', () => {
+  it('marks an unresponsive node as slow, and does not restart it', () => {
     const { tell, timers, view } = bench()
     tell(ready(1, 3))
     tell({ type: 'node-slow', node: 1, silentMs: 30_000 })
@@ -161,7 +162,7 @@ describe('the supervisor', () => {
     expect(view()).toBe('1:up:2 2:up:1')
   })
 
-  it('marks a node with a full disk, also a slow one, until its next life', () => {
+  it('marks a node with a full disk as full, even if it is slow, until it restarts', () => {
     const { tell, view } = bench()
     tell(ready(1))
     tell(ready(2))

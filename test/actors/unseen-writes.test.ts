@@ -1,9 +1,9 @@
-// Own writes that the first replica may lack (actors/gateway/unseen-writes).
+// A gateway's record of its own writes that the first replica may be missing (actors/gateway/unseen-writes).
 
 import { expect, it } from 'vitest'
 import { UnseenWrites } from '../../src/actors/gateway/unseen-writes.js'
 
-it('are known until the first replica has them, and by a later put of the key not before that one is there', () => {
+it('a key is tracked until the first replica has its latest put', () => {
   const strays = new UnseenWrites(1_000)
   expect([strays.isEmpty, strays.has(7, 0)]).toEqual([true, false])
   strays.note(7, 1, 10)
@@ -14,7 +14,7 @@ it('are known until the first replica has them, and by a later put of the key no
   expect([strays.has(7, 13), strays.isEmpty]).toEqual([false, true])
 })
 
-it('are forgotten when no copy can be on its way any more, and not before', () => {
+it('a write is dropped from the record once it can no longer be in flight, and not before', () => {
   const strays = new UnseenWrites(1_000)
   strays.note(7, 0, 500)
   expect(strays.has(7, 1_499)).toBe(true)
@@ -23,7 +23,7 @@ it('are forgotten when no copy can be on its way any more, and not before', () =
   expect(strays.isEmpty).toBe(true)
 })
 
-it('when there are too many, any key may be one of them for a while', () => {
+it('after an overflow, every key counts as possibly unseen for a while', () => {
   const strays = new UnseenWrites(1_000)
   for (let hash = 0; hash < 140_000; hash++) strays.note(hash, 0, 10)
   expect(strays.has(1_000_000, 20)).toBe(true)

@@ -1,4 +1,4 @@
-// The right name for a misspelt one.
+// Suggesting the correct name for a misspelled one.
 
 import { expect, test } from 'vitest'
 import { closest } from '../../src/base/closest.js'
@@ -14,6 +14,6 @@ test.each([
   ['exp', 'expiresAt'],
   ['path', undefined],
   ['max', undefined],
-])('%s: %s', (word, expected) => {
+])('the suggestion for %s is %s', (word, expected) => {
   expect(closest(word, options)).toBe(expected)
 })

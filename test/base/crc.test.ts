@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { crc32, crc32In, crc32Reseeded } from '../../src/base/crc.js'
 import { runs } from '../support/runs.js'
 
-test('it equals the sum of zlib for any bytes, any part of them and any initial value', () => {
+test('the checksum matches zlib for any bytes, any range of them and any initial value', () => {
   const bytes = fc.uint8Array({ maxLength: 900 })
   fc.assert(
     fc.property(
@@ -15,7 +15,7 @@ test('it equals the sum of zlib for any bytes, any part of them and any initial 
       fc.nat(900),
       fc.integer({ min: 0, max: 0xffff_ffff }),
       (all, a, b, begin) => {
-        // For no bytes, Node answers 0 whatever the initial value.
+        // For empty input, Node returns 0 whatever the initial value.
         fc.pre(all.length > 0)
         const [start, end] = [Math.min(a, b, all.length), Math.min(Math.max(a, b), all.length)]
         const part = start === end ? begin : zlibCrc32(all.subarray(start, end), begin)
@@ -29,19 +29,19 @@ test('it equals the sum of zlib for any bytes, any part of them and any initial 
   )
 })
 
-test('the published check value, and of nothing the beginning', () => {
+test('crc32 matches the published check value, and returns the initial value for empty input', () => {
   expect(crc32(Buffer.from('123456789'))).toBe(0xcbf43926)
   expect(crc32(new Uint8Array(0), 77)).toBe(77)
 })
 
-test('summed in two parts it is the sum of the whole', () => {
+test('a checksum computed in two parts equals the checksum of the whole', () => {
   const whole = Buffer.from(Array.from({ length: 300 }, (_, at) => (at * 7) & 0xff))
   for (const cut of [0, 1, 3, 158, 159, 160, 299, 300]) {
     expect(crc32(whole, crc32(whole, 5, 0, cut), cut)).toBe(zlibCrc32(whole, 5))
   }
 })
 
-test('another initial value needs no second pass over the bytes', () => {
+test('crc32Reseeded changes the initial value without a second pass over the bytes', () => {
   const number = fc.integer({ min: 0, max: 0xffff_ffff })
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 5_000 }), number, number, (bytes, begin, other) => {

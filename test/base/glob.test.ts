@@ -28,6 +28,6 @@ test.each<[string, string, boolean]>([
   expect(globMatches(Buffer.from(pattern, 'latin1'), Buffer.from(text, 'latin1'))).toBe(expected)
 })
 
-test('a hostile pattern takes steps by the product of the lengths, not by the power of them', () => {
+test('a hostile pattern is matched in polynomial time, not exponential time', () => {
   expect(globMatches(Buffer.from(`${'a*'.repeat(100)}b`), Buffer.from('a'.repeat(5_000)))).toBe(false)
 })

@@ -1,6 +1,6 @@
-// A map with request numbers as keys behaves as a Map, for any sequence of operations, and keeps no reference to a
-// removed value. The model is a Map. The numbers are few and close, so that they collide, and the largest possible
-// ones. An iteration visits the entries that existed when it began.
+// `NumberMap`, whose keys are request numbers, behaves like a `Map` for any sequence of operations, and keeps
+// no reference to a removed value. The generated keys include a few close numbers, so that they collide, and
+// the largest possible ones. An iteration visits the entries that existed when it started.
 
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
@@ -14,7 +14,7 @@ const numbers = fc.oneof(
 )
 const steps = fc.array(fc.record({ number: numbers, remove: fc.boolean() }), { maxLength: 400 })
 
-test('it answers what a Map answers, after any insertions and removals', () => {
+test('a NumberMap behaves like a Map after any insertions and removals', () => {
   fc.assert(
     fc.property(steps, (taken) => {
       const known = new Map<number, number>()
@@ -34,7 +34,7 @@ test('it answers what a Map answers, after any insertions and removals', () => {
   )
 })
 
-test('ever higher requests that are added and removed leave no memory behind', () => {
+test('a sliding window of increasing request numbers leaves no old entries behind', () => {
   const map = new NumberMap<{ readonly request: number }>()
   const open = 100
   for (let request = 1; request < 20_000; request++) {
@@ -60,7 +60,7 @@ test('an iteration is not affected by removals and additions during it', () => {
   expect(map.size).toBe(50)
 })
 
-test('0 is the number of no request', () => {
+test('0 is not a valid key', () => {
   const map = new NumberMap<string>()
   expect(map.get(0)).toBeUndefined()
   expect(map.has(0)).toBe(false)

@@ -1,5 +1,5 @@
-// A vnode copies a partition from its peers: all pages of the first, then a sync with each. Answers come through the table of
-// pending requests, as the vnode gets them.
+// A vnode copies a partition from its peers: it fetches all pages from the first, and then syncs with the
+// others. The tests deliver responses through the table of pending requests, as in a running vnode.
 
 import { describe, expect, it } from 'vitest'
 import type { Turn } from '../../../src/actors/actor.js'
@@ -70,7 +70,7 @@ function catchingUp(copiesPages: boolean) {
     const envelope = { to: self, from: vnodeAddress(2, 0), request, deadline: 0, message }
     vnodeActor.receive(state, envelope as Envelope<VnodeMessage>, turn)
   }
-  /** The message that was sent last, and its answer. */
+  /** Returns the message that was sent last. */
   const last = () => sent.at(-1) as Sent
   const synced = (peer: number, unread = 0) =>
     answer(last().request, {
@@ -94,7 +94,7 @@ const page = (keys: readonly string[], next: string | undefined): VnodeMessage =
 const stored: VnodeMessage = { type: 'replicated', level: 'os' }
 
 describe('a vnode that has lost everything', () => {
-  it('asks for the next page when all rows of the last one are stored, then compares the others', () => {
+  it('requests the next page once all rows of the previous one are stored, and then syncs with the other peers', () => {
     const { state, answer, last, synced } = catchingUp(true)
     const { request } = last()
     expect(last()).toMatchObject({ to: vnodeAddress(2, 0), message: { type: 'fetch-page', after: '' } })
@@ -111,7 +111,7 @@ describe('a vnode that has lost everything', () => {
     expect([state.complete, state.catchingUp, state.pending.size]).toEqual([true, undefined, 0])
   })
 
-  it('asks for a page again when a row was refused, and ignores what still comes of the first one', () => {
+  it('requests a page again when a row was refused, and ignores late responses to the first request', () => {
     const { answer, last, due, sent } = catchingUp(true)
     const { request } = last()
     answer(request, page(['a', 'b'], 'b'))
@@ -126,7 +126,7 @@ describe('a vnode that has lost everything', () => {
   })
 })
 
-describe('a vnode that compares itself with its peers', () => {
+describe('a vnode that syncs with its peers', () => {
   it('repeats the sync while the peer cannot read an object, which may be the only copy', () => {
     const { state, last, due, synced } = catchingUp(false)
     for (let tries = 0; tries < 3; tries++) {
@@ -139,7 +139,7 @@ describe('a vnode that compares itself with its peers', () => {
     expect([state.complete, state.catchingUp]).toEqual([true, undefined])
   })
 
-  it('leaves an object that stays damaged to the other peers', () => {
+  it('gives up on an object that stays corrupt, and moves on to the other peers', () => {
     const { last, due, synced } = catchingUp(false)
     let tries = 0
     while ((last().message as { peer?: number }).peer === 2 && tries < 1_000) {

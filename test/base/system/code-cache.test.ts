@@ -1,4 +1,5 @@
-// Code that V8 has made of a program: a later process uses it, unless it is damaged, of another program or not of this user alone.
+// The V8 code cache of a program. A later process uses it, unless it is corrupt, belongs to another program,
+// or is writable by other users.
 
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -16,14 +17,14 @@ beforeEach(() => {
 })
 afterEach(() => rmSync(folder, { recursive: true, force: true }))
 
-test('is found by the program that it belongs to, and by no other', () => {
+test('a code cache is found by the program that it belongs to, and by no other', () => {
   expect(readCodeCache(file, 1)).toBeUndefined()
   saveCodeCache(file, 1, 1, () => code)
   expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
   expect(readCodeCache(file, 2)).toBeUndefined()
 })
 
-test('is made once for each number of lives, and again after the first ones', () => {
+test('a code cache is regenerated only when the number of runs has increased', () => {
   const made: number[] = []
   for (const lives of [1, 1, 2, 1, 3]) {
     saveCodeCache(file, 1, lives, () => {
@@ -34,7 +35,7 @@ test('is made once for each number of lives, and again after the first ones', ()
   expect(made).toEqual([1, 2, 3])
 })
 
-test.each([0, 4, 12, 27])('is not used when byte %d is damaged, or when its end is missing', (at) => {
+test.each([0, 4, 12, 27])('a code cache is not used when it is corrupt or truncated at byte %d', (at) => {
   saveCodeCache(file, 1, 1, () => code)
   const whole = readFileSync(file)
   const damaged = Buffer.from(whole)
@@ -47,13 +48,13 @@ test.each([0, 4, 12, 27])('is not used when byte %d is damaged, or when its end 
   expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
 })
 
-test('is not used when others can write the file', () => {
+test('a code cache is not used when other users can write the file', () => {
   saveCodeCache(file, 1, 1, () => code)
   chmodSync(file, 0o620)
   expect(readCodeCache(file, 1)).toBeUndefined()
 })
 
-test('is made by one thread at a time, also after a process was killed meanwhile', () => {
+test('a code cache is written by one thread at a time, and a stale temporary file does not block it', () => {
   saveCodeCache(file, 1, 1, () => {
     saveCodeCache(file, 1, 1, () => Buffer.from('another'))
     return code
@@ -67,7 +68,7 @@ test('is made by one thread at a time, also after a process was killed meanwhile
   expect(readCodeCache(file, 1)?.runs).toBe(2)
 })
 
-test('a program runs as ever: without code, with it, and with what V8 refuses', {
+test('a program runs the same without a cache, with one, and with one that V8 rejects', {
   timeout: 20_000,
 }, async () => {
   const path = join(folder, 'program.cjs')
@@ -90,7 +91,7 @@ exports.all = [sep, __filename, __dirname, module.exports === exports]`,
   await expect.poll(() => existsSync(file), { timeout: 15_000 }).toBe(true)
   const made = readFileSync(file)
   check(loadProgram(path, folder) as Program)
-  // The right owner and checksum, but nothing that V8 has made.
+  // The owner and the checksum are valid, but the contents are not V8 code.
   const owner = made.readUInt32LE(0)
   rmSync(file)
   saveCodeCache(file, owner, 3, () => Buffer.from('nothing that V8 has made, and long enough to have a head'))

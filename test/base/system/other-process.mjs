@@ -1,4 +1,5 @@
-// A process that uses shared memory of the test's process. It carries out one order of the test at a time, and reports the results.
+// A process that maps the shared memory of the test's process. It runs the test's commands one at a time, and
+// reports the results.
 
 const url = (module) => new URL(`../../../dist/${module}.js`, import.meta.url).href
 const { openMemory } = await import(url('base/system/shared-memory'))
@@ -21,7 +22,10 @@ const orders = {
       for (let seen = words[1]; Atomics.compareExchange(words, 1, seen, seen + 1) !== seen; ) seen = words[1]
     }
   },
-  /** Writes the same number to two words, one after the other, until the process is killed. It counts on from the last process. */
+  /**
+   * Writes an increasing number to two words, one after the other, until the process is killed. It continues
+   * from where the previous process stopped.
+   */
   write({ name }) {
     const words = wordsOf(name)
     for (let i = Atomics.load(words, 1) + 1; ; i = (i + 1) | 0) {
@@ -29,7 +33,10 @@ const orders = {
       Atomics.store(words, 1, i)
     }
   },
-  /** Reads as getSync does: looks at the number of fences, and at the life after a change. Its event loop never runs meanwhile. */
+  /**
+   * Reads as `getSync` does: it polls the fence count, and checks the incarnation when that changes. It never
+   * yields to the event loop.
+   */
   readUntilFenced({ status, counters, node, life }) {
     const table = new StatusTable(openMemory(status), openMemory(counters))
     let reads = 0
@@ -40,7 +47,7 @@ const orders = {
       if (table.isFenced(node, life)) return reads
     }
   },
-  /** Answers each ring of thread `to` by a ring. */
+  /** Rings the doorbell of thread `to` whenever this thread's doorbell is rung. */
   echo({ bells, thread, to }) {
     const memory = openMemory(bells)
     const ringer = new Ringer(memory)

@@ -1,4 +1,5 @@
-// Two processes share memory and wake each other: the test's, which offers memory, and other-process.mjs.
+// Two processes share memory and wake each other: the test's process, which offers the memory, and
+// other-process.mjs.
 
 import { type ChildProcess, fork, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -59,7 +60,7 @@ class Other {
   }
 }
 
-/** Offers all memory that is made in this test. */
+/** Offers all shared memory that this test creates to other processes. Returns the directory of the offer. */
 function offer(): string {
   const directory = join(temporary(), 'processes')
   onTestFinished(offerMemory(directory, statusTableBytes))
@@ -73,8 +74,8 @@ test('memory can be shared with other processes on Linux', () => {
   else expect(obstacle).toContain('Linux')
 })
 
-describe.skipIf(obstacle !== undefined)('memory of two processes', () => {
-  test('has one content, of which no change is lost', async () => {
+describe.skipIf(obstacle !== undefined)('memory that processes share', () => {
+  test('loses no concurrent atomic update', async () => {
     offer()
     const memory = createSharedMemory('counters', 100_000)
     const name = describeMemory(memory)
@@ -86,7 +87,7 @@ describe.skipIf(obstacle !== undefined)('memory of two processes', () => {
     expect(await others[1]?.do('read', { name, at: 24_999 })).toBe(7)
   })
 
-  test('lies in one file, but for object buffers, which give their pages back alone', () => {
+  test('is in one file, except for object buffers, which release their pages separately', () => {
     offer()
     const [one, two] = [createSharedMemory('mailbox', 300), createSharedMemory('mailbox', 300)].map(
       describeMemory,
@@ -114,7 +115,7 @@ describe.skipIf(obstacle !== undefined)('memory of two processes', () => {
     }
   })
 
-  test('cannot be cut off by a process that makes its file shorter', async () => {
+  test('cannot be truncated through its file', async () => {
     offer()
     const memory = createSharedMemory('mailbox', 10_000)
     const { path } = describeMemory(memory) ?? { path: '' }
@@ -122,7 +123,7 @@ describe.skipIf(obstacle !== undefined)('memory of two processes', () => {
     expect(wordsOf(memory).every((word) => word === 0)).toBe(true)
   })
 
-  test('is refused when its name leads to another file by now', async () => {
+  test('is refused when its name has come to refer to another file', async () => {
     offer()
     const name = describeMemory(createSharedMemory('mailbox', 10_000)) as MemoryName
     expect(() => openMemory({ ...name, file: name.file + 1 })).toThrow('has exited')
@@ -148,7 +149,7 @@ describe.skipIf(obstacle !== undefined)('memory of two processes', () => {
 })
 
 describe.skipIf(obstacle !== undefined)('the next process that opens the directory', () => {
-  test('stops a reader whose event loop never runs', async () => {
+  test('fences a reader that never yields to its event loop', async () => {
     const directory = offer()
     const memory = createStatusTable()
     const counters = createCounters()
@@ -162,7 +163,7 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
       return count
     })
     await until('it reads', () => status.counter(2, 'gets') > 0)
-    // The death of another node is no reason to stop.
+    // The death of another node does not stop the reader.
     status.fence(5, 1)
     const seen = status.counter(2, 'gets')
     await until('it reads on', () => status.counter(2, 'gets') > seen + 10_000)
@@ -173,7 +174,7 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
     expect(readdirSync(directory)).toEqual([])
   })
 
-  test('finds the memory of the last one while another process has it', async () => {
+  test('adopts the memory of the previous holder, as long as another process still maps it', async () => {
     const directory = offer()
     const memory = createSharedMemory('object buffer', 300)
     wordsOf(memory)[7] = 7
@@ -193,7 +194,7 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
     expect(readdirSync(directory).filter((name) => !name.startsWith('lives-'))).toEqual([])
   })
 
-  test('finds nothing to do in other directories', () => {
+  test('leaves directories without shared memory untouched', () => {
     const dir = temporary()
     fenceLastHolder(join(dir, 'none'))
     expect(existsSync(join(dir, 'none'))).toBe(false)
@@ -224,7 +225,7 @@ describe.skipIf(obstacle !== undefined)('threads of two processes', () => {
     ringer.close()
   })
 
-  test('a thread that rings a process that was killed goes on, and wakes its successor', async () => {
+  test('survive ringing the doorbell of a killed process, and wake its successor', async () => {
     offer()
     const bells = createDoorbells()
     const ringer = new Ringer(bells)
@@ -246,7 +247,7 @@ describe.skipIf(obstacle !== undefined)('threads of two processes', () => {
     ringer.close()
   })
 
-  test('wait for the same load of a cache', async () => {
+  test('wait for the same cache load', async () => {
     offer()
     const memory = createLeases()
     const name = describeMemory(memory)
@@ -261,7 +262,7 @@ describe.skipIf(obstacle !== undefined)('threads of two processes', () => {
     await sleep(50)
     await one.do('releaseLease')
     await Promise.all(waits)
-    // And the other way: this process loads, another waits.
+    // Then the reverse: this process loads, and another waits.
     const mine = own.take(key, 60_000) as NonNullable<typeof lease>
     expect(mine.isOwn).toBe(true)
     expect(await one.do('takeLease', { name, thread: 65, key })).toBe(false)

@@ -1,4 +1,4 @@
-// Waiting for a word of shared memory, and what makes that memory.
+// Allocating shared memory, and waiting on one of its words.
 
 import { expect, test } from 'vitest'
 import { createSharedMemory } from '../../../src/base/system/shared-memory.js'

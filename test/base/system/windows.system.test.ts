@@ -1,5 +1,5 @@
-// The code paths for Windows, simulated: `process.platform` is replaced, and so are the system calls that behave
-// differently there. Each scenario has a process of its own.
+// The code paths for Windows, simulated: `process.platform` is replaced, and so are the system calls that
+// behave differently there. Each scenario has a process of its own.
 
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
@@ -35,7 +35,7 @@ test('an open file keeps its name although stat reports another device than fsta
   expect(found).toEqual([true, false])
 })
 
-test('a metadata file is written although a scanner holds it for a moment, but not for ever', () => {
+test('a metadata file is written if a virus scanner holds it briefly, and the write fails if it never lets go', () => {
   const found = onWindows(`
     const { readJson, writeJson } = await load('storage/json-files.js')
     let codes = ['EPERM', 'EBUSY', 'EACCES']
@@ -54,7 +54,7 @@ test('a directory on a drive that does not exist is refused', () => {
   expect(found).toEqual(['ENOENT', 'ENOENT'])
 })
 
-test('the pipe has a random name, which every spelling of the directory leads to', () => {
+test('the pipe has a random name, which is found through any spelling of the directory', () => {
   const found = onWindows(`
     const { newPipe, publishPipe, publishedPipe } = await load('processes/holder-folder.js')
     const before = publishedPipe(dir)

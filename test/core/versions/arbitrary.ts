@@ -1,4 +1,4 @@
-// Objects for the tests of versions: any that keep the invariants of object.ts, and short ways to make one.
+// Generators of arbitrary objects that satisfy the invariants of object.ts, and shorthands for building one.
 
 import fc from 'fast-check'
 import type {
@@ -12,7 +12,7 @@ import type {
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff })
 export const keyHash = u32
 
-/** Numbers of all sizes below 2^53: small ones and the largest matter most. */
+/** Numbers of all sizes below 2^53, with a bias toward the smallest and the largest. */
 const large = fc.oneof(
   fc.integer({ min: 1, max: 300 }),
   fc.constantFrom(127, 128, 2 ** 32 - 1, 2 ** 32, 2 ** 49 - 1, 2 ** 49, Number.MAX_SAFE_INTEGER),
@@ -24,7 +24,7 @@ const lineEntry = fc
   .tuple(entry, fc.nat({ max: 1_000_000 }))
   .map(([each, back]) => ({ ...each, line: Math.max(1, each.counter - back) }))
 
-/** Few actors, so that entries with and without lines coincide. */
+/** Often replaces the actor with one of a few, so that entries with and without lines share an actor. */
 const ofFew = (of: fc.Arbitrary<ClockEntry>) =>
   fc
     .tuple(of, fc.boolean(), fc.nat(3))
@@ -37,7 +37,7 @@ export const clock: fc.Arbitrary<VersionVector> = fc
   })
   .map(inOrder)
 
-/** Sorted, without lines that the actor's entry without a line covers. */
+/** Sorts the entries, and drops any line that the actor's entry without a line already covers. */
 export function inOrder(entries: readonly ClockEntry[]): VersionVector {
   const isCovered = ({ actor, counter, line }: ClockEntry) =>
     line !== undefined &&
@@ -73,7 +73,7 @@ export function sibling(encoding = fc.integer({ min: 0, max: 255 })): fc.Arbitra
     })
 }
 
-/** Any object: siblings by different events, sorted, seen by the clock. */
+/** Any object. Its siblings have distinct dots, are sorted, and are covered by the clock. */
 export const anyObject: fc.Arbitrary<StoredObject> = fc
   .tuple(fc.uniqueArray(sibling(), { minLength: 1, maxLength: 6, selector: ({ dot }) => nameOf(dot) }), clock)
   .map(([siblings, base]) => {
@@ -87,7 +87,7 @@ export const anyObject: fc.Arbitrary<StoredObject> = fc
     return { clock: inOrder([...full.values(), ...lines]), siblings }
   })
 
-/** One last-write-wins value with the clock of its own event. */
+/** A single last-write-wins value, whose clock holds only its own event. */
 export const latestObject: fc.Arbitrary<StoredObject> = fc
   .tuple(sibling(fc.integer({ min: 0x80, max: 0xff })), u32)
   .map(([{ dot, ...only }, time]) => {
@@ -102,7 +102,7 @@ function nameOf({ actor, counter }: Dot): string {
   return `${actor}:${counter}`
 }
 
-/** Without the cached bytes, so that the object is encoded again. */
+/** Copies an object without its cached bytes, so that it is encoded again. */
 export function bare({ clock: entries, siblings }: StoredObject): StoredObject {
   return {
     clock: entries,
@@ -110,7 +110,7 @@ export function bare({ clock: entries, siblings }: StoredObject): StoredObject {
   }
 }
 
-/** A sibling of which only some fields matter. */
+/** Builds a sibling, with defaults for the fields that a test does not care about. */
 export function made(actor: number, counter: number, fields: Partial<Sibling> = {}): Sibling {
   const value = Buffer.from(`${actor}:${counter}`)
   return {

@@ -1,4 +1,4 @@
-// The numbers of attempts, and the clock entries that cover them.
+// The numbering of a put's attempts, and the clock entries that cover them.
 
 import { describe, expect, it } from 'vitest'
 import { PutSeries } from '../../../src/actors/gateway/put-series.js'

@@ -1,6 +1,7 @@
-// Versions against an oracle that records only which values each writer had read before its write (Dynamo 4.4): no
-// false concurrency, no false dominance. And what follows: no sibling explosion, why dots must never be issued twice,
-// what a bucket that changes its mode keeps.
+// Checks versions against an oracle that records only which values each writer had read before its write
+// (Dynamo 4.4). There must be no false concurrency and no false dominance. The later tests cover the
+// consequences: no sibling explosion, why a dot must never be issued twice, and which values survive when a
+// bucket changes its mode.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -72,7 +73,7 @@ describe('causal histories', () => {
     expect(falseSiblings, 'no clock was cut where it mattered').toBeGreaterThan(0)
   })
 
-  it('the last write wins over all that it has seen, whatever the wall clocks say', () => {
+  it('with last-write-wins, a write wins over all that it has seen, whatever the wall clocks say', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 6 }),
@@ -95,7 +96,7 @@ function snapshot(replica: Replica): { readonly ids: ReadonlySet<string>; readon
   return { ids: replica.ids, values: replica.values() }
 }
 
-describe('the context that a put answers', () => {
+describe('the context that a put returns', () => {
   it('never removes a value that its writer has not seen', () => {
     fc.assert(
       fc.property(
@@ -105,11 +106,11 @@ describe('the context that a put answers', () => {
           const made = new World(count, 'siblings', true)
           for (const each of steps) {
             const { ids, values } = snapshot(made.run(each))
-            // `standing`: the values that no write has replaced at any replica. A replica may learn that a value is
-            // replaced before it gets the replacement.
+            // `standing` holds the values that no write has replaced at any replica. A replica may learn that
+            // a value was replaced before it gets the replacement.
             const standing = maximal(new Set(made.histories.keys()), made.histories)
             expect(values).toEqual(expect.arrayContaining(standing.filter((id) => ids.has(id))))
-            // A writer replaces its own last value, whatever was written beside it.
+            // A writer replaces its own last value, whatever was written concurrently.
             expect(values).toEqual(maximal(ids, made.histories))
           }
           made.settle([...made.replicas.keys()])
@@ -123,7 +124,7 @@ describe('the context that a put answers', () => {
     )
   })
 
-  it('suffices for the next write: a single writer never makes siblings', () => {
+  it('suffices for the next write, so a single writer never creates siblings', () => {
     const random = seededRandom(3)
     const replicas = [new Replica(1), new Replica(2), new Replica(3)]
     let context: Seen | undefined
@@ -144,7 +145,7 @@ describe('sibling explosion', () => {
     for (let round = 0; round < 10_000; round++) {
       const writer = round % 2
       const coordinator = replicas[randomBelow(random, 3)] as Replica
-      // What the writer had read, before the other wrote.
+      // The context is from the writer's read before the other's write.
       coordinator.put(`${writer}-${round}`, contexts[writer])
       // The ids serve the oracle, which this test does not use.
       contexts[writer] = { context: contextOf(coordinator.object as StoredObject), ids: new Set() }
@@ -158,7 +159,7 @@ describe('sibling explosion', () => {
   })
 })
 
-describe('why every life of a node is an actor of its own', () => {
+describe('why every incarnation of a node needs its own actor ID', () => {
   const values = fc.uniqueArray(fc.string({ minLength: 1 }), { minLength: 2, maxLength: 2 })
 
   it('a dot that is issued twice loses a write, without a trace', () => {
@@ -173,13 +174,13 @@ describe('why every life of a node is an actor of its own', () => {
         other.hear(reborn)
         expect(other.values()).toEqual([before])
         reborn.hear(other)
-        // No repair mends this: both replicas believe that they have the same write.
+        // No repair can fix this, because both replicas believe that they have the same write.
         expect(reborn.values()).toEqual([after])
       }),
     )
   })
 
-  it('a counter that fell behind loses the write even where it was made', () => {
+  it('a counter that was reset loses a write even on the node that made it', () => {
     const [node, other] = [new Replica(1), new Replica(2)]
     for (let i = 1; i <= 5; i++) node.put(`v${i}`, node.read())
     other.hear(node)
@@ -190,7 +191,7 @@ describe('why every life of a node is an actor of its own', () => {
     expect(reborn.values()).not.toContain('v7')
   })
 
-  it('under a new name both survive', () => {
+  it('with a new actor ID, the old and the new write both survive', () => {
     fc.assert(
       fc.property(values, ([before, after]) => {
         const [node, other] = [new Replica(1), new Replica(2)]
@@ -206,7 +207,7 @@ describe('why every life of a node is an actor of its own', () => {
 })
 
 describe('a bucket that changes its mode', () => {
-  /** A replica of a node: it merges in the mode of the versions. */
+  /** Merges one replica into another as a node does, in the mode that the versions carry. */
   function tell(from: Replica, to: Replica): void {
     if (from.object === undefined) return
     to.object = merge(to.object, from.object, conflictsOf(from.object, to.object))
@@ -216,7 +217,7 @@ describe('a bucket that changes its mode', () => {
     const random = seededRandom(seed)
     const olds = Array.from({ length: 3 }, (_, index) => new Replica(index + 11, before))
     for (let i = 0; i < 4; i++) (olds[randomBelow(random, 3)] as Replica).put(`old${i}`, undefined, 1000 + i)
-    // Actors of later lives may be smaller: they are drawn at random.
+    // A later incarnation may have a smaller actor ID, because IDs are random.
     const news = olds.map((old, index) => {
       const reborn = new Replica(random() < 0.5 ? index + 1 : index + 21, after)
       reborn.object = old.object
@@ -229,14 +230,14 @@ describe('a bucket that changes its mode', () => {
         replica.put(`new${i}`, undefined, 2000 + i)
         written.push(`new${i}`)
       }
-      // Copies of old writes are still on their way.
+      // Old writes are still in flight.
       tell([...news, ...olds][randomBelow(random, 6)] as Replica, replica)
     }
     for (let i = 0; i < 3; i++) for (const from of [...olds, ...news]) for (const to of news) tell(from, to)
     return { written, found: news.map((replica) => replica.values()) }
   }
 
-  it('to siblings: every value written since is kept on every replica', () => {
+  it('to siblings keeps every value written since, on every replica', () => {
     for (const seed of seeds(1, 200)) {
       const { written, found } = run('last-write-wins', 'siblings', seed)
       for (const values of found) {
@@ -246,7 +247,7 @@ describe('a bucket that changes its mode', () => {
     }
   })
 
-  it('to last-write-wins: the last value alone is left on every replica', () => {
+  it('to last-write-wins keeps only the last value, on every replica', () => {
     for (const seed of seeds(1, 200)) {
       const { found } = run('siblings', 'last-write-wins', seed)
       for (const values of found) expect(values, `seed ${seed}`).toEqual(['new3'])

@@ -1,5 +1,5 @@
-// The context is opaque and cannot be forged: it is accepted only unchanged and for its key (Dynamo 4.1: "the system
-// can verify the validity of the context").
+// The context is opaque and cannot be forged: it is accepted only unchanged and for its key (Dynamo 4.1: "the
+// system can verify the validity of the context").
 
 import { createHmac } from 'node:crypto'
 import fc from 'fast-check'
@@ -25,7 +25,7 @@ function codeOf(token: unknown, hash: number, key: readonly [number, number] = s
   }
 }
 
-/** A token with a right signature over arbitrary contents. */
+/** Returns a token with a valid signature over arbitrary contents. */
 function signed(write: (writer: Writer) => void): string {
   const writer = new Writer()
   write(writer)
@@ -37,7 +37,7 @@ function signed(write: (writer: Writer) => void): string {
   return Buffer.concat([body, signature]).toString('base64url')
 }
 
-/** Writes a context for the hash 5: `entries` says how many there are, `pairs` which. */
+/** Writes a context for the hash 5. It declares `entries` entries, and contains `pairs`. */
 function fill(
   writer: Writer,
   entries: number,
@@ -56,13 +56,13 @@ function fill(
 }
 
 describe('a context', () => {
-  it('comes back as it was, as text that can be put into an address or a header', () => {
+  it('survives a round trip, as a string that is safe in a URL or a header', () => {
     fc.assert(
       fc.property(context, keyHash, (original, hash) => {
         const token = encodeContext(original, hash, secret)
         expect(token).toMatch(/^[A-Za-z0-9_-]+$/)
         expect(decodeContext(token, hash, secret)).toEqual(original)
-        // The cache is bound to the secret object: with an equal one the text is decoded.
+        // The cache is keyed by the identity of the secret, so an equal copy forces a real decode.
         expect(decodeContext(token, hash, [...secret])).toEqual(original)
       }),
     )
@@ -109,13 +109,13 @@ describe('a context', () => {
   })
 
   it.each([undefined, null, 5, {}, [], '', 'x', 'context', 'AAAAAAAA', Buffer.from('x')])(
-    'is not %j',
+    'is invalid if it is %j',
     (token) => {
       expect(codeOf(token, 5)).toBe('context-invalid')
     },
   )
 
-  it('of a bucket with a home is known as such, and needs the secret of the home', () => {
+  it('of a bucket with a home is recognized as such, and needs the secret of the home', () => {
     const ofHome = encodeContext(sample, 5, secret, true)
     expect([ofHome, encodeContext(sample, 5, secret), ''].map(isContextOfHome)).toEqual([true, false, false])
     expect(decodeContext(ofHome, 5, [...secret])).toEqual(sample)
@@ -128,7 +128,7 @@ describe('a context', () => {
   })
 })
 
-describe('a context with a right signature over invalid contents is refused', () => {
+describe('a context with a valid signature', () => {
   it.each<[string, (writer: Writer) => void]>([
     ['nothing', () => {}],
     ['another version', (writer) => writer.u8(2)],
@@ -157,11 +157,11 @@ describe('a context with a right signature over invalid contents is refused', ()
           [1, 1],
         ]),
     ],
-  ])('%s', (_name, nonsense) => {
+  ])('is refused if it contains %s', (_name, nonsense) => {
     expect(codeOf(signed(nonsense), 5)).toBe('context-invalid')
   })
 
-  it('a valid one that is written by hand is accepted', () => {
+  it('is accepted if its manually encoded contents are valid', () => {
     const token = signed((writer) => fill(writer, 1, [[1, 1]]))
     expect(decodeContext(token, 5, secret)).toEqual({ clock: [{ actor: 1, counter: 1, time: 0 }], stamp: 1 })
   })
@@ -180,7 +180,7 @@ describe('the context of a key with very many siblings', () => {
     expect(decodeContext(token, 5, secret).clock).toEqual(most)
   })
 
-  it('drops the oldest beyond that, and is still accepted', () => {
+  it('drops the oldest entries beyond the limit, and is still accepted', () => {
     const token = encodeContext({ clock: entries, stamp: 1 }, 5, secret)
     const back = decodeContext(token, 5, secret)
     expect(covers(entries, back.clock)).toBe(true)

@@ -1,6 +1,6 @@
-// Versions against an oracle that keeps sets of events (test/core/versions/histories.ts): siblings are exactly the events
-// that no other has replaced, and a context covers exactly the events that its holder has seen, through crashes, lost
-// copies and puts that are coordinated twice.
+// Checks versions against an oracle that keeps sets of events (test/core/versions/histories.ts). The siblings
+// are exactly the events that no other has replaced, and a context covers exactly the events that its client
+// has seen. This holds through crashes, lost replicas and puts that are coordinated twice.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -8,7 +8,7 @@ import { History, type HistoryOptions, type HistoryStep } from './histories.js'
 
 const step: fc.Arbitrary<HistoryStep> = fc.tuple(fc.nat(14), fc.nat(999), fc.nat(999), fc.nat(999))
 
-/** Answers how many values too many were seen. */
+/** Plays random histories, and returns how often a replica showed a value that had been replaced. */
 function play(options: HistoryOptions, runs: number, stepsMax: number): number {
   let extra = 0
   fc.assert(
@@ -32,7 +32,7 @@ function play(options: HistoryOptions, runs: number, stepsMax: number): number {
 }
 
 describe('histories of one key', () => {
-  it('have exactly the siblings and contexts that they should have', () => {
+  it('have exactly the siblings and contexts that the oracle expects', () => {
     expect(play({ crashes: true }, 1500, 40)).toBe(0)
     expect(play({}, 200, 150)).toBe(0)
   })

@@ -1,6 +1,7 @@
-// Histories of one key on three replicas, beside an oracle with sets of events: those that each replica has merged, and
-// those that no merged event has replaced. Contexts are reused and joined in any order, copies arrive late, twice or
-// never, and replicas crash back to their last flush or hand over their copy.
+// Histories of one key on three replicas, alongside an oracle that tracks two sets of events: those that each
+// replica has merged, and those that no merged event has replaced. Contexts are reused and joined in any
+// order. Replicated objects arrive late, twice or never. Replicas crash back to their last flush, or hand off
+// their object.
 
 import { limits } from '../../../src/base/limits.js'
 import { nextSeries } from '../../../src/core/versions/attempts.js'
@@ -27,7 +28,7 @@ interface Replica extends Copy {
   readonly actor: number
   readonly counter: number
   readonly lineEnds: LineEnds
-  /** The last event that it issued. */
+  /** The last event that this replica issued. */
   readonly last: Dot | undefined
   readonly flushed: Copy
 }
@@ -38,7 +39,7 @@ interface Taken {
 }
 
 export interface HistoryOptions {
-  /** Entries that a clock keeps; all of them when left out. */
+  /** The maximum number of entries in a clock. By default, clocks are not truncated. */
   readonly entriesMax?: number
   readonly crashes?: boolean
 }
@@ -76,7 +77,7 @@ export class History {
     last: undefined,
     flushed: nothing,
   }))
-  /** Values that a replica shows although they are replaced. */
+  /** How often a replica has shown a value that was already replaced. */
   extra = 0
   readonly log: string[] = []
   private readonly options: HistoryOptions
@@ -85,7 +86,7 @@ export class History {
   private readonly dots: Dot[] = []
   private actors = replicaCount
   private lastSeries = 0
-  /** The event of each retry, by the event of its first attempt. */
+  /** Maps the event of a first attempt to the event of its retry. */
   private readonly retries = new Map<number, number>()
   private seconds = secondsAtFirst
 
@@ -93,7 +94,7 @@ export class History {
     this.options = options
   }
 
-  /** Undefined, or what is wrong after the step. */
+  /** Runs one step. Returns a description of the violation that it caused, if any. */
   run([kind, a, b, c]: HistoryStep): string | undefined {
     const at = a % replicaCount
     const other = b % replicaCount
@@ -161,8 +162,8 @@ export class History {
   }
 
   /**
-   * The first coordinator falls silent: it may have made the version, or make it late. Another one coordinates the put
-   * again.
+   * The first coordinator stops responding, and a second one retries the put. The first may have created its
+   * version already, may create it late, or may never do so.
    */
   private putAgain(at: number, given: Taken | undefined, c: number): string | undefined {
     const second = (at + 1 + (c % 2)) % replicaCount
@@ -177,7 +178,7 @@ export class History {
     const isLate = c % 3 === 0
     const firstId = this.dots.length
     if (isLate) {
-      // Its number is used: the later attempt covers it, whenever it takes effect.
+      // Reserve the first attempt's ID. The retry covers that attempt, whenever it takes effect.
       this.dots.push({ actor: this.actors + 1, counter: 0, attempt: first })
     } else if (c % 3 === 1) {
       lead(at, first, [], ids)
@@ -300,7 +301,10 @@ export class History {
     return extra.length > 0 && !isCut ? `replica ${at} still has v${extra.join(' v')}` : undefined
   }
 
-  /** A context covers exactly the events that its holder has seen; a truncated one may cover fewer. */
+  /**
+   * Checks that a context covers exactly the events that its client has seen. A truncated context may cover
+   * fewer.
+   */
   private checkContext({ context, ids }: Taken): string | undefined {
     for (const [id, dot] of this.dots.entries()) {
       if (dot.counter === 0) continue

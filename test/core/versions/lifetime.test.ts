@@ -16,7 +16,7 @@ function endOfDecoded({ siblings }: StoredObject, mourningMs: number): number {
   return Math.max(...ends)
 }
 
-it('is that of its last value, at any position in memory', () => {
+it('an encoded object expires with its last sibling, at any offset in memory', () => {
   fc.assert(
     fc.property(object, fc.integer({ min: 0, max: 60_000 }), fc.nat(20), (any, mourningMs, before) => {
       const encoded = encodeObject(any, 7)
@@ -27,7 +27,7 @@ it('is that of its last value, at any position in memory', () => {
   )
 })
 
-it('is never for bytes that are no object, truncated or damaged in any way', () => {
+it('reading the expiry never throws on corrupt bytes, and truncated bytes never expire', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       expect(endOf(bytes, 0, bytes.length, 0)).not.toBeUndefined()

@@ -1,4 +1,4 @@
-// checkMerge finds the law that a merge function of a user breaks, and shows the values that break it.
+// `checkMerge` finds the law that a user's merge function breaks, and shows the values that break it.
 
 import { describe, expect, it } from 'vitest'
 import { RingspunError } from '../../../src/base/errors.js'
@@ -14,31 +14,31 @@ function broken<T>(merge: Merge<T>, samples: readonly T[]): RingspunError {
   throw new Error('nothing was found')
 }
 
-describe('good merge functions pass', () => {
-  it('the cart of the paper: the union of what either has', () => {
+describe('checkMerge accepts', () => {
+  it('the union of two carts, as in the paper', () => {
     const union = (a: string[], b: string[]) => [...new Set([...a, ...b])].sort()
     expect(() => checkMerge(union, [[], ['milk'], ['bread', 'milk'], ['eggs']])).not.toThrow()
   })
 
-  it('the larger number, a map of larger numbers, the later by time', () => {
+  it('the larger number, and the later of two records', () => {
     expect(() => checkMerge(Math.max, [3, 1, 2, 0, -5])).not.toThrow()
     const later = (a: { at: number }, b: { at: number }) => (a.at >= b.at ? a : b)
     expect(() => checkMerge(later, [{ at: 1 }, { at: 2 }, { at: 3 }])).not.toThrow()
   })
 
-  it('with an equality of their own: a union whose order does not matter', () => {
+  it('an unordered union, if it is given a matching equality function', () => {
     const union = (a: string[], b: string[]) => [...new Set([...a, ...b])]
     const equal = (a: string[], b: string[]) => a.length === b.length && a.every((each) => b.includes(each))
     expect(() => checkMerge(union, [['x'], ['y']], { equal })).not.toThrow()
     expect(broken(union, [['x'], ['y']]).details['law']).toBe('commutative')
   })
 
-  it('no samples, no complaint', () => {
+  it('any function when there are no samples', () => {
     expect(() => checkMerge(Math.max, [])).not.toThrow()
   })
 })
 
-describe('bad merge functions are detected', () => {
+describe('checkMerge with a bad merge function', () => {
   it.each<[string, Merge<number>, readonly number[], string]>([
     ['the left one', (a) => a, [1, 2], 'commutative'],
     ['the sum', (a, b) => a + b, [1], 'idempotent'],
@@ -49,25 +49,25 @@ describe('bad merge functions are detected', () => {
       [0, 1, 2],
       'associative',
     ],
-  ])('%s', (_name, merge, samples, law) => {
+  ])('names the broken law for %s', (_name, merge, samples, law) => {
     const error = broken(merge, samples)
     expect(error.code).toBe('merge-invalid')
     expect(error.details['law']).toBe(law)
     expect(error.message).toContain(`not ${law}`)
   })
 
-  it('the error shows the samples', () => {
+  it('shows the samples in its error', () => {
     expect(broken((a: string[]) => a, [['milk'], ['bread']]).message).toContain('["milk"], ["bread"]')
   })
 
-  it('samples that are no JSON are shown all the same', () => {
+  it('also shows samples that cannot be serialized as JSON', () => {
     expect(broken((a: bigint) => a, [1n, 2n]).message).toContain('on 1, 2')
     const loop: { self?: unknown; name: string } = { name: 'loop' }
     loop.self = loop
     expect(broken((a: typeof loop) => a, [loop, { name: 'other' }]).code).toBe('merge-invalid')
   })
 
-  it('an exception of the function is passed on', () => {
+  it('propagates an exception from the function', () => {
     const failing = () => {
       throw new TypeError('mine')
     }
@@ -82,24 +82,24 @@ describe('bad merge functions are detected', () => {
       (a, b) => [...new Set(a.splice(0).concat(b))].sort(),
       'modifies its arguments',
     ],
-  ])('one that %s', (_name, merge, reason) => {
+  ])('reports that the function %s', (_name, merge, reason) => {
     expect(broken(merge, [[1], [2]]).message).toContain(reason)
   })
 
-  it('long samples are cut', () => {
+  it('truncates long samples', () => {
     expect(broken((a: string) => a, ['x'.repeat(1e5), 'y']).message.length).toBeLessThan(500)
   })
 })
 
-describe('siblings are merged', () => {
-  it('two at a time, without the extra arguments of Array.reduce', () => {
+describe('mergeAll', () => {
+  it('merges two siblings at a time, without the extra arguments of Array.reduce', () => {
     expect(mergeAll(Math.max, [5, 7, 6], 'a')).toBe(7)
   })
 
   it.each<[string, Merge<number>, string]>([
     ['throws', () => JSON.parse('mine') as number, 'of bucket a threw: SyntaxError'],
     ['returns nothing', (() => {}) as never, 'of bucket a returned undefined'],
-  ])('and not by a function that %s', (_name, merge, reason) => {
+  ])('fails with merge-invalid if the function %s', (_name, merge, reason) => {
     const act = () => mergeAll(merge, [1, 2], 'a')
     expect(act).toThrow(
       expect.objectContaining({ code: 'merge-invalid', message: expect.stringContaining(reason) }),

@@ -1,5 +1,5 @@
-// The merge rule case by case: which versions stay, and when the result is one of the two given objects itself. Its
-// laws are in test/core/versions/properties.test.ts.
+// The merge rule, case by case: which versions survive, and when the result is one of the two arguments
+// itself. test/core/versions/properties.test.ts checks its laws.
 
 import { describe, expect, it } from 'vitest'
 import { merge } from '../../../src/core/versions/merge.js'
@@ -14,7 +14,7 @@ const objectOf = (clock: Pairs, dots: Pairs): StoredObject => ({
 })
 const dotsOf = ({ siblings }: StoredObject) => siblings.map(({ dot }) => [dot.actor, dot.counter])
 
-describe('siblings', () => {
+describe('merging siblings', () => {
   it.each<[string, StoredObject, StoredObject, Pairs]>([
     ['a value and its successor', objectOf([[1, 1]], [[1, 1]]), objectOf([[1, 2]], [[1, 2]]), [[1, 2]]],
     [
@@ -87,12 +87,12 @@ describe('siblings', () => {
         [2, 2],
       ],
     ],
-  ])('%s', (_name, a, b, expected) => {
+  ])('handles %s', (_name, a, b, expected) => {
     expect(dotsOf(merge(a, b, 'siblings'))).toEqual(expected)
     expect(dotsOf(merge(b, a, 'siblings'))).toEqual(expected)
   })
 
-  it('of many, replaces only what was seen', () => {
+  it('replaces only the versions that the incoming clock has seen', () => {
     const local = objectOf(
       [
         [1, 3],
@@ -144,11 +144,11 @@ describe('the hot path returns one of its arguments', () => {
     ['the incoming object is equal', newer, copy, 'local'],
     ['the incoming object has all versions of the local one and more', newer, more, 'incoming'],
     ['the local object has all versions of the incoming one and more', more, newer, 'local'],
-  ])('%s: %s', (_name, local, incoming, which) => {
+  ])('when %s, it returns the %s object', (_name, local, incoming, which) => {
     expect(merge(local, incoming, 'siblings')).toBe(which === 'local' ? local : incoming)
   })
 
-  it('with the last write winning too', () => {
+  it('also with last-write-wins', () => {
     const [early, late] = [latest(1, 1), latest(2, 2)]
     expect(merge(undefined, early, 'last-write-wins')).toBe(early)
     expect(merge(early, late, 'last-write-wins')).toBe(late)
@@ -167,32 +167,32 @@ function latest(actor: number, stamp: number, counter = 1): StoredObject {
   return { clock: clockOf([actor, counter]), siblings: [made(actor, counter, { stamp, encoding: 0x80 })] }
 }
 
-describe('last write wins', () => {
+describe('merging with last-write-wins', () => {
   const mode: Conflicts = 'last-write-wins'
 
   it.each([
     ['the later stamp', latest(9, 5), latest(1, 6), 1],
     ['of equal stamps the greater actor', latest(1, 5), latest(9, 5), 9],
-  ])('%s', (_name, a, b, winner) => {
+  ])('keeps %s', (_name, a, b, winner) => {
     for (const both of [merge(a, b, mode), merge(b, a, mode)]) {
       expect(dotsOf(both)).toEqual([[winner, 1]])
       expect(both.clock.map(({ actor }) => actor)).toEqual([winner])
     }
   })
 
-  it('of equal stamps and actors the greater counter', () => {
+  it('keeps the greater counter if timestamps and actors are equal', () => {
     const [first, second] = [latest(1, 5, 1), latest(1, 5, 2)]
     expect(merge(first, second, mode)).toBe(second)
     expect(merge(second, first, mode)).toBe(second)
   })
 
-  it('a larger clock is reduced to the event of the value', () => {
+  it('reduces a larger clock to the event of the value', () => {
     const object: StoredObject = { ...latest(1, 5), clock: clockOf([1, 1], [7, 3]) }
     expect(merge(undefined, object, mode).clock.map(({ actor }) => actor)).toEqual([1])
     expect(merge(object, latest(9, 4), mode).clock.map(({ actor }) => actor)).toEqual([1])
   })
 
-  it('siblings from an earlier mode are reduced to the latest, with a clock of its event alone', () => {
+  it('reduces siblings from an earlier mode to the latest, with a clock of its event alone', () => {
     const stamp = 1_700_000_000_000 * 2048
     const siblings: Sibling[] = [
       made(1, 1, { stamp: stamp + 1 }),

@@ -1,4 +1,5 @@
-// Each value has its mode; when values of two modes are merged, the latest write decides.
+// Each value carries its own conflict mode. When values of different modes are merged, the latest write
+// decides the mode.
 
 import { describe, expect, it } from 'vitest'
 import {
@@ -21,7 +22,7 @@ const wins = withMode(0, 'last-write-wins', false, 3)
 const cached = withMode(0, 'siblings', true, 3)
 
 describe('the encoding byte', () => {
-  it('holds the codec number of the client and both modes, each untouched by the others', () => {
+  it('holds the codec, the replica count, the conflict mode and the volatile flag independently', () => {
     for (let number = 0; number < 64; number++) {
       const codec = number % 4
       const copies = 1 + Math.floor(number / 4)
@@ -39,7 +40,7 @@ describe('the encoding byte', () => {
   })
 })
 
-describe('how objects are merged', () => {
+describe('the conflict mode of a merge comes from', () => {
   const sibling = (actor: number, stamp: number, encoding: number) => made(actor, 1, { stamp, encoding })
 
   it.each([
@@ -75,7 +76,7 @@ describe('how objects are merged', () => {
   })
 })
 
-describe('an object is kept in memory only', () => {
+describe('an object is memory-only', () => {
   it.each([
     ['when its value is', [cached], true],
     ['when all of them are', [cached, cached], true],

@@ -1,5 +1,5 @@
-// Objects as bytes: decoding returns the encoded object, and any other bytes than those encoded for this key are
-// refused.
+// The encoding of objects. Decoding returns the object that was encoded, and refuses any bytes that were not
+// encoded for this key.
 
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
@@ -22,7 +22,7 @@ import { anyObject, bare, clockOf, inOrder, keyHash, latestObject, made, object 
 
 const copyOf = (bytes: Uint8Array) => Buffer.from(bytes)
 
-/** The same bytes in the middle of a buffer. */
+/** Places the bytes in the middle of a larger buffer. */
 function locatedIn(bytes: Uint8Array): Located {
   return {
     bytes: Buffer.concat([Buffer.alloc(5, 1), bytes, Buffer.alloc(9, 1)]),
@@ -31,7 +31,7 @@ function locatedIn(bytes: Uint8Array): Located {
   }
 }
 
-/** The error that decoding throws, or the object. */
+/** Returns the decoded object, or the error that decoding throws. */
 function outcome(bytes: Uint8Array, hash: number): unknown {
   try {
     return decodeObject(bytes, hash)
@@ -45,7 +45,7 @@ function expectRefused(bytes: Uint8Array, hash: number): void {
   expect(hasValidChecksum(bytes, hash)).toBe(false)
 }
 
-/** Bytes with a right checksum over any contents. */
+/** Appends a valid checksum to arbitrary contents. */
 function sealed(body: Uint8Array, hash: number): Buffer {
   const sum = Buffer.alloc(4)
   sum.writeUInt32LE(crc32(body, hash))
@@ -56,7 +56,7 @@ describe('round trip', () => {
   it.each([
     ['any object', anyObject],
     ['one last-write-wins value', latestObject],
-  ])('%s comes back as it was, to the byte', (_name, arbitrary) => {
+  ])('%s decodes to the same object, and encodes to the same bytes again', (_name, arbitrary) => {
     fc.assert(
       fc.property(arbitrary, keyHash, (original, hash) => {
         const bytes = encodeObject(bare(original), hash)
@@ -69,14 +69,14 @@ describe('round trip', () => {
     )
   })
 
-  it('an object remembers its bytes, encoded or decoded, and is not encoded again', () => {
+  it('an object caches its bytes after encoding or decoding, and is not encoded again', () => {
     const original: StoredObject = { clock: clockOf([1, 1]), siblings: [made(1, 1)] }
     const bytes = encodeObject(original, 5)
     expect(encodeObject(original, 5)).toBe(bytes)
     expect(encodeObject(decodeObject(bytes, 5), 5)).toBe(bytes)
   })
 
-  it('bytes are a copy: the next object does not overwrite them', () => {
+  it('encoding returns a copy, which the next object does not overwrite', () => {
     const first = encodeObject({ clock: clockOf([1, 1]), siblings: [made(1, 1)] }, 5)
     const before = copyOf(first)
     encodeObject({ clock: clockOf([2, 9]), siblings: [made(2, 9)] }, 6)
@@ -96,7 +96,7 @@ describe('round trip', () => {
     expect(Buffer.from(decodeObject(view, 5).siblings[0]?.value ?? []).toString()).toBe('1:1')
   })
 
-  it('a value of 8 MiB is no different, and small ones after it neither', () => {
+  it('an 8 MiB value survives, and so does a small one after it', () => {
     const value = Buffer.alloc(8 * 1024 * 1024, 3)
     for (const each of [value, Buffer.from('small')]) {
       const bytes = encodeObject({ clock: clockOf([1, 1]), siblings: [made(1, 1, { value: each })] }, 5)
@@ -104,7 +104,7 @@ describe('round trip', () => {
     }
   })
 
-  it('one small value costs 42 bytes beside itself', () => {
+  it('a small value has at most 42 bytes of overhead', () => {
     const value = Buffer.alloc(100)
     for (const encoding of [0, 0x80]) {
       const sibling = made(2 ** 50, 100, { value, encoding, stamp: 2 ** 51 })
@@ -114,7 +114,7 @@ describe('round trip', () => {
   })
 })
 
-describe('bytes that changed', () => {
+describe('encoded bytes', () => {
   it('are refused for another key', () => {
     fc.assert(
       fc.property(object, keyHash, keyHash, (original, hash, other) => {
@@ -133,7 +133,7 @@ describe('bytes that changed', () => {
     }
   })
 
-  it('are refused when up to four bytes in a row are others', () => {
+  it('are refused when up to four consecutive bytes have changed', () => {
     const patch = fc.uint8Array({ minLength: 1, maxLength: 4 })
     fc.assert(
       fc.property(object, keyHash, fc.nat(), patch, (original, hash, place, change) => {
@@ -146,7 +146,7 @@ describe('bytes that changed', () => {
     )
   })
 
-  it('are refused when they are cut at any place, or go on', () => {
+  it('are refused when they are truncated anywhere, or followed by extra bytes', () => {
     fc.assert(
       fc.property(object, keyHash, (original, hash) => {
         const bytes = encodeObject(bare(original), hash)
@@ -158,15 +158,15 @@ describe('bytes that changed', () => {
     )
   })
 
-  it('are refused when they are anything else', () => {
+  it('are refused when they are replaced by random noise', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), keyHash, (bytes, hash) => expectRefused(bytes, hash)),
     )
   })
 })
 
-describe('a right checksum over invalid contents', () => {
-  it('is Malformed, or an object that keeps the invariants: never another error', () => {
+describe('with a valid checksum over invalid contents', () => {
+  it('random bytes are Malformed or decode to a valid object, and never throw another error', () => {
     const begin = fc.constantFrom([], [1, 0], [1, 1], [1, 0, 1])
     const bytes = fc.tuple(begin, fc.uint8Array({ maxLength: 60, size: 'max' }))
     fc.assert(
@@ -177,7 +177,7 @@ describe('a right checksum over invalid contents', () => {
     )
   })
 
-  it('so is a whole object with some bytes changed and sealed again', () => {
+  it('an object with some bytes changed is Malformed or decodes to a valid object', () => {
     let objects = 0
     const patch = fc.uint8Array({ minLength: 1, maxLength: 12 })
     fc.assert(
@@ -216,14 +216,14 @@ describe('a right checksum over invalid contents', () => {
     ['an expiry that is no number', { flags: 2, expires: Number.NaN }],
     ['an expiry before time began', { flags: 2, expires: -1 }],
     ['unknown flags', { flags: 4 }],
-  ])('%s is Malformed in both kinds', (_name, fields) => {
+  ])('%s is Malformed in both layouts', (_name, fields) => {
     for (const kind of [0, 1]) {
       expect(outcome(handWritten(kind, {}), 1)).not.toBeInstanceOf(Error)
       expect(outcome(handWritten(kind, fields), 1)).toBeInstanceOf(Malformed)
     }
   })
 
-  it('bytes behind the last value are Malformed', () => {
+  it('bytes after the last value are Malformed', () => {
     const whole = handWritten(0, {})
     const body = Buffer.concat([whole.subarray(0, whole.length - 4), Buffer.alloc(1)])
     expect(outcome(sealed(body, 1), 1)).toBeInstanceOf(Malformed)
@@ -249,7 +249,7 @@ interface Fields {
   readonly expires?: number
 }
 
-/** An object written by hand, sealed for the hash 1. */
+/** Encodes an object without the codec, with a valid checksum for the hash 1. */
 function handWritten(kind: number, fields: Fields): Buffer {
   const { actor = 1, counter = 1, stamp = 1, flags = 0, expires = 1 } = fields
   const writer = new Writer()
@@ -291,8 +291,8 @@ function expectInvariants({ clock, siblings }: StoredObject): void {
   }
 }
 
-describe('answers without decoding', () => {
-  it('findOnly finds what decoding finds, wherever the bytes lie, or leaves it to that', () => {
+describe('queries without decoding', () => {
+  it('findOnly locates a single value without expiry at any offset, and declines all other objects', () => {
     let found = 0
     fc.assert(
       fc.property(fc.oneof(latestObject, anyObject), keyHash, fc.nat(40), (original, hash, before) => {
@@ -313,7 +313,7 @@ describe('answers without decoding', () => {
     expect(found).toBeGreaterThan(20)
   })
 
-  it('replaces is true only for what merge would keep, wherever the other lies', () => {
+  it('replaces is true only for the version that merge would keep, at any offset', () => {
     let told = 0
     fc.assert(
       fc.property(latestObject, latestObject, keyHash, (left, right, hash) => {
@@ -340,7 +340,7 @@ describe('answers without decoding', () => {
     }
   })
 
-  it('isVolatileEncoded tells of a single last-write-wins value what the object says', () => {
+  it('isVolatileEncoded agrees with isVolatile for a single last-write-wins value', () => {
     fc.assert(
       fc.property(latestObject, (original) => {
         expect(isVolatileEncoded(encodeObject(bare(original), 1))).toBe(isVolatile(original))

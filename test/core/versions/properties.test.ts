@@ -1,4 +1,5 @@
-// Laws of merging versions (Dynamo 4.4): over states that replicas can come into, and over any at all.
+// Laws of merging versions (Dynamo 4.4), both for the states that replicas can reach and for arbitrary
+// states.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -14,7 +15,7 @@ import { world } from './worlds.js'
 
 const modes: readonly Conflicts[] = ['siblings', 'last-write-wins']
 
-/** Three states of one history. More than ten replicas, so that clocks are cut too. */
+/** Three states from one history. It may have more than ten replicas, so that clocks are also truncated. */
 function states(conflicts: Conflicts): fc.Arbitrary<readonly [StoredObject, StoredObject, StoredObject]> {
   return fc
     .tuple(world(conflicts, 14), fc.nat(1000), fc.nat(1000), fc.nat(1000))
@@ -47,7 +48,7 @@ describe.each(modes)('merge is a least upper bound (%s)', (mode) => {
     )
   })
 
-  it('is idempotent, and says so by identity', () => {
+  it('is idempotent, and returns the same object when nothing changes', () => {
     fc.assert(
       fc.property(states(mode), ([a, b]) => {
         expect(merge(a, a, mode)).toBe(a)
@@ -91,8 +92,8 @@ describe.each(modes)('merge is a least upper bound (%s)', (mode) => {
   })
 })
 
-describe.each(modes)('the laws hold for any objects, even for those that no history makes (%s)', (mode) => {
-  // Few events, so that they meet; what an event wrote, and when, is a function of it.
+describe.each(modes)('for arbitrary objects, even unreachable ones (%s)', (mode) => {
+  // Use few events, so that they collide. An event determines its value and its timestamp.
   const dot = fc.record({ actor: fc.integer({ min: 1, max: 4 }), counter: fc.integer({ min: 1, max: 3 }) })
   const stampOf = (actor: number, counter: number) => ((actor * 7 + counter * 5) % 11) * 2_048_000
   const counters = fc
@@ -103,7 +104,7 @@ describe.each(modes)('the laws hold for any objects, even for those that no hist
       counters,
       fc.uniqueArray(dot, { selector: ({ actor, counter }) => actor * 10 + counter }),
       fc.nat(),
-      // One event may be known with fewer copies here than there.
+      // Two replicas may record different replica counts for the same event.
       fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 12, maxLength: 12 }),
     )
     .map(([all, dots, pick, copies]) => {
@@ -120,11 +121,11 @@ describe.each(modes)('the laws hold for any objects, even for those that no hist
           encoding: withMode(1, mode, false, copies[index] as number),
         }),
       )
-      // With last-write-wins nothing else is ever stored.
+      // With last-write-wins, only reduced objects are ever stored.
       return mode === 'siblings' ? { clock, siblings } : merge(undefined, { clock, siblings }, mode)
     })
 
-  it('commutative, associative, idempotent', () => {
+  it('merge is commutative, associative and idempotent', () => {
     fc.assert(
       fc.property(any, any, any, (a, b, c) => {
         const both = merge(a, b, mode)
@@ -138,7 +139,7 @@ describe.each(modes)('the laws hold for any objects, even for those that no hist
     )
   })
 
-  it('the higher number of known copies stays, in whatever direction replicas merge', () => {
+  it('merge keeps the higher replica count, in either direction', () => {
     fc.assert(
       fc.property(any, fc.integer({ min: 1, max: 16 }), (a, copies) => {
         const raised = withCopies(a, copies)

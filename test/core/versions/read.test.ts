@@ -27,7 +27,7 @@ describe('live values', () => {
     expect(liveSiblings(objectOf(...siblings), wall)).toEqual(expected)
   })
 
-  it('are the very array when all live', () => {
+  it('are the original array when all siblings are live', () => {
     const all = objectOf(forever, later)
     expect(liveSiblings(all, 0)).toBe(all.siblings)
   })
@@ -48,13 +48,13 @@ describe('the earliest expiry', () => {
     [[forever, later, shortly], 200, 0],
     [[deleted], 0, 0],
     [[made(1, 1, { expires: 50, deleted: true }), later], 0, 200],
-  ])('case %#', (siblings, wall, expected) => {
+  ])('ignores tombstones and past expiries (case %#)', (siblings, wall, expected) => {
     expect(earliestExpiry(objectOf(...siblings), wall)).toBe(expected)
   })
 })
 
-describe('the same object', () => {
-  it('is one with the same clock and values, whether its bytes are at hand or not', () => {
+describe('sameObject', () => {
+  it('is true for the same clock and values, whatever bytes are cached', () => {
     fc.assert(
       fc.property(object, (each) => {
         expect(sameObject(each, { ...bare(each), encoded: Buffer.from('x') })).toBe(true)
@@ -83,7 +83,7 @@ describe('the same object', () => {
     ['another expiry', { clock: base.clock, siblings: [forever, { ...later, expires: 201 }] }],
     ['a tombstone', { clock: base.clock, siblings: [forever, { ...later, deleted: true }] }],
     ['another encoding', { clock: base.clock, siblings: [forever, { ...later, encoding: 3 }] }],
-  ])('is not one with %s', (_name, other) => {
+  ])('is false for an object with %s', (_name, other) => {
     expect(sameObject(base, other)).toBe(false)
     expect(sameObject(other, base)).toBe(false)
   })

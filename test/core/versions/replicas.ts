@@ -1,6 +1,6 @@
-// Replicas of one key for the tests: each coordinates writes as its own actor and merges copies of others. Dots depend
-// on this rule: a replica holds all of its own earlier writes of the key, and its counter only grows. The oracle: every
-// write has an id and the set of ids that its writer had seen.
+// Replicas of one key for the tests. Each coordinates writes as its own actor, and merges the objects of
+// others. Dots depend on one rule: a replica holds all its own earlier writes of the key, and its counter
+// only grows. For the oracle, every write has an ID and the set of IDs that its writer had seen.
 
 import { merge } from '../../../src/core/versions/merge.js'
 import { withMode } from '../../../src/core/versions/mode.js'
@@ -16,7 +16,7 @@ export interface Seen {
 
 export class Replica {
   object: StoredObject | undefined
-  /** The ids of all writes that this replica has merged, also replaced ones. */
+  /** The IDs of all writes that this replica has merged, including replaced ones. */
   readonly ids = new Set<string>()
   readonly actor: number
   private readonly conflicts: Conflicts
@@ -29,7 +29,7 @@ export class Replica {
     this.conflicts = conflicts
   }
 
-  /** Coordinates a put of `id` and answers the writer's new context; `wall` may be wrong by any amount. */
+  /** Coordinates a put of `id`, and returns the writer's new context. `wall` may be wrong by any amount. */
   put(id: string, seen?: Seen, wall = 1_700_000_000_000): Seen {
     this.lastStamp = nextWriteTimestamp(this.object, seen?.context, this.lastStamp, wall)
     const event = { actor: this.actor, counter: ++this.counter }
@@ -67,7 +67,10 @@ export function valuesOf(object: StoredObject | undefined): string[] {
   return (object?.siblings ?? []).map(({ value }) => Buffer.from(value).toString()).sort()
 }
 
-/** The known ids that no other known write has replaced, which causality requires. */
+/**
+ * Returns the known IDs that no other known write has replaced. Causality requires exactly these to be
+ * visible.
+ */
 export function maximal(
   ids: ReadonlySet<string>,
   histories: ReadonlyMap<string, ReadonlySet<string>>,

@@ -1,4 +1,4 @@
-// Hybrid logical time: near the wall clock, and later than every known stamp.
+// A hybrid logical clock timestamp stays close to the wall clock, and is later than every known timestamp.
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
@@ -6,7 +6,7 @@ import { nextTimestamp, timestampMillis } from '../../../src/core/versions/times
 
 const wall = fc.double({ min: 0, max: 253_402_300_800_000, noNaN: true })
 
-it('follows the wall clock, to the end of the year 2099', () => {
+it('a timestamp follows the wall clock until the end of the year 2099', () => {
   fc.assert(
     fc.property(wall, (now) => {
       expect(timestampMillis(nextTimestamp(0, now))).toBe(Math.min(Math.floor(now), Date.UTC(2100, 0, 1)))
@@ -14,7 +14,7 @@ it('follows the wall clock, to the end of the year 2099', () => {
   )
 })
 
-it('is always later than the last, whatever the wall clock does', () => {
+it('a timestamp is always later than the previous one, whatever the wall clock does', () => {
   fc.assert(
     fc.property(fc.array(wall, { minLength: 2 }), (walls) => {
       let last = 0
@@ -27,7 +27,7 @@ it('is always later than the last, whatever the wall clock does', () => {
   )
 })
 
-it('carries into the milliseconds when the wall clock stands still', () => {
+it('the logical counter carries into the milliseconds when the wall clock does not advance', () => {
   const now = 1_700_000_000_000
   let last = nextTimestamp(0, now)
   for (let i = 0; i < 2048; i++) last = nextTimestamp(last, now)
@@ -36,7 +36,7 @@ it('carries into the milliseconds when the wall clock stands still', () => {
   expect(nextTimestamp(last, now + 2)).toBe((now + 2) * 2048)
 })
 
-it('stays an exact number below 2^53, and grows, even when the wall clock is a thousand years ahead', () => {
+it('a timestamp stays a safe integer and keeps increasing, even when the wall clock is a thousand years ahead', () => {
   for (const year of [2026, 2099, 2110, 3026]) {
     const stamp = nextTimestamp(0, Date.UTC(year, 11, 31))
     expect(Number.isSafeInteger(stamp)).toBe(true)

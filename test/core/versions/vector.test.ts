@@ -1,5 +1,5 @@
-// Version vectors: which writes of each actor a replica has seen. Tables for the cases, properties for the order that
-// they make.
+// A version vector records which writes of each actor a replica has seen. Tables cover specific cases, and
+// properties cover the partial order.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -84,7 +84,7 @@ describe('join', () => {
     expect(join(clockOf(...right), clockOf(...left))).toEqual(clockOf(...expected))
   })
 
-  it('is the least that covers both, and one of them when it covers the other', () => {
+  it('is the least upper bound, and returns an argument that already covers the other', () => {
     fc.assert(
       fc.property(clock, clock, (a, b) => {
         const both = join(a, b)
@@ -99,7 +99,7 @@ describe('join', () => {
     )
   })
 
-  it('answers the left one when both are equal, without a new array', () => {
+  it('returns its left argument when both are equal, without allocating', () => {
     fc.assert(
       fc.property(clock, (a) => {
         expect(join(a, [...a])).toBe(a)
@@ -116,7 +116,7 @@ describe('join', () => {
     expect(join(late, early)).toBe(late)
   })
 
-  it('takes the time with the counter: a newer event may have an older time', () => {
+  it('takes the time of the higher counter, even if that time is older', () => {
     const newer = [{ actor: 1, counter: 3, time: 10 }]
     const older = [{ actor: 1, counter: 2, time: 20 }]
     expect(join(older, newer)).toBe(newer)
@@ -161,7 +161,7 @@ describe('advance', () => {
   })
 })
 
-describe('cut', () => {
+describe('prune', () => {
   const entries = [
     { actor: 1, counter: 1, time: 30 },
     { actor: 2, counter: 1, time: 10 },
@@ -176,7 +176,7 @@ describe('cut', () => {
     expect(prune(entries, 9, () => false)).toBe(entries)
   })
 
-  it('removes the oldest first; of equal age the smaller actor; and keeps the order', () => {
+  it('removes the oldest entries first, breaks ties by the smaller actor, and preserves the order', () => {
     expect(actors(3)).toEqual([1, 3, 4])
     expect(actors(2)).toEqual([1, 3])
     expect(actors(1)).toEqual([1])

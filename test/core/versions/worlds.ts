@@ -34,7 +34,7 @@ export class World {
     this.replicas = Array.from({ length: count }, (_, index) => new Replica(index + 1, conflicts))
   }
 
-  /** Answers the replica that changed. */
+  /** Runs one step, and returns the replica that it acted on. */
   run({ type, replica, other, wall }: Step): Replica {
     const { replicas, contexts, histories, states } = this
     const subject = replicas[replica % replicas.length] as Replica

@@ -1,4 +1,4 @@
-// The coordinator's write: the versions that a put replaces, those that stay, and the new clock.
+// The coordinator's write: which versions a put replaces, which survive, and the new clock.
 
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
@@ -14,13 +14,13 @@ const contextFor = (...pairs: readonly (readonly [number, number])[]): Context =
   stamp: 0,
 })
 
-describe('siblings', () => {
+describe('with siblings', () => {
   const local: StoredObject = {
     clock: clockOf([1, 4], [2, 2]),
     siblings: [made(1, 4), made(2, 1), made(2, 2)],
   }
 
-  it('the first write of a key is alone', () => {
+  it('the first write of a key is its only version', () => {
     const object = write(undefined, undefined, made(5, 1), 'siblings', 77)
     expect(object).toEqual({ clock: [{ actor: 5, counter: 1, time: 77 }], siblings: [made(5, 1)] })
   })
@@ -52,7 +52,7 @@ describe('siblings', () => {
     ])
   })
 
-  it('an empty context is like none', () => {
+  it('an empty context is the same as no context', () => {
     expect(write(local, contextFor(), made(1, 5), 'siblings', 0)).toEqual(
       write(local, undefined, made(1, 5), 'siblings', 0),
     )
@@ -77,7 +77,7 @@ describe('siblings', () => {
     expect(object.siblings).toEqual([tombstone, made(2, 2)])
   })
 
-  it('changes neither the local object nor the context', () => {
+  it('a write changes neither the local object nor the context', () => {
     const [before, seen] = [structuredClone(local.clock), contextFor([1, 4])]
     write(local, seen, made(1, 5), 'siblings', 0)
     expect(local.clock).toEqual(before)
@@ -85,7 +85,7 @@ describe('siblings', () => {
     expect(seen).toEqual(contextFor([1, 4]))
   })
 
-  it('has no limit here: a hundred blind writers leave a hundred siblings, and the clock covers each', () => {
+  it('a write enforces no sibling limit: a hundred blind writers leave a hundred siblings, all covered by the clock', () => {
     let object: StoredObject | undefined
     for (let actor = 1; actor <= 100; actor++) {
       object = write(object, undefined, made(actor, 1), 'siblings', actor)
@@ -94,14 +94,14 @@ describe('siblings', () => {
     expect(object?.clock).toHaveLength(100)
     const resolved = write(object, { clock: object?.clock ?? [], stamp: 0 }, made(7, 2), 'siblings', 200)
     expect(dotsOf(resolved)).toEqual([[7, 2]])
-    // A replica that misses this write still has all siblings, so the next write truncates the clock.
+    // A replica that misses this write still has all siblings, so only the next write truncates the clock.
     expect(resolved.clock).toHaveLength(100)
     expect(dotsOf(merge(object as StoredObject, resolved, 'siblings'))).toEqual([[7, 2]])
     const next = write(resolved, { clock: resolved.clock, stamp: 0 }, made(8, 2), 'siblings', 300)
     expect(next.clock).toHaveLength(limits.clockEntriesMax)
   })
 
-  it('truncates no event that only the context covers: its value would come back from other replicas', () => {
+  it('a write truncates no event that only its context covers, because that value would come back from other replicas', () => {
     const old = Array.from(
       { length: limits.clockEntriesMax },
       (_, index) => [index + 1, 3] as [number, number],
@@ -115,14 +115,14 @@ describe('siblings', () => {
     expect(again.clock).toHaveLength(limits.clockEntriesMax)
   })
 
-  it('limits the clock of a context to the size that siblings may need', () => {
+  it('a write limits the clock from a context to the size that siblings can need', () => {
     const long = Array.from({ length: 110 }, (_, index) => [index + 1, 1] as [number, number])
     const most = limits.siblingsMax + limits.clockEntriesMax
     expect(write(undefined, contextFor(...long), made(500, 1), 'siblings', 5).clock).toHaveLength(most)
   })
 })
 
-describe('last write wins', () => {
+describe('with last-write-wins', () => {
   it('only the new value and its event remain, whatever was stored or covered', () => {
     const local: StoredObject = { clock: clockOf([1, 4], [2, 2]), siblings: [made(1, 4), made(2, 2)] }
     for (const context of [undefined, contextFor([9, 9])]) {
@@ -134,7 +134,7 @@ describe('last write wins', () => {
   })
 })
 
-describe('the context that a put answers', () => {
+describe('the context that a put returns', () => {
   const after = (local: StoredObject | undefined, context: Context | undefined, sibling: Sibling) => {
     const object = write(local, context, sibling, 'siblings', 0)
     return contextAfter(object, context, sibling.dot).clock.map(({ actor, counter, line }) =>
@@ -202,7 +202,7 @@ describe('the context that a put answers', () => {
     expect(clock.map(({ actor }) => actor)).toEqual([5, 20, 21, 90])
   })
 
-  it('has the latest stamp of all versions', () => {
+  it('has the latest timestamp of all versions', () => {
     const object: StoredObject = {
       ...local,
       siblings: [made(1, 4, { stamp: 70 }), made(2, 2, { stamp: 90 })],
@@ -211,7 +211,7 @@ describe('the context that a put answers', () => {
   })
 })
 
-describe('the stamp of a write', () => {
+describe('the timestamp of a write', () => {
   const stamped = (...stamps: number[]): Sibling[] => stamps.map((stamp, i) => made(i + 1, 1, { stamp }))
   const local: StoredObject = { clock: clockOf([1, 1], [2, 1]), siblings: stamped(50, 900) }
 
