@@ -3,12 +3,12 @@
 
 import { expect, test } from 'vitest'
 import { clock } from '../../../dist/client/testing/testing.js'
-import { attachedHands, type Hand } from '../../scenarios/application/attached-hands.js'
+import { attachedWorkers, type CommandWorker } from '../../scenarios/application/attached-workers.js'
 import { expectRefused } from '../helpers.js'
 
 test('a value expires in every thread as soon as the clock reaches its expiry time', async () => {
-  const { cluster, hands } = await attachedHands(1)
-  const [other] = hands as [Hand]
+  const { cluster, hands } = await attachedWorkers(1)
+  const [other] = hands as [CommandWorker]
   const users = cluster.bucket<string>('default')
   const expiresAt = clock.now() + 3_600_000
   await users.put('k', 'one', { expiresAt })

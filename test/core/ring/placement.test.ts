@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../../src/core/ring/placement.js'
 import { runs, some } from '../../support/runs.js'
-import { fewestRows, nodesOf, violations } from './planning/members.js'
+import { fewestViolations, nodesOf, violations } from './planning/members.js'
 
 /**
  * The reference implementation: counts the groups of `span` adjacent partitions that contain a node twice.
@@ -109,7 +109,7 @@ describe('in an exhaustive search of balanced plans', () => {
       const owners = placeOwners(partitions, nodesOf(nodeCount), copies)
       const found = violations(owners, copies)
       expect(found, name).toBe(countRows(owners, span))
-      expect(found, name).toBe(fewestRows(partitions, nodeCount, span))
+      expect(found, name).toBe(fewestViolations(partitions, nodeCount, span))
       expect(existsBetter(partitions, nodeCount, span, found), name).toBe(false)
       const share = shares(owners, nodesOf(nodeCount))
       expect(Math.max(...share) - Math.min(...share), name).toBeLessThanOrEqual(1)

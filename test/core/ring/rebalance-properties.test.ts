@@ -7,7 +7,7 @@ import { placeOwners } from '../../../src/core/ring/placement.js'
 import type { Member } from '../../../src/core/ring/planning/members.js'
 import { describePlan, rebalance } from '../../../src/core/ring/planning/rebalance.js'
 import { runs } from '../../support/runs.js'
-import { countOf, movedBetween, replicasOf, rowsTwice, violations } from './planning/members.js'
+import { countOf, groupsWithRepeat, movedBetween, replicasOf, violations } from './planning/members.js'
 
 /** The possible changes; their numbers are taken modulo the number of nodes. */
 type Change =
@@ -139,7 +139,7 @@ describe('any sequence of changes', () => {
             for (const kind of ['host', 'zone'] as const) {
               const labelOf = (node: number) => members.find((member) => member.node === node)?.[kind]
               if (!surelyApart(members, partitions, span, (member) => member[kind])) continue
-              expect(rowsTwice(owners, span, labelOf), kind).toBe(0)
+              expect(groupsWithRepeat(owners, span, labelOf), kind).toBe(0)
             }
           }
         },

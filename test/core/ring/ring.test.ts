@@ -64,12 +64,12 @@ describe('creating a ring', () => {
     ['a node twice', 'option-invalid', { nodes: [1, 2, 2] }],
     ['a hole among the nodes', 'option-invalid', { nodes: Array(3) }],
     ['a negative epoch', 'option-invalid', { epoch: -1 }],
-    ['an epoch beyond exact numbers', 'option-invalid', { epoch: 2 ** 53 }],
+    ['an epoch beyond the safe integers', 'option-invalid', { epoch: 2 ** 53 }],
     ['an unknown hash', 'option-invalid', { hash: 'murmur3' }],
     ['half a seed', 'option-invalid', { seed: [1] }],
     ['a negative seed', 'option-invalid', { seed: [-1, 0] }],
     ['a seed of 33 bits', 'option-invalid', { seed: [0, 2 ** 32] }],
-    ['a seed that is no number', 'option-invalid', { seed: [0, Number.NaN] }],
+    ['a seed that is NaN', 'option-invalid', { seed: [0, Number.NaN] }],
   ])('with %s gives %s', (_, code, change) => {
     expect(codeOf(() => createRing({ ...options, ...change } as RingOptions))).toBe(code)
   })

@@ -132,15 +132,15 @@ describe('a context with a valid signature', () => {
   it.each<[string, (writer: Writer) => void]>([
     ['nothing', () => {}],
     ['another version', (writer) => writer.u8(2)],
-    ['a stamp that is no number', (writer) => fill(writer, 0, [], Number.NaN)],
-    ['a negative stamp', (writer) => fill(writer, 0, [], -1)],
-    ['entries that are not there', (writer) => fill(writer, 3, [])],
+    ['a timestamp that is NaN', (writer) => fill(writer, 0, [], Number.NaN)],
+    ['a negative timestamp', (writer) => fill(writer, 0, [], -1)],
+    ['fewer entries than it declares', (writer) => fill(writer, 3, [])],
     ['too many entries', (writer) => fill(writer, 2 ** 40, [])],
-    ['bytes behind its end', (writer) => fill(writer, 0, [[1, 1]])],
+    ['trailing bytes', (writer) => fill(writer, 0, [[1, 1]])],
     ['a counter of 0', (writer) => fill(writer, 1, [[1, 0]])],
     ['a counter beyond 2^53', (writer) => fill(writer, 1, [[1, 2 ** 53]])],
     ['an actor of 0', (writer) => fill(writer, 1, [[0, 1]])],
-    ['an actor that is no number', (writer) => fill(writer, 1, [[Number.NaN, 1]])],
+    ['an actor that is NaN', (writer) => fill(writer, 1, [[Number.NaN, 1]])],
     [
       'an actor twice',
       (writer) =>

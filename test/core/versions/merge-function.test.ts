@@ -40,15 +40,10 @@ describe('checkMerge accepts', () => {
 
 describe('checkMerge with a bad merge function', () => {
   it.each<[string, Merge<number>, readonly number[], string]>([
-    ['the left one', (a) => a, [1, 2], 'commutative'],
+    ['a function that returns its left argument', (a) => a, [1, 2], 'commutative'],
     ['the sum', (a, b) => a + b, [1], 'idempotent'],
-    ['the middle', (a, b) => (a + b) / 2, [0, 4, 8], 'associative'],
-    [
-      'stone, scissors, paper',
-      (a, b) => (a === b ? a : [1, 2, 0][a] === b ? a : b),
-      [0, 1, 2],
-      'associative',
-    ],
+    ['the mean', (a, b) => (a + b) / 2, [0, 4, 8], 'associative'],
+    ['rock, paper, scissors', (a, b) => (a === b ? a : [1, 2, 0][a] === b ? a : b), [0, 1, 2], 'associative'],
   ])('names the broken law for %s', (_name, merge, samples, law) => {
     const error = broken(merge, samples)
     expect(error.code).toBe('merge-invalid')

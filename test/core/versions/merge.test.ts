@@ -26,9 +26,9 @@ describe('merging siblings', () => {
         [2, 1],
       ],
     ],
-    ['the same', objectOf([[1, 1]], [[1, 1]]), objectOf([[1, 1]], [[1, 1]]), [[1, 1]]],
+    ['two equal objects', objectOf([[1, 1]], [[1, 1]]), objectOf([[1, 1]], [[1, 1]]), [[1, 1]]],
     [
-      'siblings by one actor: the second writer had read nothing',
+      'siblings from two blind writes of one actor',
       objectOf(
         [[1, 2]],
         [
@@ -43,7 +43,7 @@ describe('merging siblings', () => {
       ],
     ],
     [
-      'one of two siblings was replaced meanwhile',
+      'two siblings, one of which was replaced',
       objectOf(
         [
           [1, 1],
@@ -67,7 +67,7 @@ describe('merging siblings', () => {
       ],
     ],
     [
-      'both were replaced, by two concurrent writes',
+      'two siblings that concurrent writes have both replaced',
       objectOf(
         [
           [1, 2],
@@ -171,8 +171,8 @@ describe('merging with last-write-wins', () => {
   const mode: Conflicts = 'last-write-wins'
 
   it.each([
-    ['the later stamp', latest(9, 5), latest(1, 6), 1],
-    ['of equal stamps the greater actor', latest(1, 5), latest(9, 5), 9],
+    ['the later timestamp', latest(9, 5), latest(1, 6), 1],
+    ['the greater actor if the timestamps are equal', latest(1, 5), latest(9, 5), 9],
   ])('keeps %s', (_name, a, b, winner) => {
     for (const both of [merge(a, b, mode), merge(b, a, mode)]) {
       expect(dotsOf(both)).toEqual([[winner, 1]])

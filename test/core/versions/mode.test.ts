@@ -44,28 +44,33 @@ describe('the conflict mode of a merge comes from', () => {
   const sibling = (actor: number, stamp: number, encoding: number) => made(actor, 1, { stamp, encoding })
 
   it.each([
-    ['one value says it', objectOf(sibling(1, 1, wins)), undefined, 'last-write-wins'],
+    ['the only value', objectOf(sibling(1, 1, wins)), undefined, 'last-write-wins'],
     [
-      'the latest of several, first by name',
+      'the latest sibling, when it sorts first',
       objectOf(sibling(1, 9, kept), sibling(2, 3, wins)),
       undefined,
       'siblings',
     ],
     [
-      'the latest of several, last by name',
+      'the latest sibling, when it sorts last',
       objectOf(sibling(1, 3, wins), sibling(2, 9, kept)),
       undefined,
       'siblings',
     ],
-    ['of two objects the later', objectOf(sibling(1, 3, wins)), objectOf(sibling(2, 9, kept)), 'siblings'],
     [
-      'of two objects the later, again',
+      'the later object, when it keeps siblings',
+      objectOf(sibling(1, 3, wins)),
+      objectOf(sibling(2, 9, kept)),
+      'siblings',
+    ],
+    [
+      'the later object, when it is last-write-wins',
       objectOf(sibling(1, 3, kept)),
       objectOf(sibling(2, 9, wins)),
       'last-write-wins',
     ],
     [
-      'of equal stamps the greater actor',
+      'the greater actor, if the timestamps are equal',
       objectOf(sibling(1, 9, wins)),
       objectOf(sibling(2, 9, kept)),
       'siblings',
@@ -79,9 +84,9 @@ describe('the conflict mode of a merge comes from', () => {
 describe('an object is memory-only', () => {
   it.each([
     ['when its value is', [cached], true],
-    ['when all of them are', [cached, cached], true],
-    ['not when one is durable, first', [kept, cached], false],
-    ['not when one is durable, last', [cached, kept], false],
+    ['when all its siblings are', [cached, cached], true],
+    ['unless its first sibling is durable', [kept, cached], false],
+    ['unless its last sibling is durable', [cached, kept], false],
   ] as const)('%s', (_name, encodings, expected) => {
     const siblings = encodings.map((encoding, index) => made(index + 1, 1, { encoding }))
     expect(isVolatile(objectOf(...siblings))).toBe(expected)

@@ -198,24 +198,24 @@ describe('with a valid checksum over invalid contents', () => {
   it.each([
     ['a count of entries beyond the bytes', [1, 0, 0xff, 0xff, 0xff, 0xff, 0x7f]],
     ['a count of siblings beyond the bytes', [1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x7f]],
-    ['no siblings', [1, 0, 0, 0]],
+    ['an object without siblings', [1, 0, 0, 0]],
     ['another format', [2, 0, 0, 0]],
     ['another kind', [1, 2, 0, 0]],
-    ['a number that does not end', [1, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80]],
+    ['an unterminated varint', [1, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80]],
   ])('%s is Malformed', (_name, body) => {
     expect(outcome(sealed(Buffer.from(body), 1), 1)).toBeInstanceOf(Malformed)
   })
 
   it.each([
     ['an actor of 0', { actor: 0 }],
-    ['an actor that is no number', { actor: Number.NaN }],
+    ['an actor that is NaN', { actor: Number.NaN }],
     ['an actor beyond 2^53', { actor: 2 ** 53 }],
     ['a counter of 0', { counter: 0 }],
-    ['a stamp that is no number', { stamp: Number.NaN }],
-    ['an endless stamp', { stamp: Number.POSITIVE_INFINITY }],
-    ['an expiry that is no number', { flags: 2, expires: Number.NaN }],
-    ['an expiry before time began', { flags: 2, expires: -1 }],
-    ['unknown flags', { flags: 4 }],
+    ['a timestamp that is NaN', { stamp: Number.NaN }],
+    ['an infinite timestamp', { stamp: Number.POSITIVE_INFINITY }],
+    ['an expiry that is NaN', { flags: 2, expires: Number.NaN }],
+    ['a negative expiry', { flags: 2, expires: -1 }],
+    ['an unknown flag', { flags: 4 }],
   ])('%s is Malformed in both layouts', (_name, fields) => {
     for (const kind of [0, 1]) {
       expect(outcome(handWritten(kind, {}), 1)).not.toBeInstanceOf(Error)

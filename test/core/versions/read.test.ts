@@ -17,10 +17,10 @@ const deleted = made(4, 1, { deleted: true, value: Buffer.alloc(0), stamp: 77 })
 
 describe('live values', () => {
   it.each<[string, Sibling[], number, Sibling[]]>([
-    ['without an expiry live for ever', [forever], 1e15, [forever]],
+    ['without an expiry live forever', [forever], 1e15, [forever]],
     ['live until their expiry', [shortly], 99, [shortly]],
-    ['are gone at the very instant', [shortly], 100, []],
-    ['are gone after it', [shortly, later], 150, [later]],
+    ['are gone at the instant of their expiry', [shortly], 100, []],
+    ['are gone after their expiry', [shortly, later], 150, [later]],
     ['are never tombstones', [deleted], 0, []],
     ['are the siblings that are neither tombstones nor expired', [forever, shortly, deleted], 100, [forever]],
   ])('%s', (_name, siblings, wall, expected) => {
@@ -65,11 +65,11 @@ describe('sameObject', () => {
 
   const base = objectOf(forever, later)
   it.each<[string, StoredObject | undefined]>([
-    ['none', undefined],
+    ['no value at all', undefined],
     ['another clock', { clock: clockOf([1, 1], [3, 2]), siblings: base.siblings }],
     ['another actor in the clock', { clock: clockOf([1, 1], [4, 1]), siblings: base.siblings }],
     ['a longer clock', { clock: clockOf([1, 1], [3, 1], [5, 1]), siblings: base.siblings }],
-    ['a sibling less', { clock: base.clock, siblings: [forever] }],
+    ['one sibling fewer', { clock: base.clock, siblings: [forever] }],
     [
       'another counter',
       { clock: base.clock, siblings: [forever, { ...later, dot: { actor: 3, counter: 2 } }] },
@@ -79,7 +79,7 @@ describe('sameObject', () => {
       { clock: base.clock, siblings: [forever, { ...later, dot: { actor: 4, counter: 1 } }] },
     ],
     ['another value', { clock: base.clock, siblings: [forever, { ...later, value: Buffer.from('3:2') }] }],
-    ['another stamp', { clock: base.clock, siblings: [forever, { ...later, stamp: 9 }] }],
+    ['another timestamp', { clock: base.clock, siblings: [forever, { ...later, stamp: 9 }] }],
     ['another expiry', { clock: base.clock, siblings: [forever, { ...later, expires: 201 }] }],
     ['a tombstone', { clock: base.clock, siblings: [forever, { ...later, deleted: true }] }],
     ['another encoding', { clock: base.clock, siblings: [forever, { ...later, encoding: 3 }] }],

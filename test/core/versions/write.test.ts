@@ -145,9 +145,9 @@ describe('the context that a put returns', () => {
   const inLine = made(1, 7, { dot: { actor: 1, counter: 7, line: 5 } })
 
   it.each<[string, StoredObject | undefined, Context | undefined, Sibling, number[][]]>([
-    ['of the first write is its event', undefined, undefined, made(5, 1), [[5, 1]]],
+    ['is the event of the write, for a new key', undefined, undefined, made(5, 1), [[5, 1]]],
     [
-      'of a write that replaced all is all',
+      'is the whole clock, if the write replaced all versions',
       local,
       contextFor([1, 4], [2, 2]),
       made(5, 1),
@@ -157,8 +157,8 @@ describe('the context that a put returns', () => {
         [5, 1],
       ],
     ],
-    ['of a blind write is its own line', local, undefined, made(5, 1), [[5, 1, 1]]],
-    ['is the same through the coordinator of an unread event', local, undefined, made(1, 5), [[1, 5, 5]]],
+    ['is only the line of the write, for a blind write', local, undefined, made(5, 1), [[5, 1, 1]]],
+    ['does not cover an unread event of the same coordinator', local, undefined, made(1, 5), [[1, 5, 5]]],
     [
       'omits versions that were not read',
       local,
@@ -170,7 +170,7 @@ describe('the context that a put returns', () => {
       ],
     ],
     [
-      'has what was read beside the own line',
+      'holds the versions that were read and the line of the write',
       local,
       contextFor([1, 4]),
       made(1, 5),
@@ -180,7 +180,7 @@ describe('the context that a put returns', () => {
       ],
     ],
     [
-      'goes on with a line',
+      'continues an existing line',
       local,
       contextFor([2, 2]),
       inLine,
@@ -217,11 +217,11 @@ describe('the timestamp of a write', () => {
 
   it.each<[string, StoredObject | undefined, Context | undefined, number, number, number]>([
     ['the wall clock', undefined, undefined, 0, 3, 3 * 2048],
-    ['what the coordinator stamped last', undefined, undefined, 9000, 3, 9001],
-    ['every value that is here', local, undefined, 0, 0, 901],
-    ['what the writer had seen', local, { clock: [], stamp: 1000 }, 0, 0, 1001],
-    ['all of it', local, { clock: [], stamp: 1000 }, 2000, 1, 2048],
-  ])('is later than %s', (_name, object, context, last, wall, expected) => {
+    ['the last timestamp of the coordinator', undefined, undefined, 9000, 3, 9001],
+    ['every local version', local, undefined, 0, 0, 901],
+    ['the context of the writer', local, { clock: [], stamp: 1000 }, 0, 0, 1001],
+    ['all its inputs at once', local, { clock: [], stamp: 1000 }, 2000, 1, 2048],
+  ])('accounts for %s', (_name, object, context, last, wall, expected) => {
     expect(nextWriteTimestamp(object, context, last, wall)).toBe(expected)
   })
 })

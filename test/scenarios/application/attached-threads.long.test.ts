@@ -7,7 +7,7 @@ import type { LocalCluster } from '../../../dist/client/cluster.js'
 import type { ClusterStatus } from '../../../dist/index.js'
 import { limits } from '../../../src/base/limits.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
-import { attachedHands, Hand, url } from './attached-hands.js'
+import { attachedWorkers, CommandWorker, url } from './attached-workers.js'
 
 /** The numbers of the threads that are attached. */
 function attached({ machine: { status } }: LocalCluster): number[] {
@@ -16,7 +16,7 @@ function attached({ machine: { status } }: LocalCluster): number[] {
 }
 
 test('three threads read their own writes while nodes are killed and wiped', async () => {
-  const { cluster, hands } = await attachedHands(3, { nodes: 4, dir: temporary(), dw: 0 })
+  const { cluster, hands } = await attachedWorkers(3, { nodes: 4, dir: temporary(), dw: 0 })
   const end = Date.now() + 3_000
   const loads = hands.map((hand, name) => hand.say('load', { name: `h${name}`, until: end }))
   for (let kills = 0; Date.now() < end - 700; kills++) {
@@ -36,8 +36,8 @@ test('three threads read their own writes while nodes are killed and wiped', asy
 })
 
 test('a thread that is terminated with requests in flight leaves nothing behind', async () => {
-  const { cluster, hands } = await attachedHands(3)
-  const [one, two, three] = hands as [Hand, Hand, Hand]
+  const { cluster, hands } = await attachedWorkers(3)
+  const [one, two, three] = hands as [CommandWorker, CommandWorker, CommandWorker]
   await one.say('freeze', { count: 2_000 })
   const before = attached(cluster)
   expect(before.length).toBe(3)
@@ -45,7 +45,7 @@ test('a thread that is terminated with requests in flight leaves nothing behind'
   await until('its number is free', () => attached(cluster).length === 2)
   // The other threads continue. The next thread gets the same number, but none of the old messages.
   expect(await two.do('put', { key: 'k', value: 'on' })).toBeGreaterThanOrEqual(2)
-  const next = new Hand(cluster.handle())
+  const next = new CommandWorker(cluster.handle())
   await next.do('attach')
   expect(attached(cluster)).toEqual(before)
   for (let i = 0; i < 200; i++) expect(await next.do('put', { key: `n${i}`, value: String(i) })).toBeTruthy()
@@ -56,8 +56,8 @@ test('a thread that is terminated with requests in flight leaves nothing behind'
 })
 
 test('attached threads also use a node that joins later', async () => {
-  const { cluster, hands } = await attachedHands(1, { dir: temporary(), dw: 0 })
-  const [hand] = hands as [Hand]
+  const { cluster, hands } = await attachedWorkers(1, { dir: temporary(), dw: 0 })
+  const [hand] = hands as [CommandWorker]
   for (let i = 0; i < 50; i++) await hand.do('put', { key: `k${i}`, value: String(i), options: { w: 3 } })
   cluster.admin.plan({ join: 1 })
   await cluster.admin.commit()
@@ -72,7 +72,7 @@ test('attached threads also use a node that joins later', async () => {
 })
 
 test('the in-flight requests of other threads complete before the cluster closes', async () => {
-  const { cluster, hands } = await attachedHands(2, { dir: temporary() })
+  const { cluster, hands } = await attachedWorkers(2, { dir: temporary() })
   await Promise.all(hands.map((hand) => hand.do('begin', { count: 300 })))
   await cluster.close()
   for (const hand of hands) expect(await hand.do('outcomes')).toEqual(['ok'])
@@ -101,10 +101,10 @@ test('an idle worker that attaches to a closed cluster gets an error instead of 
 })
 
 test('threads beyond the limit are refused with too-many-clients', async () => {
-  const { cluster, hands } = await attachedHands(1)
-  const [crowd] = hands as [Hand]
+  const { cluster, hands } = await attachedWorkers(1)
+  const [crowd] = hands as [CommandWorker]
   await crowd.do('attachMore', { count: limits.clientsMax - 1 })
-  const one = new Hand(cluster.handle())
+  const one = new CommandWorker(cluster.handle())
   expect(await one.say('attach')).toEqual({ code: 'too-many-clients' })
   await crowd.do('detachOne')
   await until('a place is free', () => attached(cluster).length === limits.clientsMax - 1)

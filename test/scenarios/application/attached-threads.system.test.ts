@@ -15,12 +15,12 @@ import {
   type ClusterStatus,
 } from '../../../dist/index.js'
 import { openCluster, quick, temporary } from '../../runtime/threads/cluster-helpers.js'
-import { attachedHands, Hand } from './attached-hands.js'
+import { attachedWorkers, CommandWorker } from './attached-workers.js'
 
 test('three threads read and write the same keys, each over its own connection', async () => {
-  const { cluster, hands } = await attachedHands(3, { dir: temporary(), dw: 0 })
+  const { cluster, hands } = await attachedWorkers(3, { dir: temporary(), dw: 0 })
   const bucket = cluster.bucket<string>('default')
-  const [one, two, three] = hands as [Hand, Hand, Hand]
+  const [one, two, three] = hands as [CommandWorker, CommandWorker, CommandWorker]
   expect(await one.do('put', { key: 'k', value: 'one', options: { w: 3 } })).toBe(3)
   expect(await two.do('get', { key: 'k' })).toBe('one')
   expect((await bucket.get('k')).value).toBe('one')
@@ -55,7 +55,7 @@ test('a thread finds its cluster in an application that has loaded the library t
   const clusters = await Promise.all(
     [{ Cluster }, loadAgain()].map((copy) => copy.Cluster.open({ ...quick, nodes: 1 })),
   )
-  const hands = clusters.map((cluster) => new Hand(cluster.handle()))
+  const hands = clusters.map((cluster) => new CommandWorker(cluster.handle()))
   for (const [i, cluster] of clusters.entries()) {
     await cluster.bucket('default').put('k', i)
     await hands[i]?.do('attach')
@@ -65,14 +65,14 @@ test('a thread finds its cluster in an application that has loaded the library t
 })
 
 /** Resolves when that thread has the bucket's new r. */
-async function heard(hand: Hand, r: number): Promise<void> {
+async function heard(hand: CommandWorker, r: number): Promise<void> {
   const known = async () => ((await hand.do('properties', { name: 'carts' })) as BucketProperties).r
   while ((await known()) !== r) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
 test('any thread can set the properties of a bucket, and they take effect in all threads', async () => {
-  const { cluster, hands } = await attachedHands(2)
-  const [one, two] = hands as [Hand, Hand]
+  const { cluster, hands } = await attachedWorkers(2)
+  const [one, two] = hands as [CommandWorker, CommandWorker]
   await one.do('setBucket', { name: 'carts', properties: { r: 1 } })
   expect(cluster.bucket('carts').properties.r).toBe(1)
   await heard(two, 1)
@@ -85,16 +85,16 @@ test('any thread can set the properties of a bucket, and they take effect in all
 })
 
 test('after a close, requests on either side fail with a clear error', async () => {
-  const { cluster, hands } = await attachedHands(1)
+  const { cluster, hands } = await attachedWorkers(1)
   const handle = cluster.handle()
   await cluster.close()
-  const [hand] = hands as [Hand]
+  const [hand] = hands as [CommandWorker]
   // The close notification uses a different channel than the request, and may arrive a moment later.
   let said = await hand.say('get', { key: 'k' })
   for (let i = 0; i < 1_000 && said.code !== 'closed'; i++) said = await hand.say('get', { key: 'k' })
   expect(said).toEqual({ code: 'closed' })
   expect(await hand.say('attach')).toEqual({ code: 'closed' })
-  const late = new Hand(handle)
+  const late = new CommandWorker(handle)
   expect(await late.say('attach')).toEqual({ code: 'closed' })
   expect(() => cluster.handle()).toThrow('closed')
 })
@@ -114,6 +114,6 @@ test('attach refuses a handle of another version, a malformed handle, and a hand
     await expect(Cluster.attach(wrong as ClusterHandle)).rejects.toMatchObject({ code: 'handle-invalid' })
   }
   await expect(Cluster.attach(handle)).rejects.toMatchObject({ code: 'handle-invalid' })
-  const elsewhere = new Hand({ ...handle, name: 'another' })
+  const elsewhere = new CommandWorker({ ...handle, name: 'another' })
   expect(await elsewhere.say('attach')).toEqual({ code: 'closed' })
 })

@@ -15,7 +15,7 @@ import {
 } from '../../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../../storage/replace-file.js'
 import { some } from '../../support/runs.js'
-import { attachedHands, type Hand } from '../application/attached-hands.js'
+import { attachedWorkers, type CommandWorker } from '../application/attached-workers.js'
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => [`k${i}`, i] as const)
 
@@ -42,8 +42,8 @@ test.each(some(['halfsip', 'md5'] as const, 1))(
 )
 
 test('a clear by any thread is visible in all threads once it returns', async () => {
-  const { cluster, hands } = await attachedHands(2, { dir: temporary() })
-  const [one, two] = hands as [Hand, Hand]
+  const { cluster, hands } = await attachedWorkers(2, { dir: temporary() })
+  const [one, two] = hands as [CommandWorker, CommandWorker]
   const bucket = cluster.bucket<string>('default')
   for (let round = 0; round < 5; round++) {
     await one.do('put', { key: 'k', value: 'old', options: { w: 3 } })
@@ -81,7 +81,7 @@ interface Recorded {
 }
 
 test('while all threads write and read, no read sees a value from before the last clear', async () => {
-  const { cluster, hands } = await attachedHands(3, { dir: temporary() })
+  const { cluster, hands } = await attachedWorkers(3, { dir: temporary() })
   const until = Date.now() + 4_000
   const recording = hands.map((hand, at) => hand.do('record', { name: `t${at}`, until }))
   const clears: Span[] = []

@@ -44,7 +44,7 @@ interface Asked {
   answer: Message | undefined
 }
 
-class Story {
+class Scenario {
   readonly world: World
   /** The primaries, starting with the one that a gateway chooses as the decider. */
   readonly nodes: readonly [NodeId, NodeId, NodeId]
@@ -164,7 +164,7 @@ class Story {
 }
 
 it('a decider rejects a read that the gateway made before its term', () => {
-  const story = new Story()
+  const story = new Scenario()
   const [one, two, three] = story.nodes
   story.take(one)
   const early = story.look(two, three)
@@ -175,7 +175,7 @@ it('a decider rejects a read that the gateway made before its term', () => {
 })
 
 it('a restarted node decides nothing until it has taken the ownership word again', () => {
-  const story = new Story()
+  const story = new Scenario()
   const [one, two, three] = story.nodes
   story.take(one)
   const early = story.look(two, three)
@@ -190,7 +190,7 @@ it('a restarted node decides nothing until it has taken the ownership word again
 })
 
 it('an unfinished version of an earlier decider loses, even if its clock was ahead', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   const [one, two, three] = story.nodes
   story.take(one)
@@ -208,7 +208,7 @@ it('an unfinished version of an earlier decider loses, even if its clock was ahe
 })
 
 it('a decider stores the version that made a condition fail', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   const [one, two, three] = story.nodes
   story.take(three)
@@ -223,7 +223,7 @@ it('a decider stores the version that made a condition fail', () => {
 })
 
 it('a put counts only in the term in which it was decided', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   const [one, two, three] = story.nodes
   story.take(one)
@@ -239,7 +239,7 @@ it('a put counts only in the term in which it was decided', () => {
 })
 
 it('a replica that lost its store does not count until it has caught up from enough peers', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   const [one, two, three] = story.nodes
   story.cutOff(three)
@@ -256,7 +256,7 @@ it('a replica that lost its store does not count until it has caught up from eno
 })
 
 it('hints do not count toward the quorum of an exact put', () => {
-  const story = new Story(4)
+  const story = new Scenario(4)
   const { world } = story
   const [one, two, three] = story.nodes
   story.take(one)
@@ -270,7 +270,7 @@ it('hints do not count toward the quorum of an exact put', () => {
 })
 
 it('a timed-out put does not appear after a read has found the key absent', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   const [one, two, three] = story.nodes
   story.take(one)
@@ -288,7 +288,7 @@ it('a timed-out put does not appear after a read has found the key absent', () =
 })
 
 it('a put whose decider died and restarted does not appear after a read has found the key absent', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   const [one, two, three] = story.nodes
   story.take(one)
@@ -304,7 +304,7 @@ it('a put whose decider died and restarted does not appear after a read has foun
 })
 
 it('a delayed read repair does not appear after a read has found the key absent on all replicas', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   const [one, two, three] = story.nodes
   story.take(one)
@@ -325,7 +325,7 @@ it('a delayed read repair does not appear after a read has found the key absent 
 })
 
 it('a read of an absent key writes nothing, unless writes of an earlier decider may still be in flight', () => {
-  const story = new Story()
+  const story = new Scenario()
   const { world } = story
   drainHints(world)
   const missing = Array.from({ length: 100 }, (_, at) => `missing ${at}`).filter(

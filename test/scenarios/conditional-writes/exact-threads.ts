@@ -41,7 +41,7 @@ async function askAll<R>(threads: readonly Worker[], order: object): Promise<R[]
  * Injects faults until the promise `until` settles, each one only when all nodes are up. Returns the number
  * of faults.
  */
-async function hurtNodes(cluster: LocalCluster, seed: number, until: Promise<unknown>): Promise<number> {
+async function injectFaults(cluster: LocalCluster, seed: number, until: Promise<unknown>): Promise<number> {
   const random = seededRandom(seed)
   let isOver = false
   void until.finally(() => {
@@ -86,7 +86,7 @@ export async function raceForLocks(seed: number, races: number, contenders: numb
   const locks = cluster.bucket<string>('locks', { exact: true, durability: 'os' })
   const threads = await openThreads(cluster, contenders)
   const racing = askAll<string>(threads, { order: 'locks', races, atOnce: 16 })
-  const hurts = await hurtNodes(cluster, seed, racing)
+  const hurts = await injectFaults(cluster, seed, racing)
   const outcomes = await racing
   const seen = { won: 0, unknown: 0, refused: 0, hurts }
   for (let race = 0; race < races; race++) {
@@ -113,7 +113,7 @@ export async function sellStock(seed: number, pieces: number, buyers: number) {
   await stock.put('lamp', pieces)
   const threads = await openThreads(cluster, buyers)
   const buying = askAll<{ bought: number; unknown: number; refused: number }>(threads, { order: 'buy' })
-  const hurts = await hurtNodes(cluster, seed, buying)
+  const hurts = await injectFaults(cluster, seed, buying)
   const all = await buying
   const sum = (what: 'bought' | 'unknown' | 'refused') => all.reduce((total, each) => total + each[what], 0)
   const seen = { bought: sum('bought'), unknown: sum('unknown'), refused: sum('refused'), hurts }

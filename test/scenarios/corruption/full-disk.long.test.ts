@@ -86,7 +86,7 @@ describe.each(availableStores)('with the store %s', (store) => {
     expect(await read(again)).toEqual(all)
   })
 
-  test.each(['closed in order', 'killed'])(
+  test.each(['shut down gracefully', 'killed'])(
     'a cluster that was %s serves reads when reopened on a full disk, and accepts writes once space is freed',
     async (end) => {
       const { Cluster, options, cluster, flag } = await openedWithPuts(store)

@@ -176,7 +176,7 @@ describe('opening is refused', () => {
     const dir = made()
     const cluster = await openCluster({ dir })
     expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-locked', outcome: 'refused' })
-    const script = fileURLToPath(new URL('./opener.mjs', import.meta.url))
+    const script = fileURLToPath(new URL('./open-directory.mjs', import.meta.url))
     const other = spawnSync(process.execPath, [script, dir], { encoding: 'utf8' })
     expect(other.stdout).toBe('data-dir-locked refused\n')
     expect(other.status).toBe(0)

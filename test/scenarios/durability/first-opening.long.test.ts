@@ -15,7 +15,7 @@ const program = join(home, 'first.mjs')
 
 beforeAll(async () => {
   const dist = copyBuild(home)
-  await plant(dist, new URL('./ending-plants.mjs', import.meta.url).href)
+  await plant(dist, new URL('./kill-plants.mjs', import.meta.url).href)
   const text =
     "import { Cluster } from './dist/index.js'; await Cluster.open({ dir: process.argv[2], partitions: 16 })"
   writeFileSync(program, text)

@@ -99,7 +99,7 @@ test.each(['begins', 'written', 'renamed', '15', '40', '100', 'first node', 'ope
   'the upgrade from format 3 survives a kill at the step: %s',
   async (step) => {
     const dir = fromBefore()
-    const script = fileURLToPath(new URL('./format-3-opener.mjs', import.meta.url))
+    const script = fileURLToPath(new URL('./open-format-3.mjs', import.meta.url))
     const child = spawn(process.execPath, [script, dir, step], { stdio: 'inherit' })
     expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])
     const { format } = JSON.parse(readFileSync(join(dir, 'ringspun.json'), 'utf8'))

@@ -30,12 +30,12 @@ interface Ills {
 
 const damages = [
   {
-    as: 'other bits, which no replica can mend,',
+    as: 'corrupt bytes',
     damage: (value: Uint8Array) => Buffer.from(value).fill(7),
     second: { type: 'put-answered' },
   },
   {
-    as: 'a block that cannot be read, and may be readable later,',
+    as: 'a possibly transient read error',
     damage: () => new Error('EIO'),
     second: { type: 'put-failed', code: 'quorum-lost', details: { stored: 2 } },
   },

@@ -8,7 +8,7 @@ const keys = (name: string, count: number) => Array.from({ length: count }, (_, 
 
 test.each([
   ['in a directory', () => ({ dir: temporary() })],
-  ['in memory alone', () => ({})],
+  ['in memory only', () => ({})],
 ] as const)(
   'a listing returns each stable key once, despite writes and the death of a node, %s',
   async (_, options) => {

@@ -21,7 +21,7 @@ function changing(seed: number): World {
 }
 
 const damages: readonly (readonly [string, (ring: Stored) => unknown])[] = [
-  ['no object at all', () => 7],
+  ['a number instead of an object', () => 7],
   ['null', () => null],
   ['an epoch below 0', (ring) => ({ ...ring, epoch: -1 })],
   ['no partitions', (ring) => ({ ...ring, partitions: 0 })],
@@ -29,18 +29,18 @@ const damages: readonly (readonly [string, (ring: Stored) => unknown])[] = [
   ['more copies than nodes', (ring) => ({ ...ring, copies: 9 })],
   ['an unknown hash', (ring) => ({ ...ring, hash: 'crc' })],
   ['half a seed', (ring) => ({ ...ring, seed: [1] })],
-  ['a seed that is no number', (ring) => ({ ...ring, seed: [1, 'x'] })],
+  ['a non-numeric seed', (ring) => ({ ...ring, seed: [1, 'x'] })],
   ['no nodes', (ring) => ({ ...ring, nodes: [] })],
   ['a node 0', (ring) => ({ ...ring, nodes: [0, 1, 2, 3, 4] })],
   ['a node twice', (ring) => ({ ...ring, nodes: [1, 2, 3, 4, 4] })],
   ['nodes out of order', (ring) => ({ ...ring, nodes: [5, 4, 3, 2, 1] })],
   ['too few owners', (ring) => ({ ...ring, owners: [1] })],
-  ['an owner that is no member', (ring) => ({ ...ring, owners: Array(8).fill(9) })],
+  ['an owner that is not a member', (ring) => ({ ...ring, owners: Array(8).fill(9) })],
   ['an invalid change', (ring) => ({ ...ring, change: 7 })],
   ['a change without owners', (ring) => ({ ...ring, change: { ...ring.change, owners: undefined } })],
   ['a change with flags missing', (ring) => ({ ...ring, change: { ...ring.change, moved: [0] } })],
   [
-    'a change that moved by halves',
+    'a change with invalid moved flags',
     (ring) => ({ ...ring, change: { ...ring.change, moved: Array(8).fill(2) } }),
   ],
   ['a change without copies', (ring) => ({ ...ring, change: { ...ring.change, copies: 0 } })],

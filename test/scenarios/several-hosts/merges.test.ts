@@ -17,7 +17,7 @@ import {
   values,
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
-import { carry, encodedFor, merge } from './carried.js'
+import { encodedFor, merge, replicateKey } from './replicate-key.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 const hour = 3_600_000
@@ -35,13 +35,13 @@ describe('an object from another host', () => {
     const [here, there] = twoHosts(1)
     mustPut(here, 'a', 'here')
     mustPut(there, 'a', 'there')
-    carry(there, here, 'a')
+    replicateKey(there, here, 'a')
     settle(here)
     expect(valuesAtEach(here, 'a')).toEqual(Array(3).fill(['here', 'there']))
     const { clock, siblings } = objectOf(here, 'a')
     const stamp = Math.max(...siblings.map((each) => each.stamp))
     mustPut(here, 'a', 'both', { context: { clock, stamp } })
-    carry(here, there, 'a')
+    replicateKey(here, there, 'a')
     expect([values(here, 'a'), values(there, 'a')]).toEqual([['both'], ['both']])
   })
 
@@ -49,7 +49,7 @@ describe('an object from another host', () => {
     const [here, there] = twoHosts(2)
     mustPut(there, 'a', 'first')
     const first = objectOf(there, 'a')
-    carry(there, here, 'a')
+    replicateKey(there, here, 'a')
     const { clock, siblings } = first
     mustPut(here, 'a', 'second', { context: { clock, stamp: siblings[0]?.stamp ?? 0 }, w: 3 })
     const bytes = () =>
@@ -72,7 +72,7 @@ describe('an object from another host', () => {
     mustPut(there, 'a', 'there')
     const [first] = preference(here, 'a') as [NodeId]
     sendAway(here, [first])
-    carry(there, here, 'a', { w: 3 })
+    replicateKey(there, here, 'a', { w: 3 })
     here.start()
     drainHints(here)
     expect(valuesAtEach(here, 'a')).toEqual([['there'], ['there'], ['there']])
@@ -126,8 +126,8 @@ describe('with last-write-wins', () => {
     mustPut(here, 'a', 'earlier', latest)
     there.pass(1_000)
     mustPut(there, 'a', 'later', latest)
-    carry(here, there, 'a', latest)
-    carry(there, here, 'a', latest)
+    replicateKey(here, there, 'a', latest)
+    replicateKey(there, here, 'a', latest)
     expect([values(here, 'a', latest), values(there, 'a', latest)]).toEqual([['later'], ['later']])
   })
 
@@ -135,12 +135,12 @@ describe('with last-write-wins', () => {
     const [here, there] = twoHosts(6)
     there.wallOffset = hour
     mustPut(there, 'a', 'ahead', latest)
-    carry(there, here, 'a', { ...latest, w: 3 })
+    replicateKey(there, here, 'a', { ...latest, w: 3 })
     for (const coordinator of preference(here, 'a').slice(0, 3)) {
       mustPut(here, 'a', `by ${coordinator}`, { ...latest, coordinator })
       expect(values(here, 'a', latest)).toEqual([`by ${coordinator}`])
     }
-    carry(here, there, 'a', latest)
+    replicateKey(here, there, 'a', latest)
     expect(values(there, 'a', latest)).toEqual(values(here, 'a', latest))
   })
 
@@ -150,7 +150,7 @@ describe('with last-write-wins', () => {
     mustPut(here, 'a', 'two')
     there.pass(1_000)
     mustPut(there, 'a', 'last', latest)
-    carry(there, here, 'a')
+    replicateKey(there, here, 'a')
     settle(here)
     expect(valuesAtEach(here, 'a')).toEqual([['last'], ['last'], ['last']])
   })

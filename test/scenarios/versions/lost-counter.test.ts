@@ -24,7 +24,7 @@ import {
 import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'
 
-interface Story {
+interface Scenario {
   readonly world: World
   readonly key: string
   readonly coordinator: number
@@ -32,7 +32,7 @@ interface Story {
 }
 
 /** Node 1 coordinates five writes of a key, loses them all, and restarts without a message from its peers. */
-function forgotten(seed: number, sameIncarnation: boolean): Story {
+function forgotten(seed: number, sameIncarnation: boolean): Scenario {
   const world = startWorld({ seed, nodes: 3, sameIncarnation })
   const key = keyLedBy(world, 1)
   let context: Context | undefined
@@ -53,7 +53,7 @@ function forgotten(seed: number, sameIncarnation: boolean): Story {
 }
 
 /** Repairs all links, restarts nodes 2 and 3, and waits until the replicas agree. */
-function healed({ world }: Story): void {
+function healed({ world }: Scenario): void {
   world.network.healAll()
   world.kill(2)
   world.kill(3)

@@ -31,7 +31,11 @@ export function replicasOf(owners: Uint16Array, partition: number, copies: numbe
 }
 
 /** Counts the groups of `span` adjacent partitions that contain a label twice. */
-export function rowsTwice(owners: Uint16Array, span: number, labelOf: (node: number) => unknown): number {
+export function groupsWithRepeat(
+  owners: Uint16Array,
+  span: number,
+  labelOf: (node: number) => unknown,
+): number {
   let count = 0
   for (let start = 0; start < owners.length; start++) {
     const labels = new Set<unknown>()
@@ -46,7 +50,7 @@ export function rowsTwice(owners: Uint16Array, span: number, labelOf: (node: num
  * partitions than replicas.
  */
 export function violations(owners: Uint16Array, copies: number): number {
-  return rowsTwice(owners, Math.min(copies, owners.length, new Set(owners).size), (node) => node)
+  return groupsWithRepeat(owners, Math.min(copies, owners.length, new Set(owners).size), (node) => node)
 }
 
 /** The plan in which a successor has every partition of the leaver. */
@@ -82,7 +86,7 @@ export function substitute(owners: Uint16Array, leaver: number, successor: numbe
  * k. So over all runs, with B groups in total, the h-th largest is at most max(0, B + 1 - h). It must be at
  * least d, because every heavy node is short of d. Hence B >= d + h - 1 = c - 1 - q (S - c).
  */
-export function fewestRows(partitions: number, nodeCount: number, copies: number): number {
+export function fewestViolations(partitions: number, nodeCount: number, copies: number): number {
   const span = Math.min(copies, nodeCount, partitions)
   const share = Math.floor(partitions / nodeCount)
   if (partitions % nodeCount === 0 || (share + 1) * span <= partitions) return 0

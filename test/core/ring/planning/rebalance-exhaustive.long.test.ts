@@ -5,7 +5,15 @@
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../../../src/core/ring/placement.js'
 import { rebalance } from '../../../../src/core/ring/planning/rebalance.js'
-import { countOf, fewestRows, membersOf, movedBetween, nodesOf, rowsTwice, substitute } from './members.js'
+import {
+  countOf,
+  fewestViolations,
+  groupsWithRepeat,
+  membersOf,
+  movedBetween,
+  nodesOf,
+  substitute,
+} from './members.js'
 
 const sizes: { readonly partitions: number; readonly nodeCount: number; readonly copies: number }[] = []
 for (let partitions = 4; partitions <= 64; partitions++) {
@@ -23,8 +31,8 @@ function check(after: Uint16Array, nodes: readonly number[], copies: number, nam
   const span = Math.min(copies, nodes.length, after.length)
   if (counts.reduce((a, b) => a + b) !== after.length) expect.fail(`${name}: others own something`)
   if (Math.max(...counts) - Math.min(...counts) > 1) expect.fail(`${name}: shares are ${counts}`)
-  const rows = rowsTwice(after, span, (node) => node)
-  const fewest = fewestRows(after.length, nodes.length, copies)
+  const rows = groupsWithRepeat(after, span, (node) => node)
+  const fewest = fewestViolations(after.length, nodes.length, copies)
   if (rows !== fewest) expect.fail(`${name}: ${rows} rows are spoilt, ${fewest} must be`)
 }
 

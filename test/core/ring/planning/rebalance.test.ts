@@ -8,11 +8,11 @@ import { byOwners, efficiency } from '../../../../src/lab/paper/strategies.js'
 import { takeover } from '../../../lab/paper/takeover.js'
 import {
   countOf,
+  groupsWithRepeat,
   membersOf,
   movedBetween,
   nodesOf,
   replicasOf,
-  rowsTwice,
   substitute,
   violations,
 } from './members.js'
@@ -180,20 +180,20 @@ describe('hosts and zones', () => {
 
   test('with 256 partitions in three zones, shares take priority, and a few groups contain a zone twice', () => {
     const plan = ringOf(three, 256)
-    const spoilt = rowsTwice(plan, 3, zoneOf(three))
+    const spoilt = groupsWithRepeat(plan, 3, zoneOf(three))
     expect(spoilt).toBeGreaterThan(0)
     expect(spoilt).toBeLessThanOrEqual(4)
-    expect(rowsTwice(plan, 3, hostOf(three))).toBeLessThanOrEqual(4)
+    expect(groupsWithRepeat(plan, 3, hostOf(three))).toBeLessThanOrEqual(4)
     expect(violations(plan, 3)).toBe(0)
   })
 
   test('four zones stay separated when one of them loses a node', () => {
     const members = membersOf(nodesOf(8), (node) => ({ zone: `zone ${node % 4}` }))
     const before = ringOf(members, 1024)
-    expect(rowsTwice(before, 3, zoneOf(members))).toBe(0)
+    expect(groupsWithRepeat(before, 3, zoneOf(members))).toBe(0)
     const left = members.filter(({ node }) => node !== 6)
     const after = rebalance(before, left, 3)
-    expect(rowsTwice(after, 3, zoneOf(left))).toBe(0)
+    expect(groupsWithRepeat(after, 3, zoneOf(left))).toBe(0)
     expect(violations(after, 3)).toBe(0)
   })
 
@@ -214,10 +214,10 @@ describe('hosts and zones', () => {
   test('replicas are on separate hosts when no zones are given', () => {
     const members = membersOf(nodesOf(12), (node) => ({ host: `host ${node % 4}` }))
     const plan = ringOf(members, 256)
-    expect(rowsTwice(plan, 3, hostOf(members))).toBe(0)
+    expect(groupsWithRepeat(plan, 3, hostOf(members))).toBe(0)
     const joined = [...members, ...membersOf([13, 14], (node) => ({ host: `host ${node}` }))]
     const after = rebalance(plan, joined, 3)
-    expect(rowsTwice(after, 3, hostOf(joined))).toBe(0)
+    expect(groupsWithRepeat(after, 3, hostOf(joined))).toBe(0)
     for (const at of movedBetween(plan, after)) expect(after[at]).toBeGreaterThan(12)
   })
 

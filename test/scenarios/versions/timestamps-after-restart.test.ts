@@ -93,9 +93,9 @@ describe('new timestamps stay ahead of stored ones when the wall clock moves bac
   }
 
   it.each([
-    ['gateways stamp', startWorld, 1],
-    ['coordinators stamp', startLedWorld, 1],
-    ['no batch is waited for', startWorld, 0],
+    ['direct puts', startWorld, 1],
+    ['coordinated puts', startLedWorld, 1],
+    ['direct puts with dw 0', startWorld, 0],
   ] as const)('while the store is open (%s)', (_who, start, dw) => {
     const how = { ...latest, w: 3, dw }
     const world = start({ seed: 7, nodes: 3 })

@@ -11,7 +11,7 @@ import { runPlan } from '../../../src/lab/sim/run.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import { mustGet, mustPut, settle, startWorld, values, valuesAtEach } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
-import { carry } from './carried.js'
+import { replicateKey } from './replicate-key.js'
 
 const keys = ['a', 'b', 'c']
 
@@ -40,7 +40,7 @@ describe('two hosts', () => {
       const key = keys[randomBelow(random, keys.length)] as string
       const at = randomBelow(random, 2)
       const [host, other] = at === 0 ? hosts : [hosts[1], hosts[0]]
-      if (random() < 0.3) carry(host, other, key)
+      if (random() < 0.3) replicateKey(host, other, key)
       else {
         const value = `v${step}`
         written.get(key)?.push(value)
@@ -49,8 +49,8 @@ describe('two hosts', () => {
       host.pass(randomBelow(random, 50))
     }
     for (const key of keys) {
-      carry(hosts[0], hosts[1], key)
-      carry(hosts[1], hosts[0], key)
+      replicateKey(hosts[0], hosts[1], key)
+      replicateKey(hosts[1], hosts[0], key)
       const left = (written.get(key) ?? []).filter((value) => !replaced.has(value)).sort()
       for (const host of hosts) {
         expect(values(host, key), `${key}, seed ${seed}`).toEqual(left)

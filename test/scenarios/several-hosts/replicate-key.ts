@@ -20,7 +20,7 @@ export function merge(world: World, key: string, object: StoredObject, options: 
 }
 
 /** Makes `to` merge the object that `from` holds for the key. */
-export function carry(from: World, to: World, key: string, options: SimWrite = {}): void {
+export function replicateKey(from: World, to: World, key: string, options: SimWrite = {}): void {
   const { conflicts = 'siblings' } = options
   const { object } = mustGet(from, key, { conflicts })
   if (object === undefined) return

@@ -1,11 +1,11 @@
 // Fault injection through the public API, and its effects as an application sees them. No acknowledged write
 // is lost, and the cluster recovers automatically once the fault is over. The scenarios in which nodes lose
-// more are in faults-on-purpose.long.test.ts.
+// more are in fault-injection.long.test.ts.
 
 import { expect, test } from 'vitest'
 import { now } from '../../../src/runtime/threads/clock.js'
 import { openCluster, statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
-import { count, expectEqual, fill, healed, nodeOf } from './hurt-nodes.js'
+import { count, expectEqual, fill, healed, nodeOf } from './node-faults.js'
 
 test('an isolated node delays only the few requests that it coordinates before it is suspected', async () => {
   const cluster = await openCluster({ routing: 'server' })

@@ -35,12 +35,12 @@ function signed(write: Write, [a, b]: readonly [number, number]): string {
 const senseless: readonly (readonly [string, (hash: number, writer: Writer) => void])[] = [
   ['an unknown version', (_hash, writer) => writer.u8(9)],
   ['nothing after its version', (_hash, writer) => writer.u8(1)],
-  ['a stamp below 0', head(-1, 0)],
-  ['an invalid stamp', head(Number.NaN, 0)],
+  ['a negative timestamp', head(-1, 0)],
+  ['an invalid timestamp', head(Number.NaN, 0)],
   ['too many entries', head(5, 1_000)],
   ['entries out of order', head(5, 2, entry(2), entry(1))],
   ['an invalid actor', head(5, 1, entry(Number.NaN))],
-  ['an event of number 0', head(5, 1, entry(1, 0))],
+  ['a counter of 0', head(5, 1, entry(1, 0))],
   ['extra bytes at its end', head(5, 0, entry(1))],
 ]
 

@@ -1,4 +1,4 @@
-// Opens the data directory DIR, and kills itself at one step of opening it: `node format-3-opener.mjs DIR
+// Opens the data directory DIR, and kills itself at one step of opening it: `node open-format-3.mjs DIR
 // STEP`. STEP is 'begins', 'written' or 'renamed' (the stages of replacing ringspun.json), 'first node',
 // 'open', or a number of milliseconds after 'renamed'.
 

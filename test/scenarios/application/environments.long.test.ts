@@ -11,7 +11,7 @@ import { memoryDefault, nodesDefault } from '../../../src/client/default-sizes.j
 import { threadFlags } from '../../../src/runtime/threads/thread-flags.js'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
 
-const program = fileURLToPath(new URL('./surroundings.mjs', import.meta.url))
+const program = fileURLToPath(new URL('./environments.mjs', import.meta.url))
 const command = fileURLToPath(new URL('../../../dist/cli/main.cjs', import.meta.url))
 const standardError = new URL('../../../dist/client/standard-error.js', import.meta.url)
 const MiB = 1024 * 1024

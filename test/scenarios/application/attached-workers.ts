@@ -15,7 +15,7 @@ interface Said {
 }
 
 /** A worker thread that runs commands. */
-export class Hand {
+export class CommandWorker {
   readonly worker: Worker
 
   constructor(handle: ClusterHandle) {
@@ -38,9 +38,9 @@ export class Hand {
   }
 }
 
-export async function attachedHands(count: number, options: ClusterOptions = {}) {
+export async function attachedWorkers(count: number, options: ClusterOptions = {}) {
   const cluster = await openCluster(options)
-  const hands = Array.from({ length: count }, () => new Hand(cluster.handle()))
+  const hands = Array.from({ length: count }, () => new CommandWorker(cluster.handle()))
   await Promise.all(hands.map((hand) => hand.do('attach')))
   return { cluster, hands }
 }

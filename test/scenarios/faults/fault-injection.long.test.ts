@@ -3,7 +3,7 @@
 
 import { describe } from 'vitest'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
-import { hurtNodes } from './hurt-nodes.js'
+import { testNodeFaults } from './node-faults.js'
 
-describe('in memory only', () => hurtNodes((nodes) => openCluster({ nodes })))
-describe('in a directory', () => hurtNodes((nodes) => openCluster({ nodes, dir: temporary() })))
+describe('in memory only', () => testNodeFaults((nodes) => openCluster({ nodes })))
+describe('in a directory', () => testNodeFaults((nodes) => openCluster({ nodes, dir: temporary() })))

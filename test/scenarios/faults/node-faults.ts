@@ -45,7 +45,7 @@ export async function healed(cluster: LocalCluster): Promise<void> {
 
 type Open = (nodes: number) => Promise<LocalCluster>
 
-export function hurtNodes(open: Open): void {
+export function testNodeFaults(open: Open): void {
   endNodes(open)
   isolateNodes(open)
 }
