@@ -1,10 +1,10 @@
-// Samples that fail: the log has one line for each period without figures.
+// When sampling fails, the log gets one line for each period without metrics.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Broadcast } from '../../src/monitor/http-server.js'
 import { hostileSource } from './source.js'
 
-test('each period without figures is logged once', () => {
+test('each period without metrics is logged once', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const { sample, ...source } = hostileSource()

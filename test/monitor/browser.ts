@@ -1,4 +1,4 @@
-// Chromium without a window, driven by its debugging pipe: JSON messages that end in a zero byte.
+// Drives headless Chromium through its debugging pipe, which carries NUL-terminated JSON messages.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ export const hasChromium = spawnSync('chromium', ['--version']).status === 0
 type Reply = { readonly result?: Record<string, unknown>; readonly error?: { readonly message: string } }
 
 export class Page {
-  /** Errors and warnings of the page: scripts that failed, and what its policy has blocked. */
+  /** The page's errors and warnings: script failures, and anything that its security policy blocked. */
   readonly complaints: string[] = []
   private readonly child: ChildProcess
   private readonly calls = new Map<number, (reply: Reply) => void>()
@@ -70,7 +70,7 @@ export class Page {
     return result
   }
 
-  /** The value of an expression in the page. */
+  /** Evaluates an expression in the page, and returns its value. */
   async evaluate(expression: string): Promise<unknown> {
     const { result } = await this.call('Runtime.evaluate', { expression, returnByValue: true })
     return (result as { readonly value?: unknown }).value

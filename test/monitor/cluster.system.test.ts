@@ -1,4 +1,4 @@
-// `ringspun/monitor` in an application: metrics count what all of its threads do.
+// Tests `ringspun/monitor` in an application. The metrics count the activity of all its threads.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -29,7 +29,7 @@ test('gets, writes and siblings of every thread are counted', async () => {
     return Number(line?.split(' ').at(-1))
   }
   const carts = cluster.bucket('carts', { conflicts: 'siblings' })
-  // No write knows of the other.
+  // Neither write has a context, so they become siblings.
   await carts.put('cart', 'a')
   await carts.put('cart', 'b')
   expect((await carts.get('cart')).values).toHaveLength(2)
@@ -39,7 +39,7 @@ test('gets, writes and siblings of every thread are counted', async () => {
     workerData: cluster.handle(),
   })
   expect(await once(worker, 'exit')).toEqual([0])
-  // The counts of a thread outlive it.
+  // A thread's counts outlive the thread.
   expect(value('ringspun_get_versions_total{versions="2"}')).toBe(501)
   expect(value('ringspun_bucket_operations_total{bucket="carts",operation="get"}')).toBe(501)
   expect(value('ringspun_bucket_operations_total{bucket="carts",operation="write"}')).toBe(2)
@@ -48,7 +48,7 @@ test('gets, writes and siblings of every thread are counted', async () => {
   expect(timed).toBeGreaterThan(400)
   expect(timed).toBeLessThanOrEqual(501)
 
-  // This delete reads the siblings itself. That is no get of the application.
+  // This delete reads the siblings internally, which does not count as an application get.
   await carts.delete('cart')
   expect(value('ringspun_bucket_operations_total{bucket="carts",operation="get"}')).toBe(501)
   expect(value('ringspun_bucket_operations_total{bucket="carts",operation="write"}')).toBe(3)
@@ -56,7 +56,7 @@ test('gets, writes and siblings of every thread are counted', async () => {
 })
 
 test.each([undefined, 'socket'] as const)(
-  'a process that shares the cluster shows what all do, memory: %s',
+  'a process that shares the cluster reports the activity of all processes (memory: %s)',
   async (memory) => {
     const options = { dir: sharedDirectory(), memory: 16 << 20, partitions: 16, log: () => {} }
     const writer = await Cluster.open({ ...options, shared: { lingerMs: 0 } })
@@ -74,7 +74,7 @@ test.each([undefined, 'socket'] as const)(
   },
 )
 
-test('a failed request is counted by its outcome, and a condition that is not met as an answer', async () => {
+test('a failed request is counted by its outcome, but an unmet condition counts as ok', async () => {
   const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
   onTestFinished(() => cluster.close())
   const puts = (outcome: string, count: number) =>
@@ -88,7 +88,7 @@ test('a failed request is counted by its outcome, and a condition that is not me
   expect(metricsOf(cluster)).toContain(puts('ok', 3) + puts('refused', 1))
 })
 
-test('the page opens on a free port, keys are shown as text, and wrong options are refused', async () => {
+test('the dashboard opens on a free port, keys are shown as text, and invalid options are refused', async () => {
   const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
   onTestFinished(() => cluster.close())
   const carts = cluster.bucket('carts')
@@ -120,7 +120,7 @@ test('the page opens on a free port, keys are shown as text, and wrong options a
   expect(() => metricsOf(undefined as never)).toThrow('cluster must be the result of Cluster.open')
 })
 
-test('caches have figures of their own', async () => {
+test('caches have their own metrics', async () => {
   const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
   onTestFinished(() => cluster.close())
   const cache = cluster.cache('pages')
@@ -134,7 +134,7 @@ test('caches have figures of their own', async () => {
   expect(lines.filter((line) => line.includes('@'))).toEqual([])
 })
 
-test('caches beyond those that are listed by name are counted together', async () => {
+test('caches beyond the limit of named ones are counted together', async () => {
   const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
   onTestFinished(() => cluster.close())
   const count = 3 * limits.bucketsNamedMax

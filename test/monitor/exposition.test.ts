@@ -1,4 +1,4 @@
-// Metrics as text, the names to which the server answers, and figures.
+// Tests the Prometheus text format, the Host header check, and number formatting.
 
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
@@ -29,7 +29,7 @@ const families: readonly Family[] = [
   },
 ]
 
-test('texts are escaped, and a histogram has its sum and count', () => {
+test('strings are escaped, and a histogram has its sum and count', () => {
   expect(exposition(families)).toBe(`# HELP shop_orders_total Orders\\nand \\\\ returns.
 # TYPE shop_orders_total counter
 shop_orders_total{name="a \\"b\\" \\\\ \\n<c>",place="3"} 7
@@ -45,7 +45,7 @@ shop_wait_seconds_count{till="x"} 3
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 
-test.runIf(hasPromtool)('promtool accepts them without a word', () => {
+test.runIf(hasPromtool)('promtool accepts the metrics without warnings', () => {
   const input = exposition(families)
   const { status, stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' })
   expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: '', stderr: '' })
@@ -63,11 +63,11 @@ test.each([
   ['localhost.elsewhere.example', '127.0.0.1', false],
   ['', '127.0.0.1', false],
   [undefined, '127.0.0.1', false],
-] as const)('the host %s at the address %s: %s', (header, address, isOwn) => {
+] as const)('the Host header %s at the address %s is accepted: %s', (header, address, isOwn) => {
   expect(isOwnHost(header, address, ['Host.example'])).toBe(isOwn)
 })
 
-test('figures have three digits and a unit that fits', () => {
+test('numbers are rounded and given a suitable unit', () => {
   expect([0, 0.25, 12.4, 1234.5].map(count)).toEqual(['0', '0.3', '12', '1,235'])
   expect([undefined, 0.0012, 3.456, 1500].map(duration)).toEqual(['–', '1.2 µs', '3.5 ms', '1.5 s'])
   expect([1, 0.999999, 0.5].map((share) => percent(share))).toEqual(['100 %', '99.999 %', '50 %'])

@@ -1,5 +1,6 @@
-// A connection beyond single commands: replies in the order of the requests, commands with different keys at the same time,
-// bounds, and a close that loses no reply. The fake cluster holds operations back, so that each order is forced, not waited for.
+// Tests a connection as a whole: replies arrive in request order, commands on different keys run
+// concurrently, limits hold, and closing loses no reply. The fake cluster holds operations back, so each
+// ordering is forced and does not depend on timing.
 
 import { connect } from 'node:net'
 import { describe, expect, test } from 'vitest'
@@ -8,7 +9,7 @@ import { startRedisServer } from '../../src/server/redis-server.js'
 import { fakeCluster } from './fake-cluster.js'
 import { Client, request, startServer } from './harness.js'
 
-/** Holds operations back until the test releases them, and tells when they have arrived. */
+/** Holds operations back until the test releases them, and signals when they have arrived. */
 function gate() {
   const held: (() => void)[] = []
   let arrived: (() => void) | undefined
@@ -33,8 +34,8 @@ function gate() {
 
 const MiB = 1024 * 1024
 
-describe('order', () => {
-  test('replies come in the order of the requests, although the first takes longest', async () => {
+describe('ordering', () => {
+  test('replies arrive in request order, even if the first request is the slowest', async () => {
     const { server, cluster } = await startServer()
     const { hold, holding, release } = gate()
     cluster.before = (_operation, key) => (key === 'slow' ? hold() : undefined)
@@ -48,7 +49,7 @@ describe('order', () => {
     expect(await reply).toBe('$-1\r\n+PONG\r\n+OK\r\n$1\r\n1\r\n')
   })
 
-  test('a GET behind a SET of the same key waits for it; other keys do not', async () => {
+  test('a GET waits for an earlier SET of the same key, but other keys do not', async () => {
     const { server, cluster } = await startServer()
     const { hold, holding, release } = gate()
     cluster.before = (operation, key) => (key === 'a' && operation === 'put' ? hold() : undefined)
@@ -69,7 +70,7 @@ describe('order', () => {
     expect(await client.hear(33)).toBe('+OK\r\n$1\r\n1\r\n*2\r\n$-1\r\n$1\r\n1\r\n+OK\r\n')
   })
 
-  test('reads of one key run beside each other, and a write waits for all of them', async () => {
+  test('reads of one key run concurrently, and a write waits for all of them', async () => {
     const { server, cluster } = await startServer()
     const { hold, holding, release } = gate()
     cluster.before = (operation) => (operation === 'get' ? hold() : undefined)
@@ -90,7 +91,7 @@ describe('order', () => {
     expect(cluster.history).toEqual(['get a', 'get a', 'put a', 'get a'])
   })
 
-  test('DBSIZE and FLUSHALL see all before them, and nothing behind them', async () => {
+  test('DBSIZE and FLUSHALL see all earlier commands and no later ones', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     const parts = [
@@ -105,7 +106,7 @@ describe('order', () => {
     expect(await client.ask(Buffer.concat(parts))).toBe('+OK\r\n:1\r\n+OK\r\n+OK\r\n:0\r\n+OK\r\n:1\r\n')
   })
 
-  test('HELLO switches the replies behind it, not those before it', async () => {
+  test('HELLO changes the protocol of later replies, but not of earlier ones', async () => {
     const { server, cluster } = await startServer()
     const { hold, holding, release } = gate()
     cluster.before = () => hold()
@@ -118,7 +119,7 @@ describe('order', () => {
     expect(mark).toMatch(/^\$-1\r\n%7\r\n[^_]*_\r\n\+PONG\r\n$/)
   })
 
-  test('a pipeline of ten thousand is answered in order, cut anywhere', async () => {
+  test('a pipeline of ten thousand commands, split at arbitrary bytes, is answered in order', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     const requests: Buffer[] = []
@@ -133,7 +134,7 @@ describe('order', () => {
   })
 })
 
-describe('bounds', () => {
+describe('limits', () => {
   test('at most 1,024 requests of one connection run at once', async () => {
     const { server, cluster } = await startServer({ limits: { inFlightBytesMax: 2 ** 40 } })
     const { hold, holding, release } = gate()
@@ -156,7 +157,7 @@ describe('bounds', () => {
     expect(most).toBe(1_024)
   })
 
-  test('large replies reduce the number of running requests: the pending replies stay near the limit', async () => {
+  test('large replies reduce concurrency, so that pending replies stay near the limit', async () => {
     const { server, cluster } = await startServer()
     const client = await Client.open(server)
     await client.command('SET', 'big', Buffer.alloc(1024 * 1024, 'x'))
@@ -173,7 +174,7 @@ describe('bounds', () => {
     expect(most).toBeLessThanOrEqual(8)
   })
 
-  test('a client that never reads is closed; another one is served all the while', async () => {
+  test('a client that never reads is disconnected, while another client is still served', async () => {
     const started = await startServer({ limits: { outputStallMsMax: 0, outputBytesMax: 4 * 1024 * 1024 } })
     const other = await Client.open(started.server)
     await other.command('SET', 'big', Buffer.alloc(1024 * 1024, 'x'))
@@ -201,7 +202,7 @@ describe('bounds', () => {
     expect(await next.command('SET', 'k', Buffer.alloc(100_000))).toBe('+OK\r\n')
   })
 
-  test('a value somewhat beyond the limit comes to its command, which refuses it, and the connection goes on', async () => {
+  test('a value slightly beyond the limit is refused by its command, and the connection stays open', async () => {
     const { server } = await startServer({ cluster: fakeCluster({ valueBytesMax: 100_000 }) })
     const client = await Client.open(server)
     const tooLarge = /^-ERR value-too-large: /
@@ -214,7 +215,7 @@ describe('bounds', () => {
     expect(await client.command('PING')).toBe('+PONG\r\n')
   })
 
-  test('large requests that stop in their middle have a limit together, and other clients go on', async () => {
+  test('large incomplete requests share one limit, and other clients are still served', async () => {
     const { server } = await startServer({
       limits: { unfinishedBytesMax: 4 * MiB, quietSecondsMaxWanted: 0 },
     })
@@ -224,7 +225,7 @@ describe('bounds', () => {
     const other = await Client.open(server)
     while (server.statistics.bytesIn < 3 * MiB) expect(await other.command('SET', 'k', 'v')).toBe('+OK\r\n')
     expect(server.statistics.bytesIn).toBeLessThan(4 * MiB + 11 * 128 * 1024)
-    // A large request waits until silent ones have gone.
+    // A large request waits until the stalled ones have been disconnected.
     expect(await other.command('SET', 'k', Buffer.alloc(MiB))).toBe('+OK\r\n')
     const last = halves.at(-1) as Client
     last.send(Buffer.concat([tail, Buffer.from('\r\n')]))
@@ -232,9 +233,10 @@ describe('bounds', () => {
     expect(await (halves[0] as Client).hearEnd()).toMatch(/^-ERR Protocol error: timed out in the middle/)
   })
 
-  test('incomplete requests with many short arguments are charged for their heap', async () => {
+  test('incomplete requests with many short arguments are charged for their heap usage', async () => {
     const { server } = await startServer({ limits: { unfinishedBytesMax: MiB, quietSecondsMaxWanted: 0 } })
-    // Each request has 56 KB, which alone would need no room, but its arguments take 900 KB of heap.
+    // Each request is 56 KB, too small to be charged for its bytes alone, but its arguments take 900 KB of
+    // heap.
     const head = request('MGET', ...Array.from({ length: 8000 }, () => 'k')).subarray(0, -3)
     const [silent, waiting] = await Promise.all([Client.open(server), Client.open(server)])
     silent.send(head)
@@ -245,7 +247,7 @@ describe('bounds', () => {
     expect(await waiting.hear(7)).toMatch(/^\*8000\r\n/)
   })
 
-  test('large requests of many clients at once all end, one after the other', async () => {
+  test('concurrent large requests from many clients all complete in turn', async () => {
     const { server } = await startServer({ limits: { unfinishedBytesMax: MiB } })
     const clients = await Promise.all(Array.from({ length: 20 }, () => Client.open(server)))
     const replies = clients.map(async (client, at) => {
@@ -277,7 +279,7 @@ describe('errors', () => {
     ['coordinator-lost', 'SET', 'INDETERMINATE'],
     ['deadline', 'GET', 'UNAVAILABLE'],
     ['too-many-siblings', 'SET', 'ERR'],
-  ] as const)('%s in a %s is -%s', async (code, name, prefix) => {
+  ] as const)('%s in a %s is reported as -%s', async (code, name, prefix) => {
     const { server, cluster } = await startServer()
     cluster.before = () => {
       throw new RingspunError(code, 'this is\r\nwhy')
@@ -301,7 +303,7 @@ describe('errors', () => {
     expect(await client.command('DEL', 'a', 'c')).toMatch(/^-UNAVAILABLE unavailable: /)
   })
 
-  test('an unforeseen exception is logged, and its text does not leave the server', async () => {
+  test('an unexpected exception is logged, and its message is not sent to the client', async () => {
     const { server, cluster, lines } = await startServer()
     cluster.before = () => {
       throw new TypeError('secret')
@@ -311,7 +313,7 @@ describe('errors', () => {
     expect(lines.join()).toContain('secret')
   })
 
-  test('requests before a protocol error are answered, then the error, then the end', async () => {
+  test('a protocol error is reported after the earlier replies, and closes the connection', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     client.send(
@@ -331,7 +333,7 @@ describe('errors', () => {
     'POST /x HTTP/1.1\r\n\r\nSET a 1\r\n',
     'POST\r\nSET a 1\r\n',
     'Host: localhost\r\nSET a 1\r\n',
-  ])('HTTP is hung up on: %j', async (text) => {
+  ])('an HTTP request closes the connection: %j', async (text) => {
     const { server, lines, cluster } = await startServer()
     const client = await Client.open(server)
     client.send(text)
@@ -340,7 +342,7 @@ describe('errors', () => {
     expect(cluster.history).toEqual([])
   })
 
-  test('several values of a key of the default bucket are an error that says what to do', async () => {
+  test('reading siblings from the default bucket returns an error with a remedy', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     await client.ask(
@@ -352,12 +354,12 @@ describe('errors', () => {
     )
     expect(await client.command('GET', 'k')).toMatch(/^-ERR too-many-siblings: .*RS\.GET/)
     expect(await client.command('MGET', 'k')).toMatch(/^\*1\r\n-ERR too-many-siblings/)
-    // They are strings all the same.
+    // The key's type is still string.
     expect(await client.command('TYPE', 'k')).toBe('+string\r\n')
     expect(await client.command('SCAN', '0', 'TYPE', 'string')).toContain('$1\r\nk\r\n')
   })
 
-  test('a reply that repeats members is bounded', async () => {
+  test('a reply that repeats members is limited in size', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     await client.command('SADD', 's', 'x'.repeat(1_000))
@@ -367,8 +369,8 @@ describe('errors', () => {
   })
 })
 
-describe('the end', () => {
-  test('QUIT answers OK and closes; what follows it is not run', async () => {
+describe('closing', () => {
+  test('QUIT replies OK and closes the connection without running later commands', async () => {
     const { server, cluster } = await startServer()
     const client = await Client.open(server)
     client.send(Buffer.concat([request('SET', 'a', '1'), request('QUIT'), request('SET', 'b', '1')]))
@@ -376,14 +378,14 @@ describe('the end', () => {
     expect(cluster.history).toEqual(['put a'])
   })
 
-  test('a client that ends its side is answered first', async () => {
+  test('a client that half-closes its connection still gets its replies', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     client.socket.end(Buffer.concat([request('SET', 'a', '1'), request('GET', 'a')]))
     expect(await client.hearEnd()).toBe('+OK\r\n$1\r\n1\r\n')
   })
 
-  test('closing the server answers what is in flight and takes no more', async () => {
+  test('closing the server completes the requests in flight and accepts no more', async () => {
     const { server, cluster } = await startServer()
     const { hold, holding, release } = gate()
     cluster.before = () => hold()

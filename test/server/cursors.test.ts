@@ -1,9 +1,9 @@
-// The numbers of SCAN cursors: bounded, and two for each iteration.
+// Tests the table of numeric SCAN cursors. It is bounded, and holds two numbers per iteration.
 
 import { expect, test } from 'vitest'
 import { CursorTable } from '../../src/server/cursors.js'
 
-test('a number leads back to its cursor, as often as it is asked for, and only for its bucket', () => {
+test('a number resolves to its cursor any number of times, but only for its own bucket', () => {
   const table = new CursorTable(100)
   const number = table.add('abc', 'default', 0)
   expect(number).toBe(101)
@@ -24,7 +24,7 @@ test('an iteration of a thousand pages holds two numbers', () => {
   expect(table.size).toBe(1)
 })
 
-test('iterations that are never finished push out the longest unused', () => {
+test('abandoned iterations evict the least recently used cursor', () => {
   const table = new CursorTable(0, { cursorsMax: 10 })
   const numbers = Array.from({ length: 10 }, (_, i) => table.add(`c${i}`, 'b', 0))
   table.find(numbers[0] as number, 'b')
@@ -34,7 +34,7 @@ test('iterations that are never finished push out the longest unused', () => {
   expect(table.find(numbers[1] as number, 'b')).toBeUndefined()
 })
 
-test('long cursors are bounded by their bytes', () => {
+test('long cursors are limited by their total size', () => {
   const table = new CursorTable(0, { bytesMax: 1000 })
   for (let i = 0; i < 100; i++) table.add('x'.repeat(400), 'b', 0)
   expect(table.size).toBe(2)

@@ -1,5 +1,6 @@
-// A cluster in one Map, for tests of the Redis protocol: one copy of each key, last write wins or siblings with contexts, and a
-// hook that holds operations back or makes them fail. It keeps the shapes and errors of client/api.ts.
+// A cluster backed by a Map, for tests of the Redis protocol. It holds one replica of each key, supports
+// last-write-wins and siblings with contexts, and has a hook that delays or fails operations. Its results and
+// errors match those in client/api.ts.
 
 import { refusalCodes } from '../../src/actors/vnode/put.js'
 import { RingspunError } from '../../src/base/errors.js'
@@ -43,7 +44,9 @@ export type Operation = 'get' | 'put' | 'operate' | 'delete' | 'expire' | 'scan'
 
 export interface FakeCluster extends Cluster, WithDatabases {
   readonly core: { readonly events: FakeEvents }
-  /** Called before every operation of a key; what it awaits or throws holds back or fails the operation. */
+  /**
+   * Called before every operation. It can delay the operation by returning a promise, or fail it by throwing.
+   */
   before: ((operation: Operation, key: string) => Promise<void> | void) | undefined
   /** Operations in the order in which they took effect. */
   readonly history: string[]
@@ -241,12 +244,12 @@ class FakeBucket implements Bucket<Uint8Array> {
     }
   }
 
-  /** Nothing is ever in memory here: commands fall back to `get`. */
+  /** Always misses, so commands fall back to `get`. */
   getSync(): undefined {
     return undefined
   }
 
-  /** As `TypedKeys`. */
+  /** Mirrors `TypedKeys`. */
   readonly types = {
     read: async (key: KeyInput): Promise<Held | undefined> => {
       const [version, ...others] = live(this.state.records.get(await this.enter('get', key)))
@@ -377,7 +380,7 @@ class FakeBucket implements Bucket<Uint8Array> {
 
   async scan({ cursor, limit = 128, prefix = '' }: ScanOptions = {}): Promise<ScanPage<Uint8Array>> {
     await this.cluster.before?.('scan', '')
-    // The order of the keys, so that a cursor is the key it stopped at.
+    // Keys are listed in sorted order, so a cursor is simply the last key returned.
     const all = [...this.state.records].filter(([, record]) => live(record).length > 0).map(([key]) => key)
     const wanted = all.filter((key) => key.startsWith(binary(prefix)))
     const rest = wanted.sort().filter((key) => cursor === undefined || key > cursor.slice(1))

@@ -1,4 +1,5 @@
-// The events of the fake cluster: channels and watches of one process, without nodes. Writes are told at once.
+// The fake cluster's channels and watches, within one process and without nodes. Writes are reported
+// synchronously.
 
 import { globMatches } from '../../src/base/glob.js'
 import type { BucketWatch, KeyEvent } from '../../src/client/watch/bucket-watches.js'

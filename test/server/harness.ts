@@ -1,5 +1,6 @@
-// Shared by the tests of the Redis protocol: a server over a cluster, and a plain socket for bytes. `ask` ends its request with a
-// PING, so that no test waits for a time. Servers and sockets end with their test.
+// Helpers for the Redis protocol tests: a server on top of a cluster, and a raw socket client. `ask` follows
+// its request with a marker command, so that no test has to sleep. Servers and sockets are closed when their
+// test finishes.
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -30,7 +31,7 @@ export async function startServer<C extends Cluster = FakeCluster>(
   return { server, cluster: cluster as C, lines }
 }
 
-/** An array of bulk strings, as clients send it. */
+/** Encodes a request as clients send it: an array of bulk strings. */
 export function request(...parts: readonly (string | Uint8Array)[]): Buffer {
   const pieces: Buffer[] = [Buffer.from(`*${parts.length}\r\n`)]
   for (const part of parts) {
@@ -40,7 +41,7 @@ export function request(...parts: readonly (string | Uint8Array)[]): Buffer {
   return Buffer.concat(pieces)
 }
 
-/** A command line of a test: words split at blanks, `""` for an empty one. */
+/** Splits a test's command line at spaces. `""` stands for an empty argument. */
 export function words(line: string): string[] {
   return line.split(' ').map((word) => (word === '""' ? '' : word))
 }
@@ -80,7 +81,7 @@ export class Client {
     this.socket.write(typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes)
   }
 
-  /** What came so far, taken away. */
+  /** Returns and clears everything received so far. */
   taken(): string {
     const text = Buffer.concat(this.heard).toString('latin1')
     this.heard = []
@@ -88,27 +89,28 @@ export class Client {
     return text
   }
 
-  /** Waits until `count` bytes came and takes everything. */
+  /** Waits for at least `count` bytes, and returns everything received. */
   async hear(count: number): Promise<string> {
     while (this.heardLength < count && !this.closed) await this.more()
     return this.taken()
   }
 
-  /** Waits until the server closed, and takes everything. */
+  /** Waits until the server closes the connection, and returns everything received. */
   async hearEnd(): Promise<string> {
     while (!this.closed) await this.more()
     return this.taken()
   }
 
-  /** Sends and answers the raw replies, which end where the reply to a mark of our own begins. */
+  /** Sends the bytes and returns the raw replies. The reply to a trailing ECHO marks their end. */
   ask(bytes: Uint8Array | string): Promise<string> {
     const mark = `mark-${Math.floor(Math.random() * 1e9)}`
     return this.askUntil(bytes, request('ECHO', mark), `$${mark.length}\r\n${mark}\r\n`)
   }
 
   /**
-   * The same between MULTI and EXEC, where an ECHO would be queued: WATCH and MULTI are refused there, and change nothing. A WATCH
-   * is followed by MULTI, because its own reply would look like the end.
+   * Like `ask`, for use between MULTI and EXEC, where an ECHO would be queued. The marker is a WATCH, which
+   * is refused there and has no effect. If the request itself contains WATCH, the marker is a MULTI, since
+   * the two replies would be identical.
    */
   askQueued(bytes: Uint8Array | string): Promise<string> {
     return Buffer.from(bytes).includes('WATCH')
@@ -125,7 +127,7 @@ export class Client {
     return text.endsWith(end.toString()) ? text.slice(0, -end.length) : text
   }
 
-  /** The last `count` bytes that came, put together from the last chunks only. */
+  /** Returns the last `count` bytes received, concatenating only the chunks that it needs. */
   private lastHeard(count: number): Buffer {
     let from = this.heard.length
     let bytes = 0

@@ -1,5 +1,5 @@
-// INFO and CONFIG GET report the real eviction, expiry and durability. CLIENT KILL closes connections, and the operating system
-// detects clients that have vanished.
+// INFO and CONFIG GET report the actual eviction, expiry and durability settings. CLIENT KILL closes
+// connections, and TCP keepalive detects clients that have vanished.
 
 import { existsSync, readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
@@ -10,7 +10,7 @@ import { Client, startServer } from './harness.js'
 const setting = async (client: Client, name: string): Promise<string> =>
   (await client.command('CONFIG', 'GET', name)).split('\r\n')[4] as string
 
-describe('eviction and fsync are those of the chosen database', () => {
+describe('the eviction and fsync settings reflect the selected database', () => {
   const table: readonly [Partial<BucketProperties>, string, string, string][] = [
     [{ durability: 'disk', dw: 1 }, 'yes', 'always', 'noeviction'],
     [{ durability: 'disk', dw: 0 }, 'yes', 'everysec', 'noeviction'],
@@ -30,7 +30,7 @@ describe('eviction and fsync are those of the chosen database', () => {
   })
 })
 
-test('RS.BUCKET makes a cache of one database, and never siblings', async () => {
+test('RS.BUCKET configures a single database, but cannot enable siblings for it', async () => {
   const { server } = await startServer()
   const client = await Client.open(server)
   await client.command('RS.BUCKET', 'default', 'DURABILITY', 'disk', 'DW', '1')
@@ -48,7 +48,7 @@ test('RS.BUCKET makes a cache of one database, and never siblings', async () => 
   expect(await client.command('RS.PUT', '@2', 'k', 'v')).toMatch(/^-ERR bucket-invalid: /)
 })
 
-test('a database can become exact until a command uses it', async () => {
+test('a database is not created, and so can still become exact, until a data command uses it', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   await client.command('SELECT', '1')
@@ -63,7 +63,7 @@ test('a database can become exact until a command uses it', async () => {
   expect(cluster.storedNames()).toEqual(['default', '@1'])
 })
 
-test('INFO keyspace counts what expires, and its mean time', async () => {
+test('INFO keyspace reports the number of expiring keys and their mean TTL', async () => {
   const { server } = await startServer()
   const client = await Client.open(server)
   await client.command('MSET', 'a', '1', 'b', '2')
@@ -76,7 +76,7 @@ test('INFO keyspace counts what expires, and its mean time', async () => {
   expect(Number(ttl)).toBeLessThanOrEqual(200_000)
 })
 
-test('HELLO and INFO report one version', async () => {
+test('HELLO and INFO report the same version', async () => {
   const { server } = await startServer()
   const client = await Client.open(server)
   const version = /redis_version:(\S+)/.exec(await client.command('INFO', 'server'))?.[1] as string
@@ -95,7 +95,7 @@ test('MEMORY USAGE grows with the value', async () => {
   expect((await usage(1001)) - small).toBe(1000)
 })
 
-test('CLIENT KILL closes the connections that are meant, its own after the answer', async () => {
+test('CLIENT KILL closes the matching connections, and its own only after the reply', async () => {
   const { server } = await startServer()
   const [client, byId, byAddress, other] = await Promise.all([1, 2, 3, 4].map(() => Client.open(server)))
   const id = (await (byId as Client).command('CLIENT', 'ID')).slice(1, -2)
@@ -109,19 +109,23 @@ test('CLIENT KILL closes the connections that are meant, its own after the answe
   await Promise.all([(client as Client).hearEnd(), (other as Client).hearEnd()])
 })
 
-test.skipIf(!existsSync('/proc/net/tcp'))('a silent connection is asked for after 300 seconds', async () => {
-  const { server } = await startServer()
-  const client = await Client.open(server)
-  await client.command('PING')
-  const port = (client.socket.address() as AddressInfo).port
-  const hex = (number: number) => number.toString(16).toUpperCase().padStart(4, '0')
-  // The line of the server's end: local and remote address, state, queues, then timer (2: keepalive) and when it is due.
-  const line = readFileSync('/proc/net/tcp', 'utf8')
-    .split('\n')
-    .find((each) => each.includes(`:${hex(server.port)} 0100007F:${hex(port)} 01 `))
-  const [, timer, due] = / (\d\d):([0-9A-F]{8}) /.exec(line?.split(' 01 ')[1]?.slice(17) ?? '') ?? []
-  expect(timer).toBe('02')
-  // In hundredths of a second.
-  expect(Number.parseInt(due as string, 16)).toBeGreaterThan(29_000)
-  expect(Number.parseInt(due as string, 16)).toBeLessThanOrEqual(30_100)
-})
+test.skipIf(!existsSync('/proc/net/tcp'))(
+  'an idle connection gets a TCP keepalive probe after 300 seconds',
+  async () => {
+    const { server } = await startServer()
+    const client = await Client.open(server)
+    await client.command('PING')
+    const port = (client.socket.address() as AddressInfo).port
+    const hex = (number: number) => number.toString(16).toUpperCase().padStart(4, '0')
+    // The line for the server's socket lists both addresses, the state, the queues, the timer type (2 is
+    // keepalive) and its expiry.
+    const line = readFileSync('/proc/net/tcp', 'utf8')
+      .split('\n')
+      .find((each) => each.includes(`:${hex(server.port)} 0100007F:${hex(port)} 01 `))
+    const [, timer, due] = / (\d\d):([0-9A-F]{8}) /.exec(line?.split(' 01 ')[1]?.slice(17) ?? '') ?? []
+    expect(timer).toBe('02')
+    // The expiry is in hundredths of a second.
+    expect(Number.parseInt(due as string, 16)).toBeGreaterThan(29_000)
+    expect(Number.parseInt(due as string, 16)).toBeLessThanOrEqual(30_100)
+  },
+)

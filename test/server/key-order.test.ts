@@ -1,5 +1,5 @@
-// The order of commands by key, against a simple slow version: a command may run when no earlier open command shares a key with
-// it, unless both only read.
+// Compares the per-key ordering of commands with a simple reference model. A command may run when no earlier
+// unfinished command shares a key with it, unless both only read.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -23,7 +23,7 @@ const command = fc.record({
   write: fc.boolean(),
 })
 
-test('what may run is what the obvious version says, after every step, and all run in the end', () => {
+test('the runnable commands match the model after every step, and all commands eventually run', () => {
   fc.assert(
     fc.property(fc.array(command, { maxLength: 30 }), fc.infiniteStream(fc.nat()), (commands, choices) => {
       const order = new KeyOrder<TestTicket>()

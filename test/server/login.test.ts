@@ -1,5 +1,5 @@
-// A server with a password: what a client may do before AUTH, and how it authenticates. Where redis-server is installed, it gives the
-// same replies.
+// Tests a server with a password: what a client may do before AUTH, and how it authenticates. If redis-server
+// is installed, it must send the same replies.
 
 import { describe, expect, test } from 'vitest'
 import { Passwords } from '../../src/server/passwords.js'
@@ -9,7 +9,7 @@ import { startRedis } from './real-redis.js'
 const noAuth = '-NOAUTH Authentication required.\r\n'
 const wrongPass = '-WRONGPASS invalid username-password pair or user is disabled.\r\n'
 
-/** Lines, and what the reply begins with. Each list is a connection. */
+/** Command lines and the expected start of each reply. Each list runs on its own connection. */
 const stories: readonly (readonly (readonly [line: string, reply: string])[])[] = [
   [
     ['GET k', noAuth],
@@ -55,26 +55,26 @@ const redis = await startRedis('--requirepass', 'secret')
 const start = () => startServer({ passwords: new Passwords(['secret']) })
 
 describe('before AUTH', () => {
-  test('a client may authenticate, say hello, reset and quit', async () => {
+  test('a client may send only AUTH, HELLO with credentials, RESET and QUIT', async () => {
     const { server } = await start()
     await expectStories(server)
   })
 
-  test.skipIf(redis === undefined)('Redis allows the same', () =>
+  test.skipIf(redis === undefined)('Redis allows the same commands', () =>
     expectStories(redis as { host: string; port: number }),
   )
 
   test.each([
     ['*11\r\n', 'unauthenticated multibulk length'],
     ['*2\r\n$16385\r\n', 'unauthenticated bulk length'],
-  ])('%j is too long a request', async (bytes, reason) => {
+  ])('the request %j is too long', async (bytes, reason) => {
     const { server } = await start()
     const client = await Client.open(server)
     client.send(bytes)
     expect(await client.hearEnd()).toBe(`-ERR Protocol error: ${reason}\r\n`)
   })
 
-  test('a client that stays without the password is disconnected', async () => {
+  test('a client that does not authenticate in time is disconnected', async () => {
     const { server } = await startServer({
       passwords: new Passwords(['secret']),
       limits: { loginMsMax: 500 },
@@ -87,7 +87,7 @@ describe('before AUTH', () => {
   })
 })
 
-test('commands behind AUTH in a pipeline run as the user, however long they are', async () => {
+test('commands pipelined after AUTH run as authenticated, however long they are', async () => {
   const { server } = await start()
   const client = await Client.open(server)
   const value = 'v'.repeat(100_000)

@@ -1,4 +1,4 @@
-// Passwords of the server: which are right, and how tries are slowed down after a wrong one.
+// Tests the server's password check, and how attempts are throttled after a wrong password.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { Passwords, sourceOf } from '../../src/server/passwords.js'
@@ -12,7 +12,7 @@ afterEach(() => {
 
 const bytes = (text: string) => Buffer.from(text)
 
-test('one of several is right, whole and with its bytes', () => {
+test('any configured password is accepted, but only as an exact byte match', () => {
   const passwords = new Passwords(['first', 'zweites ü'])
   expect(passwords.check('10.0.0.1', bytes('first'))).toBe('right')
   expect(passwords.check('10.0.0.1', bytes('zweites ü'))).toBe('right')
@@ -23,7 +23,7 @@ test('one of several is right, whole and with its bytes', () => {
   expect(passwords.check('10.0.0.1', bytes('first'))).toBe('wrong')
 })
 
-test('after a wrong one, the address has four tries a second, the right one among them', async () => {
+test('after a wrong password, an address is limited to four attempts a second, including correct ones', async () => {
   const passwords = new Passwords(['right'])
   expect(passwords.check('10.0.0.1', bytes('wrong'))).toBe('wrong')
   const verdicts: string[] = []
@@ -40,7 +40,7 @@ test('after a wrong one, the address has four tries a second, the right one amon
   expect(passwords.check('10.0.0.1', bytes('right'))).toBe('right')
 })
 
-test('a try that would wait for more than five seconds is not compared', async () => {
+test('an attempt that would wait more than five seconds is refused without being checked', async () => {
   const passwords = new Passwords(['right'])
   const verdicts = Array.from({ length: 100 }, () => passwords.check('10.0.0.1', bytes('wrong')))
   const last = verdicts.filter((verdict) => verdict === 'too-many')
@@ -58,6 +58,6 @@ test.each([
   ['2001:db8::1', '2001:db8:0:0'],
   ['2001:db8:1::3:4:5:6', '2001:db8:1:0'],
   ['::1', '0:0:0:0'],
-])('%s belongs to %s', (address, source) => {
+])('the address %s is throttled as %s', (address, source) => {
   expect(sourceOf(address)).toBe(source)
 })

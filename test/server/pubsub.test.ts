@@ -1,4 +1,5 @@
-// Channels and tracked keys on one connection and between connections, byte by byte. The fake cluster has both in one process.
+// Checks the exact bytes of pub/sub and key tracking, within one connection and between connections. The fake
+// cluster implements both in one process.
 
 import { expect, test } from 'vitest'
 import { Client, request, startServer } from './harness.js'
@@ -7,7 +8,7 @@ const bulk = (text: string) => `$${text.length}\r\n${text}\r\n`
 const push = (mark: '*' | '>', ...parts: (string | number)[]) =>
   `${mark}${parts.length}\r\n${parts.map((part) => (typeof part === 'number' ? `:${part}\r\n` : bulk(part))).join('')}`
 
-test('a subscriber with RESP2 hears messages, and may send only what belongs to them', async () => {
+test('a RESP2 subscriber receives messages, and may send only subscription commands and PING', async () => {
   const { server } = await startServer()
   const [subscriber, publisher] = [await Client.open(server), await Client.open(server)]
   subscriber.send(request('SUBSCRIBE', 'a', 'b'))
@@ -37,14 +38,14 @@ test('a subscriber with RESP2 hears messages, and may send only what belongs to 
   expect(await subscriber.command('GET', 'k')).toBe('$-1\r\n')
 })
 
-test('with RESP3 a connection subscribes and goes on with other commands', async () => {
+test('a RESP3 subscriber can continue to send other commands', async () => {
   const { server } = await startServer()
   const client = await Client.open(server)
   await client.command('HELLO', '3')
   expect(await client.command('PUBSUB', 'NUMSUB')).toBe('*0\r\n')
   expect(await client.command('SUBSCRIBE', 'a')).toBe(push('>', 'subscribe', 'a', 1))
   expect(await client.command('SET', 'k', 'v')).toBe('+OK\r\n')
-  // The message comes after the replies to the commands before it.
+  // The message arrives after the replies to the earlier commands.
   const replies = await client.ask(
     Buffer.concat([request('GET', 'k'), request('PUBLISH', 'a', 'x'), request('PING')]),
   )
@@ -52,7 +53,7 @@ test('with RESP3 a connection subscribes and goes on with other commands', async
   expect(replies).toContain(push('>', 'message', 'a', 'x'))
 })
 
-test('a subscriber that does not read is disconnected, and its subscriptions end', async () => {
+test('a subscriber that does not read is disconnected, and its subscriptions are removed', async () => {
   const { server } = await startServer({ limits: { pushBytesMax: 1024 * 1024 } })
   const [subscriber, publisher] = [await Client.open(server), await Client.open(server)]
   subscriber.send(request('SUBSCRIBE', 'a'))
@@ -65,7 +66,7 @@ test('a subscriber that does not read is disconnected, and its subscriptions end
   expect(receivers).toBe(':0\r\n')
 })
 
-test('a client hears that a key which it has read was written', async () => {
+test('a tracking client is notified when a key that it has read is written', async () => {
   const { server } = await startServer()
   const [reader, writer] = [await Client.open(server), await Client.open(server)]
   await reader.command('HELLO', '3')
@@ -75,7 +76,7 @@ test('a client hears that a key which it has read was written', async () => {
   await writer.command('SET', 'k', '1')
   const invalidated = `>2\r\n${bulk('invalidate')}*1\r\n${bulk('k')}`
   expect(await reader.hear(invalidated.length)).toBe(invalidated)
-  // Once, until the client reads the key again.
+  // There is no further notification until the client reads the key again.
   await writer.command('SET', 'k', '2')
   expect(await reader.command('MGET', 'k', 'j')).toBe(`*2\r\n${bulk('2')}_\r\n`)
   await writer.command('DEL', 'j')
@@ -85,7 +86,7 @@ test('a client hears that a key which it has read was written', async () => {
   expect(await reader.command('PING')).toBe('+PONG\r\n')
 })
 
-test('CLIENT CACHING is about the next command, or about a whole transaction', async () => {
+test('CLIENT CACHING applies to the next command, or to a whole transaction', async () => {
   const { server } = await startServer()
   const [reader, writer] = [await Client.open(server), await Client.open(server)]
   await reader.command('HELLO', '3')
@@ -101,7 +102,7 @@ test('CLIENT CACHING is about the next command, or about a whole transaction', a
   expect(told.map(([, key]) => key)).toEqual(['a', 'b', 'c', 'e'])
 })
 
-test('what channels say is heard although CLIENT REPLY is off', async () => {
+test('subscription messages are sent even with CLIENT REPLY OFF', async () => {
   const { server } = await startServer()
   const client = await Client.open(server)
   client.send(
@@ -111,7 +112,7 @@ test('what channels say is heard although CLIENT REPLY is off', async () => {
   expect(await client.hear(heard.length)).toBe(heard)
 })
 
-test('with NOLOOP a client hears only of writes by others, and of expiry', async () => {
+test('with NOLOOP, a client is notified of writes by others and of expiry', async () => {
   const { server, cluster } = await startServer()
   const [client, writer] = [await Client.open(server), await Client.open(server)]
   await client.command('HELLO', '3')
@@ -123,7 +124,7 @@ test('with NOLOOP a client hears only of writes by others, and of expiry', async
   expect(await client.hear(1)).toBe(invalidated('c'))
 })
 
-test('keyspace notifications: the flags of Redis choose what is told', async () => {
+test('the Redis flags select which keyspace notifications are sent', async () => {
   const { server } = await startServer()
   const [client, writer] = [await Client.open(server), await Client.open(server)]
   expect(await writer.command('CONFIG', 'SET', 'notify-keyspace-events', 'KEA')).toBe('+OK\r\n')
@@ -144,7 +145,7 @@ test('keyspace notifications: the flags of Redis choose what is told', async () 
   expect(await client.hear(1)).toBe(`*2\r\n${bulk('pong')}${bulk('')}`)
 })
 
-test('BCAST tells of all keys with a prefix; REDIRECT tells a subscriber with RESP2', async () => {
+test('BCAST reports all keys with a prefix, and REDIRECT notifies a RESP2 subscriber', async () => {
   const { server } = await startServer()
   const [owner, told, writer] = [
     await Client.open(server),

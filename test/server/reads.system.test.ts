@@ -1,4 +1,5 @@
-// GET on real threads, where memory answers it at once: values of each kind, and what ends them.
+// Tests GET on real threads, where it is served directly from shared memory, after each kind of write, expiry
+// and deletion.
 
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
@@ -6,7 +7,7 @@ import { Connection, serve, temporary } from '../cli/helpers.js'
 import { request } from './harness.js'
 
 test.each(['2', '1'])(
-  'GET sees what the last command of the connection has left, with r = w = %s',
+  "GET sees the effect of the connection's previous command, with r = w = %s",
   async (quorum) => {
     const sizes = ['--nodes', '3', '--partitions', '16', '--memory', '32']
     const serving = await serve('--dir', temporary(), ...sizes, '--r', quorum, '--w', quorum)
@@ -28,7 +29,8 @@ test.each(['2', '1'])(
     for (const [line, value] of steps) {
       await say(line)
       if (line.includes('PX')) await new Promise((resolve) => setTimeout(resolve, 5))
-      // Twice in one pipeline: the second is read while the first is open, if that needs messages.
+      // Two pipelined GETs, so that the second starts while the first is in flight if the read needs
+      // messages.
       expect([line, ...(await Promise.all([say('GET k'), say('GET k')]))]).toEqual([line, value, value])
     }
     await say('HSET h field value')
@@ -38,7 +40,7 @@ test.each(['2', '1'])(
   },
 )
 
-test('in a pipeline that comes at once, each GET sees what the commands before it have left', async () => {
+test('in a pipeline that arrives as one chunk, each GET sees the effects of the commands before it', async () => {
   const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
   const steps: readonly (readonly [line: string, reply: string])[] = [
     ['SET a 1', '+OK'],

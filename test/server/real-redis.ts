@@ -1,5 +1,5 @@
-// A real redis-server on a free port of loopback, as the oracle of replies; undefined where none is installed. Tests that need it
-// are skipped there.
+// Starts a real redis-server on a free loopback port, as the oracle for replies. If it is not installed, the
+// result is undefined and the tests that need it are skipped.
 
 import { spawn } from 'node:child_process'
 import { type AddressInfo, connect, createServer } from 'node:net'

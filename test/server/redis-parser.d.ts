@@ -1,4 +1,5 @@
-// Types of the npm package redis-parser, which has none. Tests use it as an oracle for replies and requests.
+// Type declarations for the npm package redis-parser, which has none. Tests use it as an oracle for replies
+// and requests.
 declare module 'redis-parser' {
   interface Options {
     readonly returnReply: (reply: never) => void

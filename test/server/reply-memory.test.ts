@@ -1,4 +1,5 @@
-// The memory of replies is bounded across all connections, and clients that read always get their replies.
+// The memory used by replies is bounded across all connections, and clients that read always get their
+// replies.
 
 import fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
@@ -45,7 +46,8 @@ test.each([
   }
   await expect.poll(() => lines.join()).toMatch(/has not read \d+ bytes of replies/)
   expect(await reader.command('STRLEN', 'big')).toBe(`:${MiB}\r\n`)
-  // The clients asked for at least 800 MiB. One reply may overdraw, and reads in flight still finish.
+  // The clients requested at least 800 MiB. One reply may exceed the budget, and reads in flight still
+  // finish.
   expect(budget.peak).toBeLessThan((16 + 44 + 2 * idle.length) * MiB)
   for (const client of idle) client.socket.destroy()
   await expect.poll(budget.total).toBe(0)
@@ -110,7 +112,7 @@ test('with a budget smaller than one reply, every pipeline gets the right replie
   await fc.assert(property, { numRuns: runs(300) })
 }, 300_000)
 
-test('a client that closes its side still gets a reply that it reads late', async () => {
+test('a client that half-closes its connection still gets a reply that it reads late', async () => {
   const { server } = await startServer({ limits: { lingerMsMax: 0 } })
   const client = await Client.open(server)
   await client.command('SET', 'big', Buffer.alloc(MiB, 'x'))

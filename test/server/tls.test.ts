@@ -1,5 +1,5 @@
-// The Redis port over TLS: common clients with a password, clients that must show a certificate, certificates that are renewed, and
-// files that cannot be used.
+// Tests the Redis port over TLS: common clients with a password, client certificates, certificate renewal,
+// and invalid files.
 
 import { execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -22,7 +22,7 @@ function identityOf(authority: Authority, name: string, ca?: string): TlsIdentit
   return new TlsIdentity({ cert: pem(`${name}.pem`), key: pem(`${name}.key`), ca: ca && pem(ca) })
 }
 
-/** Sends PING, and resolves with all that came back, or with the error that ended the connection. */
+/** Sends PING, and resolves with everything received, or with the error that closed the connection. */
 async function ping(options: Parameters<typeof connect>[0]): Promise<string> {
   const socket: TLSSocket = connect({ host: '127.0.0.1', ...(options as object) })
   onTestFinished(() => void socket.destroy())
@@ -38,7 +38,7 @@ async function ping(options: Parameters<typeof connect>[0]): Promise<string> {
 }
 
 describe.skipIf(!hasOpenssl)('with a certificate', () => {
-  test('common clients connect, with the password', async () => {
+  test('common clients connect with the password', async () => {
     const authority = new Authority()
     authority.sign('server')
     const tls = identityOf(authority, 'server')
@@ -68,7 +68,7 @@ describe.skipIf(!hasOpenssl)('with a certificate', () => {
     expect(lines.join('\n')).toMatch(/no TLS connection with .*: it does not speak TLS/)
   })
 
-  test('with an authority, clients need a certificate of it', async () => {
+  test('and a CA, clients need a certificate signed by that CA', async () => {
     const authority = new Authority()
     const stranger = new Authority()
     for (const each of [authority, stranger]) each.sign('client', 'DNS:client')
@@ -82,7 +82,7 @@ describe.skipIf(!hasOpenssl)('with a certificate', () => {
     expect(await ping(common)).not.toContain('PONG')
   })
 
-  test('a renewed certificate is for new connections; one that does not fit changes nothing', async () => {
+  test('a renewal applies to new connections, and a mismatched key changes nothing', async () => {
     const authority = new Authority()
     authority.sign('old')
     authority.sign('new', 'DNS:renewed.test')
@@ -107,7 +107,7 @@ describe.skipIf(!hasOpenssl)('with a certificate', () => {
     expect(String((await once(before, 'data'))[0])).toBe('+PONG\r\n')
   })
 
-  test('files that cannot be used are refused by name, an old certificate is noticed', () => {
+  test('invalid files are refused by name, and an expired certificate is detected', () => {
     const authority = new Authority()
     authority.sign('server')
     const [cert, key] = [authority.pem('server.pem'), authority.pem('server.key')]

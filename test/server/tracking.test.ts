@@ -1,4 +1,5 @@
-// The tracking of all connections, without a server: what it remembers, and what it does while a node is silent.
+// Tests client tracking without a server: the state that it retains, and its behavior while a node is
+// unresponsive.
 
 import { afterEach, expect, test, vi } from 'vitest'
 import type { Command, Session, TrackingOptions } from '../../src/server/commands/command.js'
@@ -19,7 +20,7 @@ function connect(sessions: Map<number, Session>, id: number): Session {
 
 afterEach(() => void vi.useRealTimers())
 
-test('connections that come, read a key that is never written, and go, are forgotten', async () => {
+test('closed connections are cleaned up even if the key that they read is never written', async () => {
   const sessions = new Map<number, Session>()
   const tracking = new Tracking(fakeCluster(), sessions)
   await tracking.start(connect(sessions, 1), options)
@@ -34,7 +35,7 @@ test('connections that come, read a key that is never written, and go, are forgo
   expect(tracking.counts.readers).toBeLessThan(30)
 })
 
-test('a node that does not answer makes CLIENT TRACKING fail, and not wait for ever', async () => {
+test('CLIENT TRACKING times out if a node does not respond', async () => {
   vi.useFakeTimers()
   const cluster = fakeCluster()
   cluster.core.events.watch = () => new Promise(() => {})

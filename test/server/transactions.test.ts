@@ -1,5 +1,5 @@
-// MULTI and EXEC over the fake cluster, which holds operations back or makes them fail: the order of effects, what other clients
-// see, and that a transaction which fails as a whole has changed nothing.
+// Tests MULTI and EXEC on the fake cluster, which can delay or fail operations. It covers the order of
+// effects, what other clients see, and that an aborted transaction has changed nothing.
 
 import { expect, test } from 'vitest'
 import { RingspunError } from '../../src/base/errors.js'
@@ -8,11 +8,11 @@ import { Client, request, startServer } from './harness.js'
 
 const abort = '-EXECABORT Transaction discarded because of previous errors.\r\n'
 
-/** One chunk, as a pipeline of a client sends it. */
+/** Encodes the commands as one chunk, like a client's pipeline. */
 const pipeline = (...lines: readonly string[]): Buffer =>
   Buffer.concat(lines.map((line) => request(...line.split(' '))))
 
-test('commands of different keys run beside each other, and others see what is between', async () => {
+test('commands on different keys run concurrently, and other clients see intermediate states', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   const other = await Client.open(server)
@@ -29,14 +29,14 @@ test('commands of different keys run beside each other, and others see what is b
   )
 })
 
-test('a command of several keys or of none waits for all before it, and holds up all after it', async () => {
+test('a command with several keys or none waits for all earlier commands, and blocks all later ones', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   for (const between of ['MSET x 1 y 1', 'DEL x y', 'MGET x y', 'DBSIZE', 'KEYS *', 'SCAN 0', 'SELECT 0']) {
     cluster.history.length = 0
     let mayEnd = () => {}
     const others = new Promise<void>((resolve) => (mayEnd = resolve))
-    // The slow write ends last of those that may run beside it.
+    // The slow write finishes after every command that may run concurrently with it.
     cluster.before = (_operation, key) => {
       if (key === 'slow') return others
       if (key === 'fast') setImmediate(mayEnd)
@@ -49,7 +49,7 @@ test('a command of several keys or of none waits for all before it, and holds up
   }
 })
 
-test('a command that this server refuses, or a value that it cannot take, spoils the transaction before it begins', async () => {
+test('an unsupported command or invalid argument aborts the transaction before anything runs', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   const tooLarge = 'x'.repeat(cluster.options.valueBytesMax + 1)
@@ -81,7 +81,7 @@ test('after a refused WATCH the next EXEC fails and no other command does', asyn
   expect(await client.ask(pipeline('MULTI', 'SET a 2', 'EXEC'))).toBe(`+OK\r\n+QUEUED\r\n${abort}`)
   expect(await client.command('GET', 'a')).toBe('$1\r\n1\r\n')
   expect(await client.ask(pipeline('MULTI', 'SET a 2', 'EXEC'))).toBe('+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n')
-  // A client that gives up its watch may write.
+  // A client that cancels its watch may write.
   for (const lifted of ['UNWATCH', 'RESET']) {
     await client.command('WATCH', 'a')
     await client.command(lifted)
@@ -89,7 +89,7 @@ test('after a refused WATCH the next EXEC fails and no other command does', asyn
   }
 })
 
-test('a cluster that refuses the first write ends the transaction; a later refusal is the reply of its command', async () => {
+test("a refusal of the first write aborts the transaction, but a later refusal is only that command's reply", async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   let failing = 'a'
@@ -102,7 +102,7 @@ test('a cluster that refuses the first write ends the transaction; a later refus
     /-EXECABORT Transaction discarded because of: UNAVAILABLE unavailable: too few nodes are up \([^\r\n]*\)\r\n$/,
   )
   expect(cluster.history).toEqual(['get c'])
-  // The connection is in the database that it had.
+  // The connection's selected database is unchanged.
   expect(await client.command('CLIENT', 'INFO')).toContain(' db=0 ')
   failing = 'b'
   const reply = await client.ask(lines)
@@ -112,7 +112,7 @@ test('a cluster that refuses the first write ends the transaction; a later refus
   )
 })
 
-test('a write that may have happened does not let the transaction be called failed', async () => {
+test('an indeterminate write never causes the transaction to be reported as aborted', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   cluster.before = (_operation, key) => {
@@ -122,7 +122,7 @@ test('a write that may have happened does not let the transaction be called fail
   expect(reply).toMatch(/\*2\r\n-INDETERMINATE deadline: [^\r\n]*\r\n\+OK\r\n$/)
 })
 
-test('commands and bytes of a transaction are limited', async () => {
+test('a transaction is limited in commands and in bytes', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   const ping = request('PING')

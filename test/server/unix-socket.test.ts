@@ -1,4 +1,5 @@
-// A Unix socket beside the port: the same server and the same commands. Skipped on systems without Unix sockets.
+// Tests a Unix socket alongside the TCP port, with the same server and commands. Skipped on systems without
+// Unix sockets.
 
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -24,7 +25,7 @@ function client(options: { readonly path?: string; readonly port?: number }): Re
 }
 
 describe.skipIf(process.platform === 'win32')('a Unix socket', () => {
-  test('ioredis speaks through it as through the port, and both see the same', async () => {
+  test('serves ioredis with the same data as the TCP port', async () => {
     const path = join(temporary(), 'door')
     const { server } = await startServer({ socket: path })
     expect(server.socket).toBe(path)
@@ -39,7 +40,7 @@ describe.skipIf(process.platform === 'win32')('a Unix socket', () => {
     expect(await far.call('CLIENT', 'INFO')).toContain('addr=127.0.0.1:')
   })
 
-  test('is gone when the server is, and what was asked before is answered', async () => {
+  test('is removed when the server closes', async () => {
     const path = join(temporary(), 'door')
     const { server } = await startServer({ socket: path })
     const redis = client({ path })
@@ -49,7 +50,7 @@ describe.skipIf(process.platform === 'win32')('a Unix socket', () => {
     expect(existsSync(path)).toBe(false)
   })
 
-  test('in use, or with an invalid path, is a typed error, and the port is released', async () => {
+  test('that is in use or has an invalid path gives a typed error, and the port is released', async () => {
     const path = join(temporary(), 'door')
     const { server } = await startServer({ socket: path })
     const second = startRedisServer({ cluster: fakeCluster(), port: 0, socket: path })
@@ -67,7 +68,7 @@ describe.skipIf(process.platform === 'win32')('a Unix socket', () => {
     expect(server.port).toBeGreaterThan(0)
   })
 
-  test('of a server that was killed is removed; of one that lives, and a file, are not', async () => {
+  test('is not removed by freeSocket while its server runs, and neither is a regular file', async () => {
     const dir = temporary()
     const path = join(dir, 'door')
     await freeSocket(path)

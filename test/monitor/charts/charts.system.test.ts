@@ -1,4 +1,5 @@
-// Plots become SVG that follows the colours of its page, and names itself. This is the module that the build makes.
+// Plots are rendered as SVG that uses the colors of its page and has an accessible label. This tests the
+// built module.
 
 import { describe, expect, test } from 'vitest'
 import { tick } from '../../../dist/monitor/charts/chart-options.js'
@@ -45,7 +46,7 @@ const grid: GridPlot = {
 }
 
 describe('a plot', () => {
-  test('shows its axes, units and series, each in a colour of the page', () => {
+  test('shows its axes, units and series in the colors of the page', () => {
     const svg = drawSvg(lines, size)
     for (const text of ['time (s)', 'latency (ms)', 'reads', 'writes'])
       expect(svg).toContain(`>${text}</text>`)
@@ -53,18 +54,18 @@ describe('a plot', () => {
     expect(svg).toMatch(/<path d="M[^"]+" fill="none" stroke="var\(--chart-2\)"/)
   })
 
-  test('names itself, as text', () => {
+  test('has its escaped title as its label', () => {
     expect(drawSvg(lines, size)).toContain('aria-label="Reads &quot;a&quot; &lt; b &amp; c"')
   })
 
-  test('of a grid has a text in each cell, and darker cells for greater values', () => {
+  test('of a grid has a label in each cell, and darker cells for greater values', () => {
     const svg = drawSvg(grid, size)
     expect(svg).toContain('>half</text>')
     expect(svg).toContain('fill="var(--chart-cell-5)"')
     expect(svg).toContain('fill="var(--chart-cell-1)"')
   })
 
-  test('as a picture brings its colours, for light and dark', () => {
+  test('as a standalone picture includes its own light and dark colors', () => {
     const picture = drawPicture(lines, size)
     expect(picture).toMatch(/^<svg [^>]*><style>:root\{/)
     expect(picture).toContain('prefers-color-scheme:dark')
@@ -78,6 +79,6 @@ test.each([
   [250, '250'],
   [1500, '1.5k'],
   [2_000_000, '2M'],
-])('the tick of %f is %s', (value, text) => {
+])('the tick label for %f is %s', (value, text) => {
   expect(tick(value)).toBe(text)
 })

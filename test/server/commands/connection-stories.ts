@@ -1,5 +1,5 @@
-// Stories (see stories.ts) about the state of a connection: its client, its transaction and its database. Redis 7 gives the same
-// replies.
+// Scenarios (see stories.ts) about the state of a connection: client settings, transactions and the selected
+// database. Redis 7 sends the same replies.
 
 import { abort, arity, array, bulk, type Line, nil, notInteger, queued, syntax, verbatim } from './replies.js'
 

@@ -1,4 +1,4 @@
-// The type of a story (see stories.ts), and replies that many lines share.
+// The type of a line in a scenario (see stories.ts), and replies that many lines share.
 
 import { errorTable } from '../../../src/base/errors.js'
 
@@ -16,7 +16,7 @@ export const queued = '+QUEUED\r\n'
 export const abort = '-EXECABORT Transaction discarded because of previous errors.\r\n'
 export const array = (...items: readonly string[]) => `*${items.length}\r\n${items.join('')}`
 
-/** The reply of the fake cluster to a write whose condition is not met. */
+/** The fake cluster's reply to a write whose condition is not met. */
 export function unmet(condition: string): string {
   return `-ERR condition-failed: the key is not ${condition} (${errorTable['condition-failed'].remedy})\r\n`
 }

@@ -1,5 +1,6 @@
-// Requests and their replies, byte by byte. A story is one connection to an empty store. The third column is the reply in RESP3
-// where it differs. Redis 7 gives the same replies to the stories of `sameAsRedis`; those of `ours` are for this server only.
+// Requests and their exact replies. Each scenario runs on one connection to an empty store. The third column
+// is the RESP3 reply, where it differs. Redis 7 sends the same replies for the scenarios in `sameAsRedis`,
+// while `ours` applies only to this server.
 
 import { connectionStories } from './connection-stories.js'
 import { arity, array, badExpiry, bulk, far, type Line, nil, notInteger, syntax, unmet } from './replies.js'

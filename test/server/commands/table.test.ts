@@ -1,5 +1,5 @@
-// Every command with its raw reply, in RESP2 and RESP3, and the errors of wrong calls (stories.ts). Where redis-server is
-// installed, it must give the same replies to the stories of `sameAsRedis`.
+// Checks the raw reply to every command in RESP2 and RESP3, and the errors for invalid calls (stories.ts). If
+// redis-server is installed, it must send the same replies for the scenarios in `sameAsRedis`.
 
 import { describe, expect, test } from 'vitest'
 import { commandTable } from '../../../src/server/commands/table.js'
@@ -25,12 +25,12 @@ async function play(client: Client, lines: readonly Line[], protocol: 2 | 3): Pr
 }
 
 describe.each(Object.entries({ ...sameAsRedis, ...ours }))('%s', (name, lines) => {
-  test('in RESP2', async () => {
+  test('has the expected replies in RESP2', async () => {
     const { server } = await startServer()
     await play(await Client.open(server), lines, 2)
   })
 
-  test.skipIf(name === 'hello')('in RESP3', async () => {
+  test.skipIf(name === 'hello')('has the expected replies in RESP3', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     expect(await client.command('HELLO', '3')).toMatch(/^%7\r\n/)
@@ -39,16 +39,19 @@ describe.each(Object.entries({ ...sameAsRedis, ...ours }))('%s', (name, lines) =
 })
 
 const redis = await startRedis()
-describe.skipIf(redis === undefined)('redis-server (skipped where it is not installed) answers alike', () => {
-  test.each(Object.entries(sameAsRedis))('%s', async (_name, lines) => {
-    const client = await Client.open(redis as { host: string; port: number })
-    await client.command('FLUSHALL')
-    await play(client, lines, 2)
-  })
-})
+describe.skipIf(redis === undefined)(
+  'redis-server sends the same replies (skipped if it is not installed)',
+  () => {
+    test.each(Object.entries(sameAsRedis))('%s', async (_name, lines) => {
+      const client = await Client.open(redis as { host: string; port: number })
+      await client.command('FLUSHALL')
+      await play(client, lines, 2)
+    })
+  },
+)
 
-describe('the table', () => {
-  test('what Redis knows and a last-write-wins store cannot promise is refused with its reason', async () => {
+describe('the command table', () => {
+  test('unsupported Redis commands are refused with a reason', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     for (const [name, command] of commandTable()) {
@@ -72,7 +75,7 @@ describe('the table', () => {
     expect(await client.command('COMMAND')).toMatch(new RegExp(`^\\*${new Set(names).size}\r\n`))
   })
 
-  test('every command refuses too few arguments in the words of Redis', async () => {
+  test('every command refuses too few arguments with the same message as Redis', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     for (const [name, command] of commandTable()) {
@@ -81,7 +84,7 @@ describe('the table', () => {
     }
   })
 
-  test('INFO has the sections and lines that monitors look for', async () => {
+  test('INFO has the sections and lines that monitoring tools expect', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     await client.command('SET', 'a', 'b')
@@ -107,7 +110,7 @@ describe('the table', () => {
     expect(await client.command('INFO', 'clients')).toMatch(/^\$\d+\r\n# Clients\r\n/)
   })
 
-  test('CLIENT LIST and INFO describe the connection; RS.STATUS is JSON', async () => {
+  test('CLIENT LIST and CLIENT INFO describe the connection, and RS.STATUS returns JSON', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     await client.command('CLIENT', 'SETINFO', 'LIB-NAME', 'mine')
@@ -121,7 +124,7 @@ describe('the table', () => {
     expect(JSON.parse(status.split('\r\n')[1] as string)).toMatchObject({ id: 'fake', n: 3 })
   })
 
-  test('CLIENT REPLY SKIP leaves out one reply', async () => {
+  test('CLIENT REPLY SKIP suppresses one reply', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     client.send(
@@ -134,7 +137,7 @@ describe('the table', () => {
     expect(await client.command('PING')).toBe('$5\r\nheard\r\n+PONG\r\n')
   })
 
-  test('TIME is a time', async () => {
+  test('TIME returns seconds and microseconds', async () => {
     const { server } = await startServer()
     expect(await (await Client.open(server)).command('TIME')).toMatch(
       /^\*2\r\n\$10\r\n\d{10}\r\n\$\d\r\n\d+\r\n$/,

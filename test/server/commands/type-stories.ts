@@ -1,5 +1,6 @@
-// Stories of counters, hashes and sets (see stories.ts). Redis 7 gives the same replies. Members and fields are in the order of their
-// bytes here, and in any order in Redis, so these stories ask for one at a time where Redis would choose another order.
+// Scenarios for counters, hashes and sets (see stories.ts). Redis 7 sends the same replies. This server
+// returns members and fields in byte order, and Redis in any order, so the scenarios request only one at a
+// time wherever the order would differ.
 
 import { arity, array, bulk, type Line, nil, notInteger, syntax } from './replies.js'
 

@@ -1,4 +1,4 @@
-// `ringspun import` as a process: what it writes, what it refuses, and what it reports.
+// Tests `ringspun import` as a process: what it writes, refuses and reports.
 
 import { spawnSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'

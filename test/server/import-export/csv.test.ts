@@ -1,4 +1,5 @@
-// CSV input: a table is read exactly or refused with its line, and every choice of layout is reported.
+// Tests CSV input. A table is either read exactly or refused with a line number, and every choice of layout
+// is reported.
 
 import { gzipSync } from 'node:zlib'
 import fc from 'fast-check'
@@ -69,7 +70,7 @@ function written(names: readonly string[], rows: readonly string[][], dialect: D
 }
 
 describe('any table in any dialect', () => {
-  it('is read back equal or refused with its line, and is always read once its layout is given', async () => {
+  it('round-trips or is refused with a line number, and always round-trips if its layout is given', async () => {
     const outcomes = { equal: 0, refused: 0 }
     await fc.assert(
       fc.asyncProperty(tables, dialects, async ({ names, rows: cells }, dialect) => {
@@ -203,7 +204,7 @@ describe('a table', () => {
     ['ID,Id\n1,2', byId, /both "ID" and "Id" could be the key column/],
     ['key,a,a\n1,2,3', {}, /line 1: two columns are named "a"/],
     ['1,2', { columns: ['a', 'b'] }, /--columns has no column "key"/],
-  ])('is refused if its layout is in doubt: %j', async (text, options, reason) => {
+  ])('is refused if its layout is ambiguous: %j', async (text, options, reason) => {
     await expect(read(text, options)).rejects.toThrow(reason)
   })
 

@@ -1,4 +1,4 @@
-// JSON input: values keep their types, and an invalid record is reported with its line and its cause.
+// Tests JSON input. Values keep their types, and an invalid record is reported with its line and the cause.
 
 import { gzipSync } from 'node:zlib'
 import fc from 'fast-check'
@@ -17,7 +17,7 @@ const entry = (line: string, more: Partial<BucketRules> = {}) =>
   entryOf(Buffer.from(line), { ...rules, ...more })
 
 describe('a value as JSON', () => {
-  it('comes back equal, even through a program that reads all numbers as floats', () => {
+  it('round-trips, even through a program that reads all numbers as floats', () => {
     fc.assert(
       fc.property(storableValue, (given) => {
         const text = JSON.stringify(toJson(given))
@@ -86,7 +86,7 @@ describe('an invalid entry is refused with its cause', () => {
     expect(() => entry(line)).toThrow(reason)
   })
 
-  it('by the rules of its bucket', () => {
+  it('if it breaks the limits of its bucket', () => {
     const siblings = (count: number, value: string) =>
       JSON.stringify({ key: 'a', siblings: Array.from({ length: count }, () => ({ value })) })
     expect(() => entry(siblings(101, 'x'))).toThrow('101 siblings')

@@ -1,4 +1,5 @@
-// Imports from real Redis servers: everything that ringspun can represent arrives, and the rest is reported.
+// Tests imports from real Redis servers. Everything that ringspun can represent is imported, and the rest is
+// reported.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -23,7 +24,7 @@ const keys = 100_000
 const msMax = 300_000
 
 test.skipIf(redis === undefined)(
-  '100,000 keys of a Redis come over, and others are counted',
+  '100,000 keys are imported from Redis, and unsupported keys are counted',
   async () => {
     const { port } = redis as { readonly port: number }
     const from = await Connection.open(port)

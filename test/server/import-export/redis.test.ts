@@ -1,4 +1,5 @@
-// Redis sources, against a mock server: URLs, passwords, and features that the installed Redis may not have.
+// Tests Redis sources against a mock server: URLs, passwords, and features that the installed Redis may not
+// have.
 
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
@@ -46,12 +47,12 @@ test('a hash with expiring fields (Redis 7.4) is reported and left out, and othe
   expect(source.leftOut).toEqual(['1 key of type hash with expiring fields, for instance "soon"'])
 })
 
-test('a password that the server quotes is not passed on', async () => {
+test('a password that the server echoes is not included in the error', async () => {
   const source = new RedisSource(`redis://:hunter2@127.0.0.1:${await startMock()}`)
   await expect(source.lines(rules).next()).rejects.toThrow(/unknown command 'AUTH'$/)
 })
 
-test('a URL in the place of the bucket name is quoted without its password', async () => {
+test('a URL given as the bucket name is quoted without its password', async () => {
   const url = `redis://me:hunter2@127.0.0.1:${await startMock()}`
   await expect(importCommand.run(['--bucket', url])).rejects.toThrow('got "redis://***@127.0.0.1:')
 })

@@ -1,4 +1,5 @@
-// Export and import against a real cluster: every storable value survives, and a key is replaced atomically.
+// Tests export and import against a real cluster. Every storable value survives, and a key is replaced
+// atomically.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'

@@ -1,6 +1,6 @@
-// The request parser: requests and errors do not depend on how the bytes are cut. The npm package redis-parser is the oracle for
-// valid arrays, a table of replies of Redis 7.0 for the rest. Mutated captures of real clients give requests or a protocol error,
-// and no other exception.
+// Tests the request parser. Its requests and errors do not depend on how the bytes are split into chunks. The
+// npm package redis-parser is the oracle for valid arrays, and a table of Redis 7.0 replies covers the rest.
+// Mutated captures from real clients yield requests or a protocol error, and never any other exception.
 
 import fc from 'fast-check'
 import RedisParser from 'redis-parser'
@@ -11,7 +11,7 @@ import { request } from '../harness.js'
 
 const options = { bulkBytesMax: 1024 * 1024 }
 
-/** All requests as binary strings, and the error that ended the stream. */
+/** Returns all requests as binary strings, and the error that ended the stream. */
 function parse(chunks: readonly Buffer[], settings = options): { requests: string[][]; error: string } {
   const parser = new RequestParser(settings)
   const requests: string[][] = []
@@ -45,7 +45,7 @@ const binary = (text: string): Buffer => Buffer.from(text, 'latin1')
 describe('well-formed requests', () => {
   const arguments_ = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 8 })
 
-  test('are what redis-parser reads, for every way to cut the bytes', () => {
+  test('match redis-parser, however the bytes are split', () => {
     fc.assert(
       fc.property(
         fc.array(arguments_, { maxLength: 12 }),
@@ -66,23 +66,23 @@ describe('well-formed requests', () => {
     )
   })
 
-  test('come out byte by byte, too', () => {
+  test('are parsed when they arrive one byte at a time', () => {
     const bytes = Buffer.concat([request('SET', 'key', ''), binary('PING\r\n'), request('GET', 'k\r\n$3')])
     const single = [...bytes].map((byte) => Buffer.from([byte]))
     expect(parse(single).requests).toEqual([['SET', 'key', ''], ['PING'], ['GET', 'k\r\n$3']])
   })
 
-  test('arguments inside one chunk are views of it, not copies', () => {
+  test('have arguments that are views of their chunk, not copies', () => {
     const chunk = Buffer.from(new Uint8Array(request('GET', 'key')).buffer)
     const parser = new RequestParser(options)
     parser.feed(chunk)
     const [name, ...rest] = parser.next() as Buffer[]
     expect(rest.every((part) => part.buffer === chunk.buffer)).toBe(true)
-    // The name is kept for the next request, and must not keep the chunk.
+    // The command name is cached for the next request, so it must not retain the chunk.
     expect(name?.buffer).not.toBe(chunk.buffer)
   })
 
-  test('the requests of a pipeline are seen together before the first is returned', () => {
+  test('in a pipeline are all passed to onPipeline before the first is returned', () => {
     const seen: string[][] = []
     const onPipeline = (requests: readonly (readonly Buffer[])[]) =>
       seen.push(requests.map((parts) => parts.join(' ')))
@@ -99,7 +99,7 @@ describe('well-formed requests', () => {
     expect(seen.length).toBe(1)
   })
 
-  test('empty arrays, negative counts and blank lines are passed over, as Redis does', () => {
+  test('may be separated by empty arrays, negative counts and blank lines, as in Redis', () => {
     expect(parse([binary('*0\r\n*-1\r\n\r\n \r\n\nPING\r\n')])).toEqual({ requests: [['PING']], error: '' })
   })
 })
@@ -124,7 +124,7 @@ describe('inline requests', () => {
   })
 })
 
-describe('what is no request', () => {
+describe('malformed requests', () => {
   const many = '1'.repeat(70_000)
   test.each<[string, string]>([
     ['*1\r\n+x\r\n', "expected '$', got '+'"],
@@ -154,13 +154,13 @@ describe('what is no request', () => {
     expect(parse(cut(bytes, [1, 2, 3, 5, 8, 1000, 65_000])).error).toBe(expected)
   })
 
-  test('one request may not declare more than the limit in all', () => {
+  test('a request may not declare more bytes in total than the limit', () => {
     const settings = { bulkBytesMax: 100, requestBytesMax: 250 }
     const declared = binary(`*3\r\n$100\r\n${'a'.repeat(100)}\r\n$100\r\n${'a'.repeat(100)}\r\n$51\r\n`)
     expect(parse([declared], settings).error).toBe('too big request')
   })
 
-  test('a limit of arguments is a limit', () => {
+  test('a request may not declare more arguments than the limit', () => {
     expect(parse([binary('*5\r\n')], { ...options, argumentsMax: 4 } as typeof options).error).toBe(
       'invalid multibulk length',
     )
@@ -168,7 +168,7 @@ describe('what is no request', () => {
 })
 
 describe('memory and time', () => {
-  test('a declared gibibyte costs nothing until its bytes come', () => {
+  test('a declared length of 1 GiB allocates nothing until its bytes arrive', () => {
     const before = process.memoryUsage().arrayBuffers
     const parsers = Array.from({ length: 50 }, () => {
       const parser = new RequestParser({ bulkBytesMax: 2 ** 30, requestBytesMax: 2 ** 31 })
@@ -180,7 +180,7 @@ describe('memory and time', () => {
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(16 * 1024 * 1024)
   })
 
-  test('a large value in small pieces is whole again', () => {
+  test('a large value is reassembled from small chunks', () => {
     const value = Buffer.alloc(900_000, 'abcdefg')
     const bytes = request('SET', 'k', value)
     const chunks: Buffer[] = []
@@ -190,7 +190,7 @@ describe('memory and time', () => {
 })
 
 describe('fuzz', () => {
-  // Captures of real clients: redis-cli, redis-benchmark, ioredis, node-redis at connect and in pipelines.
+  // Captured from redis-cli, redis-benchmark, ioredis and node-redis, on connecting and in pipelines.
   const captures = [
     request('COMMAND', 'DOCS'),
     Buffer.concat([request('CONFIG', 'GET', 'save'), request('CONFIG', 'GET', 'appendonly')]),
@@ -201,7 +201,7 @@ describe('fuzz', () => {
     binary('GET / HTTP/1.1\r\nHost: localhost:6379\r\nConnection: close\r\n\r\n'),
   ]
 
-  test('mutations give requests or a protocol error, the same however they are cut', () => {
+  test('mutated captures yield the same requests or protocol error, however they are split', () => {
     const mutation = fc.record({
       at: fc.nat(),
       byte: fc.nat(255),
@@ -227,7 +227,7 @@ describe('fuzz', () => {
     )
   })
 
-  test('any bytes do', () => {
+  test('random bytes yield the same result, however they are split', () => {
     const bytes = fc.array(fc.constantFrom(...binary('*$0123 "\'\\\r\n\n\0a-')), { maxLength: 60 })
     fc.assert(
       fc.property(bytes, fc.array(fc.nat(), { maxLength: 8 }), (list, places) => {

@@ -1,4 +1,4 @@
-// Replies of a Redis server, however the network cuts them.
+// Tests reading the replies of a Redis server, however the network splits them.
 
 import { describe, expect, it } from 'vitest'
 import { ReplyError, ReplyReader } from '../../../src/server/resp/reply-reader.js'
@@ -18,7 +18,7 @@ function read(chunks) {
 const whole = read([bytes])
 
 describe('replies', () => {
-  it('of every kind are read', () => {
+  it('of every type are parsed', () => {
     const text = (value) => Buffer.from(value)
     const [errors, others] = [
       whole.filter((reply) => reply instanceof ReplyError),
@@ -42,7 +42,7 @@ describe('replies', () => {
     ])
   })
 
-  it('are the same in pieces of any length', () => {
+  it('are the same for every chunk size', () => {
     for (let length = 1; length < bytes.length; length++) {
       const chunks = []
       for (let at = 0; at < bytes.length; at += length) chunks.push(bytes.subarray(at, at + length))
@@ -50,7 +50,7 @@ describe('replies', () => {
     }
   })
 
-  it('of another protocol are refused', () => {
+  it('in another protocol are refused', () => {
     expect(() => read([Buffer.from('HTTP/1.1 400 Bad Request\r\n')])).toThrow(
       /does not speak the Redis protocol/,
     )

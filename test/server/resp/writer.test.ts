@@ -1,5 +1,5 @@
-// The reply writer: every type of reply in both protocols, against the specification and the npm package redis-parser. Large
-// values are not copied, and no memory is written twice.
+// Tests the reply writer with every reply type in both protocols, against the specification and the npm
+// package redis-parser. Large values are not copied, and a buffer is never modified after it is handed out.
 
 import fc from 'fast-check'
 import RedisParser from 'redis-parser'
@@ -43,7 +43,7 @@ test.each<[string, Reply, string, string]>([
   expect(raw(reply, 3)).toBe(resp3)
 })
 
-test('whatever is written is read back by redis-parser', () => {
+test('redis-parser reads back every reply that is written', () => {
   const leaf = fc.oneof(
     fc.constant(null),
     fc.maxSafeInteger(),
@@ -74,8 +74,8 @@ test('whatever is written is read back by redis-parser', () => {
   )
 })
 
-describe('pieces', () => {
-  test('large values are handed on, not copied; what was taken is never written again', () => {
+describe('output buffers', () => {
+  test('large values are passed on without copying, and a taken buffer is never overwritten', () => {
     const writer = new ReplyWriter()
     const value = Buffer.alloc(100_000, 'v')
     writer.write('before', 2)
@@ -95,7 +95,7 @@ describe('pieces', () => {
     expect(writer.errors).toBe(1)
   })
 
-  test('the weight of a reply follows its contents', () => {
+  test('the estimated size of a reply reflects its contents', () => {
     expect(replyBytes([Buffer.alloc(1000), ['x'.repeat(500)]])).toBeGreaterThanOrEqual(1500)
     expect(replyBytes(map([['a', Buffer.alloc(300)]]))).toBeGreaterThanOrEqual(300)
     expect(replyBytes(none)).toBeLessThan(100)
