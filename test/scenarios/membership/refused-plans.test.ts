@@ -146,7 +146,7 @@ describe('a stored membership history', () => {
     nodeOf(world, 1).disk.commit([{ row: membershipRow, value }], 'disk', () => {})
     expect(() => {
       world.start()
-    }).toThrow(/histor|order|issuer|change|truncated/)
+    }).toThrow(/histor|order|issuer|change|end of data/)
   })
 })
 
