@@ -1,5 +1,5 @@
-// The data directories of all releases open with all their data, and get the indexes and the expiry index that
-// those releases did not store. test/fixtures/make-release.mjs describes the contents.
+// The data directories of all releases open with all their data, and get the indexes and the expiry index
+// that those releases did not store. test/fixtures/make-release.mjs describes the contents.
 
 import { expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
@@ -48,7 +48,7 @@ async function expectWhole(cluster: LocalCluster, release: string): Promise<void
 }
 
 test.each(releases)(
-  'a directory of release %s opens whole, and its dead keys are reaped',
+  'a directory of release %s opens with all its data, and its dead keys are reaped',
   async (release) => {
     const dir = temporary()
     unpack(readPacked(`release-${release}.json.gz`), dir)
