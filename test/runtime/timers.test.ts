@@ -1,5 +1,5 @@
-// Timers are a heap by (due, armed first): no timer is early, none is forgotten, and those due at the same
-// instant fire in the order in which they were armed.
+// Timers are kept in a heap, ordered by due time and then by arming order. No timer fires early or is lost,
+// and timers that are due at the same instant fire in the order in which they were armed.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -20,7 +20,7 @@ function due(timers: Timers, now: number): number[] {
 }
 
 describe('timers', () => {
-  it('none is due before its time, all are at it', () => {
+  it('fire at their due time, and not before', () => {
     const timers = new Timers()
     expect(timers.nextDue()).toBeUndefined()
     timers.arm(10, timer(1))
@@ -33,7 +33,7 @@ describe('timers', () => {
     expect(timers.nextDue()).toBeUndefined()
   })
 
-  it('fire in order of their time, then of their arming, whenever they are asked for', () => {
+  it('fire in order of due time and then of arming, however often they are polled', () => {
     const step = fc.oneof(
       fc.record({ arm: fc.integer({ min: 0, max: 20 }) }),
       fc.record({ pass: fc.integer({ min: 0, max: 10 }) }),

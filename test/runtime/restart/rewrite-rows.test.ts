@@ -1,4 +1,5 @@
-// The store has lost rows, and the memory of the last life has not: every object that counts as flushed has a row again.
+// Tests recovery when the store has lost rows that are still in the previous incarnation's memory. Every
+// object that counts as flushed must have a row again.
 
 import { expect, test } from 'vitest'
 import { withMode } from '../../../src/core/versions/mode.js'
@@ -17,7 +18,7 @@ const hashOf = (i: number) => Math.imul(i + 1, 0x9e37_79b1) >>> 0
 const isVolatile = (i: number) => i % 10 === 0
 const isUnflushed = (i: number) => i % 10 === 1
 
-/** Memory with flushed, unflushed and volatile objects. */
+/** Returns a buffer with flushed, unflushed and volatile objects. */
 function filled(): ObjectBuffer {
   const memory = new ObjectBuffer(createObjectBuffer(4 * 1024 * 1024))
   for (let i = 0; i < objects; i++) {
@@ -37,7 +38,7 @@ function filled(): ObjectBuffer {
 
 const numbers = Array.from({ length: objects }, (_, i) => i)
 
-test('all objects but the volatile ones get their rows, and no older log is left to replace them', () => {
+test('rewrites the rows of all non-volatile objects, and deletes the older log that could replace them', () => {
   const tasks: (() => void)[] = []
   const store = createMemoryStore((task) => void tasks.push(task))
   store.commit([{ row: redoRow(7), value: Buffer.from('older') }], 'os', () => {})
@@ -60,7 +61,7 @@ test('all objects but the volatile ones get their rows, and no older log is left
   }
 })
 
-test('memory that is too large to be written drops what counts as flushed, and nothing else', () => {
+test('drops only the flushed objects if memory is too large to rewrite', () => {
   const store = createMemoryStore(() => {})
   const memory = filled()
   memory.hasAllRows = true

@@ -1,4 +1,4 @@
-// The rows of numbers that threads publish.
+// Tests the counters that threads publish in shared memory.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -13,7 +13,7 @@ import {
 } from '../../../src/runtime/shared/counters.js'
 import { runs } from '../../support/runs.js'
 
-test('counts of all threads are added up, and seen through another view', () => {
+test('counts are summed over all threads, and are visible through another view', () => {
   const memory = createCounters()
   const counters = new Counters(memory)
   for (const thread of [0, 1, threadsMax - 1]) {
@@ -32,7 +32,7 @@ test('counts of all threads are added up, and seen through another view', () => 
   expect(seen.latencies('get').sumMs).toBe(0)
 })
 
-test('a bucket has counters of its own on each thread, and they are added up by name', () => {
+test('a bucket has its own counters on each thread, which are summed by name', () => {
   const counters = new Counters(createCounters())
   const cart = counters.group(0, 'bucket', 'cart')
   const other = counters.group(0, 'bucket', 'übrige')
@@ -56,12 +56,12 @@ test('when a thread has no room for further names, they share one group', () => 
   const names = counters.groups('bucket').map(({ name }) => name)
   expect(names.length).toBeLessThanOrEqual(64)
   expect(names.filter((name) => name === '')).toEqual([''])
-  // The next row is untouched.
+  // The entry of the next thread is untouched.
   expect(counters.get(4, 'incarnation')).toBe(0)
   expect(new Set(places.slice(0, 50)).size).toBe(50)
 })
 
-test('a latency is in the bucket whose limits enclose it', () => {
+test('a latency falls into the histogram bucket whose limits enclose it', () => {
   const latency = fc.double({ min: 0, max: 20_000, noNaN: true })
   fc.assert(
     fc.property(latency, (ms) => {
@@ -75,7 +75,7 @@ test('a latency is in the bucket whose limits enclose it', () => {
   expect(latencyLimit(3)).toBe(0.001)
 })
 
-test('percentiles are a quarter off at most', () => {
+test('percentiles are accurate to within 25%', () => {
   const counts = Array.from({ length: latencyBuckets }, () => 0)
   expect(latencyPercentile(counts, 0.5)).toBeUndefined()
   for (let i = 1; i <= 10_000; i++) counts[latencyBucket(i / 100)]!++

@@ -1,4 +1,5 @@
-// One word for each partition says which node decides: of two that take it one wins, and no value of it comes twice.
+// Each partition has an ownership word that names its decider. If two nodes try to take it, exactly one wins,
+// and the word never repeats a value.
 
 import { expect, it } from 'vitest'
 import { deciderWord, nodeIn, noneYet, timestampIn } from '../../../src/actors/deciders.js'
@@ -12,7 +13,7 @@ function table(): DeciderTable {
   return made
 }
 
-it('holds the greatest stamps and node numbers', () => {
+it('an ownership word can hold the largest timestamps and node numbers', () => {
   for (const each of [0, 1, stamp, Number.MAX_SAFE_INTEGER]) {
     for (const node of [0, 1, 64, 127]) {
       const word = deciderWord(each, node)
@@ -22,7 +23,7 @@ it('holds the greatest stamps and node numbers', () => {
   }
 })
 
-it('begins with no node, above every stored stamp', () => {
+it('an ownership word starts with no node, and above every stored timestamp', () => {
   const deciders = table()
   for (const partition of [0, 7]) {
     expect(nodeIn(deciders.read(partition))).toBe(noneYet)
@@ -30,7 +31,7 @@ it('begins with no node, above every stored stamp', () => {
   }
 })
 
-it('lets one of two nodes take a word, and leaves other partitions alone', () => {
+it('only one of two nodes can take an ownership word, and other partitions are unaffected', () => {
   const deciders = table()
   const seen = deciders.read(3)
   const first = deciderWord(stamp + 5, 1)
@@ -40,7 +41,7 @@ it('lets one of two nodes take a word, and leaves other partitions alone', () =>
   expect(nodeIn(deciders.read(2))).toBe(noneYet)
 })
 
-it('can be copied, change by change', () => {
+it('the decider table can be copied incrementally', () => {
   const deciders = table()
   const copy = new DeciderTable(createDeciderTable(8))
   const known: number[] = []

@@ -1,4 +1,4 @@
-// What threads have decided stays in shared memory, and goes to the log if the operator wants it.
+// Threads record their decisions in shared memory. The operator can also have them written to the log.
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { logDecisions } from '../../../src/client/operator/logged-events.js'
@@ -14,7 +14,7 @@ const memory = () => createDecisions()
 const linesOf = (decisions: Decisions) => decisions.after().map(describeDecision)
 
 describe('the decisions of all threads', () => {
-  test('are read by each of them, in their order', () => {
+  test('are visible to every thread, in order', () => {
     const shared = memory()
     const [opener, node] = [new Decisions(shared), new Decisions(shared)]
     opener.note(0, start, 'node 3 is down')
@@ -28,7 +28,7 @@ describe('the decisions of all threads', () => {
     expect(linesOf(node)).toEqual(linesOf(opener))
   })
 
-  test('are counted when they come again within a second, whatever their detail', () => {
+  test('are counted rather than repeated within a second, even if their details differ', () => {
     const decisions = new Decisions(memory())
     for (let partition = 5; partition < 9; partition++)
       decisions.note(1, start, 'catches up', `, partition ${partition}`)
@@ -39,7 +39,7 @@ describe('the decisions of all threads', () => {
     ])
   })
 
-  test('are the last thousand, each as one short line', () => {
+  test('are limited to the last thousand, each on one short line', () => {
     const decisions = new Decisions(memory())
     for (let i = 1; i <= 1_100; i++) decisions.note(1, start, `number ${i}`)
     decisions.note(1, start, `two\nlines${'.'.repeat(1_000)}`)
@@ -49,7 +49,7 @@ describe('the decisions of all threads', () => {
     expect(found.at(-1)?.text).toMatch(/^two lines\.{100,250}$/)
   })
 
-  test('come with an error that should never happen', () => {
+  test('are appended to the message of an internal error', () => {
     const decisions = new Decisions(memory())
     expect(withDecisions('invariant broken', decisions)).toBe('invariant broken')
     decisions.note(1, start, 'has caught up')

@@ -1,4 +1,4 @@
-// Internal keys of cleared buckets, and the shared memory with the generation of each.
+// Tests the internal keys of cleared buckets, and the shared table that holds each bucket's generation.
 
 import { describe, expect, test } from 'vitest'
 import { bucketOf, bucketPrefix, withoutGeneration } from '../../../src/base/internal-key.js'
@@ -13,7 +13,7 @@ const keyOf = (bucket: string, generation: number, key: string) =>
   (bucketPrefix(bucket, generation) + key) as Key
 
 describe('an internal key', () => {
-  test('of generation 0 is as it always was', () => {
+  test('of generation 0 contains no generation number', () => {
     expect(keyOf('carts', 0, 'a#1')).toBe('carts\0a#1')
     expect(withoutGeneration('carts\0a#1')).toBe('carts\0a#1')
   })
@@ -25,14 +25,14 @@ describe('an internal key', () => {
     }
   })
 
-  test('sorts by generation, and all of them before the next bucket', () => {
+  test('sorts by generation, and before every key of the next bucket', () => {
     const generations = [0, 1, 9, 10, 35, 36, 37, 1_295, 1_296, 12_345_678, 4_000_000_000]
     const keys = generations.flatMap((generation) => ['\0', 'ÿ'].map((key) => keyOf('a', generation, key)))
     const all = [...keys, keyOf('a-', 0, '\0'), keyOf('a.b', 3, 'x'), keyOf('a0', 0, 'x')]
     expect([...all].sort()).toEqual(all)
   })
 
-  test.each(['halfsip', 'md5'] as const)('has the hash that it has without its generation: %s', (hash) => {
+  test.each(['halfsip', 'md5'] as const)('has the same hash in every generation: %s', (hash) => {
     const ring = createRing({ epoch: 1, partitions: 8, copies: 3, nodes: [1, 2, 3], hash, seed: [1, 2] })
     for (const key of ['k', 'a longer key', 'ÿ'.repeat(200)]) {
       const plain = hashOf(ring, keyOf('carts', 0, key))
@@ -44,8 +44,8 @@ describe('an internal key', () => {
   })
 })
 
-describe('the shared memory', () => {
-  test('tells every view the generation of each cleared bucket', () => {
+describe('the generation table', () => {
+  test('shows the generation of each cleared bucket in every view', () => {
     const memory = createGenerations()
     const [opener, other] = [new Generations(memory), new Generations(memory)]
     expect([other.changes, other.of('a')]).toEqual([0, 0])
@@ -58,7 +58,7 @@ describe('the shared memory', () => {
     expect([...other.names()].map((name) => other.of(name))).toEqual([4_000_000_000, 7])
   })
 
-  test('has room for as many buckets as the limit says, with the longest names', () => {
+  test('holds the maximum number of buckets, even with the longest names', () => {
     const memory = createGenerations()
     const generations = new Generations(memory)
     const name = (at: number) => String(at).padStart(64, 'n')
@@ -68,7 +68,7 @@ describe('the shared memory', () => {
     expect(other.of(name(0))).toBe(1)
   })
 
-  test('says which keys were cleared, but never a hint', () => {
+  test('identifies the keys of cleared generations, but never a hint', () => {
     const generations = new Generations(createGenerations())
     const cleared = new ClearedKeys(generations)
     expect(cleared.has(keyOf('a', 0, 'k'))).toBe(false)

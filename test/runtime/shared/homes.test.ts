@@ -1,4 +1,5 @@
-// The shared memory that says which buckets have a home, and which of their dead objects must stay.
+// Tests the shared table that records which buckets have a home, and which of their dead objects must not be
+// reaped.
 
 import { expect, test } from 'vitest'
 import { bucketPrefix } from '../../../src/base/internal-key.js'
@@ -8,7 +9,7 @@ import { createHomes, Homes } from '../../../src/runtime/shared/generations.js'
 
 const keyOf = (bucket: string, generation = 0) => `${bucketPrefix(bucket, generation)}k` as Key
 
-test('every view knows the buckets with a home, and what of them must stay', () => {
+test('every view knows which buckets have a home, and which of their objects must be kept', () => {
   const memory = createHomes()
   const [opener, other] = [new Homes(memory), new Homes(memory)]
   expect(other.keeps(keyOf('a'), 5)).toBe(false)
@@ -18,7 +19,7 @@ test('every view knows the buckets with a home, and what of them must stay', () 
     true,
     false,
   ])
-  // Above 32 bits, as all stamps are.
+  // This exceeds 32 bits, like every real timestamp.
   const stamp = 3_500_000_000_000_000
   opener.keepFrom(stamp)
   expect([stamp - 1, stamp, stamp + 1].map((each) => other.keeps(keyOf('a'), each))).toEqual([
@@ -38,7 +39,7 @@ test('a bucket may lose its home, and get it again', () => {
   }
 })
 
-test('there is room for as many buckets as the limit says', () => {
+test('the table holds the maximum number of buckets with a home, and no more', () => {
   const homes = new Homes(createHomes())
   for (let at = 0; at < limits.homedBucketsMax; at++) expect(homes.set(`b${at}`, true)).toBe(true)
   expect(homes.set('one more', true)).toBe(false)

@@ -1,4 +1,5 @@
-// Any sequence of steps of both ends, deaths included: the mailbox does what its slow and obvious model does.
+// A model-based test. For any sequence of steps by the producer and the consumer, including crashes, the
+// mailbox must behave like its reference model.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -38,7 +39,7 @@ const stories = fc.array(
   { maxLength: 120, size: 'max' },
 )
 
-/** Positions near 0, near where they become negative, and near where they begin anew. */
+/** Start positions near 0, near the sign change, and near the 32-bit wraparound. */
 const starts = fc
   .tuple(fc.constantFrom(512, 2 ** 31, 2 ** 32), fc.nat(64))
   .map(([end, words]) => end - words * 8)
@@ -52,7 +53,7 @@ class Comparison {
   private readonly model: MailboxModel
   private writer: MailboxWriter
   private reader: MailboxReader
-  // Near the end of what 16 bits hold.
+  // The incarnation numbers start near the 16-bit wraparound.
   private producer = 65_530
   private consumer = 65_533
   private number = 0
@@ -139,12 +140,12 @@ class Comparison {
     expect(reader.isEmpty()).toBe(true)
     const { dropped, oversized, cutOff } = model
     expect([reader.dropped, reader.oversized, reader.cutOff]).toEqual([dropped, oversized, cutOff])
-    // Only now, so that a view that was written over would show.
+    // Compare only at the end, to detect views that were overwritten later.
     for (const { received, expected } of this.kept) expect(Buffer.compare(received, expected)).toBe(0)
   }
 }
 
-test('the mailbox does what its model does, from every offset, when either end dies at any moment', () => {
+test('the mailbox matches its model from every offset, even if either end dies at any moment', () => {
   fc.assert(
     fc.property(fc.constantFrom(256, 512, 2048), starts, stories, (size, start, story) => {
       const comparison = new Comparison(size, start)

@@ -1,5 +1,6 @@
-// The slow and obvious version of a mailbox, to compare the real one with: lists instead of bytes, positions
-// that never wrap. It knows the rules of room, of the jump to the start, of pieces and of the two lives.
+// A simple reference model of a mailbox. It uses lists instead of bytes, and positions that never wrap. It
+// models the rules for free space, for jumping to the start of the ring, for splitting a message into pieces,
+// and for the incarnations of both ends.
 
 export interface Message {
   readonly from: number
@@ -10,7 +11,7 @@ export interface Message {
 interface Frame {
   readonly message: Message
   readonly bytes: number
-  /** 0 of 1 for a message that is whole in its frame. */
+  /** A message that fits into one frame is piece 0 of 1. */
   readonly piece: number
   readonly pieces: number
   at: number
@@ -120,7 +121,7 @@ export class MailboxModel {
     return this.seen === 0
   }
 
-  /** What a drain hands out. */
+  /** Returns the messages that a drain would deliver. */
   drain(countMax: number, bytesMax: number, mine: number, producer: number): Message[] {
     const delivered: Message[] = []
     let taken = 0

@@ -1,5 +1,5 @@
-// A mailbox in one thread: messages arrive in order, for any offset, size and moment of death of either end. Real
-// threads are in test/runtime/threads.
+// Tests a mailbox within one thread. Messages arrive in order, for any offset and size, whenever either end
+// dies. The tests with real threads are in test/runtime/threads.
 
 import { describe, expect, test } from 'vitest'
 import { createMailbox } from '../../../src/runtime/shared/mailbox.js'
@@ -8,7 +8,7 @@ import { MailboxWriter } from '../../../src/runtime/shared/mailbox-writer.js'
 
 const MiB = 1024 * 1024
 
-/** A mailbox whose both positions are already at `start`, as after a long life. */
+/** Creates a mailbox whose head and tail are both at `start`, as after long use. */
 function mailboxAt(bytes: number, start: number): SharedArrayBuffer {
   const memory = createMailbox(bytes)
   const words = new Int32Array(memory)
@@ -25,7 +25,7 @@ function push(writer: MailboxWriter, payload: Buffer, from = 1, to = 1): string 
   return writer.push(from, to, payload, 0, payload.length)
 }
 
-/** All messages of a check and a drain. */
+/** Polls and drains the mailbox, and returns all messages. */
 function receive(reader: MailboxReader, mine = 1, producer = 1): Buffer[] {
   const messages: Buffer[] = []
   reader.isEmpty()
@@ -52,23 +52,26 @@ describe('a message', () => {
     },
   )
 
-  test.each([57, 64, 100, 192, 193, 500, 5000])('of %i bytes goes in pieces from every offset', (length) => {
-    for (let start = 0; start < 256; start += 8) {
-      const memory = mailboxAt(256, start)
-      const writer = new MailboxWriter(memory, 10_000)
-      const reader = new MailboxReader(memory, 5000)
-      const sent = [payloadOf(3, 1), payloadOf(length, start), payloadOf(4, 2)]
-      for (const payload of sent) push(writer, payload)
-      const received: Buffer[] = []
-      for (;;) {
-        const isLast = writer.flush()
-        writer.publish()
-        received.push(...receive(reader))
-        if (isLast) break
+  test.each([57, 64, 100, 192, 193, 500, 5000])(
+    'of %i bytes arrives in pieces from every offset',
+    (length) => {
+      for (let start = 0; start < 256; start += 8) {
+        const memory = mailboxAt(256, start)
+        const writer = new MailboxWriter(memory, 10_000)
+        const reader = new MailboxReader(memory, 5000)
+        const sent = [payloadOf(3, 1), payloadOf(length, start), payloadOf(4, 2)]
+        for (const payload of sent) push(writer, payload)
+        const received: Buffer[] = []
+        for (;;) {
+          const isLast = writer.flush()
+          writer.publish()
+          received.push(...receive(reader))
+          if (isLast) break
+        }
+        expect(received).toEqual(sent)
       }
-      expect(received).toEqual(sent)
-    }
-  })
+    },
+  )
 
   test('is not visible before it is published, and an empty publish reports that', () => {
     const memory = createMailbox(1024)
@@ -83,7 +86,7 @@ describe('a message', () => {
     expect(reader.isEmpty()).toBe(true)
   })
 
-  test('may be a part of a larger buffer, at an odd place, in shared memory or not', () => {
+  test('may be an unaligned slice of a larger buffer, shared or not', () => {
     const shared = Buffer.from(new SharedArrayBuffer(3000), 40)
     const own = Buffer.allocUnsafe(2900)
     for (const source of [shared, own, new Uint8Array(own.buffer, own.byteOffset + 3, 2000)]) {
@@ -103,7 +106,7 @@ describe('a message', () => {
     }
   })
 
-  test('that waits in the outbox is a copy: its sender may reuse its buffer', () => {
+  test('is copied into the outbox, so its sender may reuse the buffer', () => {
     const memory = createMailbox(256)
     const writer = new MailboxWriter(memory, 4096)
     const reader = new MailboxReader(memory, 4096)
@@ -119,7 +122,7 @@ describe('a message', () => {
     expect(received).toEqual([Buffer.alloc(700, 1)])
   })
 
-  test('may be kept as a view for as long as the receiver likes', () => {
+  test('stays valid for as long as the receiver keeps its view', () => {
     const memory = createMailbox(1024)
     const writer = new MailboxWriter(memory, 1024)
     const reader = new MailboxReader(memory, 1024)
@@ -137,7 +140,7 @@ describe('a message', () => {
 })
 
 describe('limits', () => {
-  test('a full outbox refuses requests and keeps nothing of them, but takes every answer', () => {
+  test('a full outbox refuses requests without storing them, but accepts every response', () => {
     const writer = new MailboxWriter(createMailbox(256), 2 * (56 + 256))
     const payload = payloadOf(56, 0)
     const results = Array.from({ length: 8 }, () => push(writer, payload))
@@ -148,7 +151,7 @@ describe('limits', () => {
     expect(writer.queuedBytes).toBe(4 * (56 + 256))
   })
 
-  test('an empty outbox takes a message larger than its limit, and small ones behind it, but no second large one', () => {
+  test('an empty outbox accepts one oversized message and small ones after it, but no second large one', () => {
     const writer = new MailboxWriter(createMailbox(256), 1000)
     expect(push(writer, payloadOf(3000, 0))).toBe('queued')
     expect(push(writer, payloadOf(3000, 0))).toBe('full')
@@ -156,7 +159,7 @@ describe('limits', () => {
     expect(small).toEqual(['queued', 'queued', 'queued', 'full'])
   })
 
-  test('room that the reader made is used before a request is refused', () => {
+  test('space freed by the reader is used before a request is refused', () => {
     const memory = createMailbox(256)
     const writer = new MailboxWriter(memory, 300)
     const payload = payloadOf(56, 0)
@@ -166,7 +169,7 @@ describe('limits', () => {
     expect(push(writer, payload)).toBe('sent')
   })
 
-  test('a drain stops at its count, at its bytes, and takes one frame at least', () => {
+  test('a drain stops at its count or byte limit, but takes at least one frame', () => {
     const memory = createMailbox(1024)
     const writer = new MailboxWriter(memory, 1024)
     const reader = new MailboxReader(memory, 1024)
@@ -181,7 +184,7 @@ describe('limits', () => {
     expect(reader.drain(9, 1e6, 1, 1, () => {})).toBe(0)
   })
 
-  test('a message above the limit of the reader is dropped and counted, its neighbours arrive', () => {
+  test('a message above the size limit of the reader is dropped and counted, and the others arrive', () => {
     const memory = createMailbox(4096)
     const writer = new MailboxWriter(memory, 1024)
     const reader = new MailboxReader(memory, 1500)
@@ -192,7 +195,7 @@ describe('limits', () => {
     expect(reader.cutOff).toBe(0)
   })
 
-  test('a quiet pair of threads uses the first part of its ring again and again', () => {
+  test('light traffic reuses the first part of the ring', () => {
     const memory = createMailbox(MiB)
     const writer = new MailboxWriter(memory, 1024)
     const reader = new MailboxReader(memory, 1024)
@@ -205,7 +208,7 @@ describe('limits', () => {
     expect(rest.every((byte) => byte === 0)).toBe(true)
   })
 
-  test('a corrupt ring ends the life that finds it, not the next one', () => {
+  test('a corrupt ring crashes the incarnation that finds it, but not the next one', () => {
     const memory = createMailbox(1024)
     const writer = new MailboxWriter(memory, 1024)
     push(writer, payloadOf(40, 0))
@@ -217,13 +220,13 @@ describe('limits', () => {
     expect(receive(new MailboxReader(memory, 1024))).toEqual([payloadOf(8, 1)])
   })
 
-  test.each([0, 128, 255, 1000, 2 ** 31])('there is no mailbox of %i bytes', (bytes) => {
+  test.each([0, 128, 255, 1000, 2 ** 31])('a mailbox of %i bytes cannot be created', (bytes) => {
     expect(() => createMailbox(bytes)).toThrow('power of two')
   })
 })
 
 describe('the fence', () => {
-  test('messages of a dead life are dropped and counted, those of the next life arrive', () => {
+  test('messages from a dead incarnation are dropped and counted, and those from its successor arrive', () => {
     const memory = createMailbox(1024)
     const reader = new MailboxReader(memory, 1024)
     const dead = new MailboxWriter(memory, 1024)
@@ -247,7 +250,7 @@ describe('the fence', () => {
     expect(reader.dropped).toBe(1)
   })
 
-  test('messages after the check are not received: their thread may have died in between', () => {
+  test('messages published after the poll are left for later, because their sender may have died since', () => {
     const memory = createMailbox(1024)
     const reader = new MailboxReader(memory, 1024)
     const writer = new MailboxWriter(memory, 1024)
@@ -261,7 +264,7 @@ describe('the fence', () => {
     expect(lengths).toEqual([1])
   })
 
-  test('a message for an earlier life of the reader is dropped', () => {
+  test('a message for an earlier incarnation of the reader is dropped', () => {
     const memory = createMailbox(1024)
     const writer = new MailboxWriter(memory, 1024)
     push(writer, payloadOf(1, 1), 1, 4)
@@ -274,7 +277,7 @@ describe('the fence', () => {
     [65_535, 65_536],
     [65_536, 65_538],
     [131_071, 200_000],
-  ])('lives %i and %i hear each other: numbers count on where 16 bits end', (from, to) => {
+  ])('incarnations %i and %i can communicate although their numbers exceed 16 bits', (from, to) => {
     const memory = createMailbox(1024)
     const writer = new MailboxWriter(memory, 1024)
     push(writer, payloadOf(9, 1), from, to)
@@ -282,7 +285,7 @@ describe('the fence', () => {
     expect(receive(new MailboxReader(memory, 1024), to, from)).toEqual([payloadOf(9, 1)])
   })
 
-  test('a producer that dies amid a large message leaves no trace of it', () => {
+  test('a large message is discarded if its producer dies halfway through it', () => {
     const memory = createMailbox(256)
     const reader = new MailboxReader(memory, 4096)
     const dead = new MailboxWriter(memory, 4096)

@@ -1,4 +1,4 @@
-// The states that threads share without messages.
+// Tests the status table, through which threads share their state without messages.
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -11,8 +11,8 @@ function table(): StatusTable {
   return new StatusTable(createStatusTable(), createCounters())
 }
 
-describe('lives', () => {
-  test('no thread is alive in the beginning', () => {
+describe('incarnations', () => {
+  test('no thread is alive initially', () => {
     const status = table()
     for (let thread = 0; thread < threadsMax; thread++) {
       expect(status.state(thread)).toBe('none')
@@ -21,7 +21,7 @@ describe('lives', () => {
     }
   })
 
-  test('a life is alive until it is fenced, and its successor after it', () => {
+  test('an incarnation is alive until it is fenced, and its successor is alive afterwards', () => {
     const status = table()
     const first = status.startLife(3)
     expect(status.isAlive(3, first)).toBe(true)
@@ -34,7 +34,7 @@ describe('lives', () => {
     expect(status.isAlive(3, first)).toBe(false)
   })
 
-  test('all lives are dead, and readers look again, when every word has the greatest value', () => {
+  test('a table filled with the maximum value reports every incarnation as dead, and changes the fence count', () => {
     const memory = createStatusTable()
     const status = new StatusTable(memory, createCounters())
     const life = status.startLife(2)
@@ -52,14 +52,14 @@ describe('lives', () => {
     expect(status.runningNodes()).toEqual([])
   })
 
-  test('a life that was never fenced is over when the next begins', () => {
+  test('an unfenced incarnation is dead once the next one starts', () => {
     const status = table()
     const first = status.startLife(1)
     status.startLife(1)
     expect(status.isAlive(1, first)).toBe(false)
   })
 
-  test('a late fence for an old life does not reach the new one, nor move the fence back', () => {
+  test('a late fence for an old incarnation neither affects the new one nor moves the fence back', () => {
     const status = table()
     const first = status.startLife(1)
     const second = status.startLife(1)
@@ -70,7 +70,7 @@ describe('lives', () => {
     expect(status.isAlive(1, second)).toBe(false)
   })
 
-  test('any sequence of beginnings and fences: only the last life can be alive, and only unfenced', () => {
+  test('after any sequence of starts and fences, only the last incarnation is alive, and only if unfenced', () => {
     const step = fc.oneof(fc.constant('begin' as const), fc.nat(8))
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
@@ -94,7 +94,7 @@ describe('lives', () => {
 
 describe('the state of a thread', () => {
   test.each<ThreadState>(['none', 'starting', 'up', 'slow', 'draining', 'dead', 'failed'])(
-    'the state %s is seen through another view',
+    'the state %s is visible through another view',
     (state) => {
       const memory = createStatusTable()
       const counters = createCounters()
@@ -120,7 +120,7 @@ describe('the state of a thread', () => {
     expect(status.isComplete(1)).toBe(false)
   })
 
-  test('no field of a thread lies in another field, or in another thread', () => {
+  test('no field overlaps another field or the entry of another thread', () => {
     const names = [
       ...(['incarnation', 'ringEpoch', 'beat', 'beats', 'loopDelayMs', 'queued', 'turns'] as const),
       ...(['puts', 'gets', 'replications', 'commits', 'fsyncs', 'sequence'] as const),
@@ -146,7 +146,7 @@ describe('the state of a thread', () => {
     }
   })
 
-  test('sequences are those that were reported, by thread', () => {
+  test('the reported sequence numbers are returned by thread', () => {
     const status = table()
     status.setCounter(2, 'sequence', 17)
     status.setCounter(limits.nodesMax, 'sequence', 2 ** 40)

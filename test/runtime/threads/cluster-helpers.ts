@@ -1,5 +1,6 @@
-// Shared by tests of real clusters: directories and clusters that end with their test, and a wait for a condition in
-// place of a sleep. They use the built dist/, since worker threads need built files.
+// Helpers for tests of real clusters: directories and clusters that are cleaned up after the test, and
+// polling for a condition instead of sleeping. They use the build in dist/, because worker threads need
+// compiled files.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,24 +19,28 @@ export const quick: ClusterOptions = {
 /** A directory that is removed when the test is over. */
 export function temporary(): string {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
-  // The process that has the nodes may write its last file meanwhile.
+  // The holder process may still be writing its last file.
   onTestFinished(() => rmSync(dir, { recursive: true, force: true, maxRetries: 20 }))
   return dir
 }
 
-/** A cluster that is closed when the test is over; `machine` and `status` reach below its public face. */
+/**
+ * Opens a cluster that is closed after the test. The result exposes internals such as `machine` and `status`.
+ */
 export async function openCluster(options: ClusterOptions = {}): Promise<LocalCluster> {
   const cluster = (await Cluster.open({ ...quick, ...options })) as LocalCluster
   onTestFinished(() => cluster.close())
   return cluster
 }
 
-/** The states of all nodes as this thread knows them: by these it chooses the nodes that it asks. */
+/**
+ * Returns the node states as this thread sees them. The thread uses them to choose the nodes for a request.
+ */
 export function statesSeen(cluster: LocalCluster): Readonly<Record<number, string>> {
   return Object.fromEntries(cluster.dispatcher.nodesSeen().map(({ node, state }) => [node, state]))
 }
 
-/** The error of opening a cluster; nothing stays open in any case. */
+/** Returns the error with which opening a cluster fails. No cluster is left open either way. */
 export async function refusalOf(options: ClusterOptions): Promise<RingspunError> {
   let error: unknown
   try {
@@ -48,7 +53,7 @@ export async function refusalOf(options: ClusterOptions): Promise<RingspunError>
   return error as RingspunError
 }
 
-/** Resolves when the condition holds. Fails, and does not hang, when it never does. */
+/** Resolves when the condition holds, and rejects after `msMax` otherwise. */
 export async function until(what: string, holds: () => boolean, msMax = 30_000): Promise<void> {
   const end = performance.now() + msMax
   while (!holds()) {
@@ -57,7 +62,7 @@ export async function until(what: string, holds: () => boolean, msMax = 30_000):
   }
 }
 
-/** The keys of all buckets. */
+/** Returns the total number of keys in all buckets. */
 export async function keysLeft(cluster: Cluster): Promise<number> {
   const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))
   return counts.reduce((sum, count) => sum + count, 0)

@@ -1,5 +1,5 @@
-// A worker that answers every message, and sleeps when there is none: at once, or after idling for a moment. So it
-// falls asleep at every stage of its partner's work.
+// A worker that echoes every message. When there is none, it sleeps, either immediately or after a short
+// random delay, so that it falls asleep at every stage of its partner's work.
 
 import { workerData } from 'node:worker_threads'
 

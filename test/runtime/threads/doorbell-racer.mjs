@@ -1,6 +1,6 @@
-// A worker that falls asleep just when the bell rings. It announces that, waits for a delay, and falls asleep. The
-// delay grows when the worker was asleep before the ring and shrinks when it was not. So it adapts to the machine, and
-// both threads meet within the same few nanoseconds, from both sides.
+// A worker that goes to sleep just as its doorbell rings. It announces each round, spins for a delay, and
+// sleeps. The delay grows if the worker was asleep before the ring, and shrinks otherwise. It thus adapts to
+// the machine, until the two threads race within a few nanoseconds, in either order.
 
 import { workerData } from 'node:worker_threads'
 
@@ -25,7 +25,7 @@ function hasWork() {
 }
 
 function run() {
-  // The bell may ring once too often, so a round begins only when the message of the previous round has arrived.
+  // The doorbell may ring spuriously, so a round starts only after the previous round's message has arrived.
   if (Atomics.load(words, ready) === 0 || !reader.isEmpty()) {
     reader.drain(10, 1e6, 1, 1, () => {})
     if (!wasEarly) Atomics.add(words, found, 1)

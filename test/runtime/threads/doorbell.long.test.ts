@@ -1,5 +1,5 @@
-// Two threads that ring each other lose no wake-up, whenever they fall asleep or die. A lost wake-up shows as a test that never
-// ends.
+// Two threads that ring each other's doorbell must lose no wake-up, whenever they sleep or die. A lost
+// wake-up makes the test hang.
 
 import { once } from 'node:events'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -80,7 +80,7 @@ describe('between threads', () => {
       this.ringer.ring(1)
     }
 
-    /** Sleeps until messages arrive, and counts those from that life. */
+    /** Sleeps until messages arrive, and returns how many came from the given incarnation. */
     async receive(life: number): Promise<number> {
       while (this.reader.isEmpty()) {
         await new Promise<void>((resolve) => {
@@ -108,8 +108,8 @@ describe('between threads', () => {
       const random = seededRandom(2)
       let received = 0
       for (let sent = 0; sent < 50_000; ) {
-        // Mostly one message, so that both sleep between any two; sometimes several, to race with a thread that falls
-        // asleep.
+        // Usually send one message, so that both threads sleep between messages. Sometimes send several, to
+        // race with a thread that is falling asleep.
         for (let i = randomBelow(random, 20) === 0 ? 3 : 1; i > 0; i--, sent++) {
           pair.send(1)
           for (let wait = randomBelow(random, 100); wait > 0; wait--) pair.reader.isEmpty()
@@ -122,20 +122,21 @@ describe('between threads', () => {
     },
   )
 
-  test('no wake-up is lost when the bell rings just as the other falls asleep', async () => {
+  test('no wake-up is lost when the doorbell rings just as the other thread falls asleep', async () => {
     const pair = new Pair(false)
     const rounds = new SharedArrayBuffer(256)
     const words = new Int32Array(rounds)
     const [ready, found, pause] = [0, 16, 48]
     const data = { into: pair.there, bells: pair.bells, self: 1, rounds, urls }
     const racer = new Worker(new URL('./doorbell-racer.mjs', import.meta.url), { workerData: data })
-    // Spins to react within nanoseconds, but not for long: on a busy machine the other thread needs the processor.
+    // Spin to react within nanoseconds, but only briefly: on a busy machine, the other thread needs the CPU.
     const awaitRound = (round: number): boolean => {
       for (let looks = 0; looks < 30_000; looks++) if (Atomics.load(words, ready) >= round) return true
       Atomics.wait(words, pause, 0, 0.1)
       return false
     }
-    // Each side wins sometimes, or it was no race. On a busy machine a round takes a thousand times as long.
+    // Each side must win sometimes, or there was no race. On a busy machine, a round takes a thousand times
+    // as long.
     const wins = () => Atomics.load(words, found)
     const end = performance.now() + 10_000
     let round = 0
@@ -157,7 +158,7 @@ describe('between threads', () => {
     ['without lines', false, 3],
     ['with lines', true, 100],
   ])(
-    'threads are terminated asleep; the next life of the same number hears the bell, %s',
+    'the doorbell wakes the next incarnation of a thread that was terminated in its sleep, %s',
     async (_, hasLines, rings) => {
       const pair = new Pair(hasLines)
       for (let life = 1; life <= 20; life++) {
@@ -168,7 +169,7 @@ describe('between threads', () => {
           expect(await pair.receive(life)).toBe(1)
         }
         const termination = echo.terminate()
-        // Rings while it is dying, and when it is dead.
+        // Ring while the thread is terminating, and again once it is dead.
         for (let i = 0; i < 5; i++) pair.ring()
         await termination
         await exit

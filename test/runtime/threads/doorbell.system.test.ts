@@ -1,4 +1,5 @@
-// The doorbell wakes a sleeping thread, and does nothing otherwise. Two threads ring each other in doorbell.long.test.ts.
+// The doorbell wakes a sleeping thread, and has no effect otherwise. doorbell.long.test.ts tests it between
+// two threads.
 
 import { setImmediate as turn } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
@@ -8,17 +9,17 @@ import { portRouterOver, Switchboard } from '../../../src/runtime/threads/port-r
 
 const idle = () => false
 
-/** Whether no thread sleeps. */
+/** Returns whether no thread is sleeping. */
 function areQuiet(bells: SharedArrayBuffer): boolean {
   return new Int32Array(bells).every((word, at) => at % 16 !== 0 || word === 0)
 }
 
-/** Rings as a thread without lines. */
+/** Rings through the shared word alone, without a message port. */
 function ring(bells: SharedArrayBuffer, thread: number): void {
   new Ringer(bells).ring(thread)
 }
 
-describe('in one thread', () => {
+describe('a doorbell within one thread', () => {
   test('a ring wakes a sleeping thread', async () => {
     const bells = createDoorbells()
     await new Promise<void>((resolve) => {
@@ -28,7 +29,7 @@ describe('in one thread', () => {
     expect(areQuiet(bells)).toBe(true)
   })
 
-  test('only the first ring of a sleep is heard, and none while the thread is awake', async () => {
+  test('only the first ring wakes a sleeping thread, and rings are ignored while it is awake', async () => {
     const bells = createDoorbells()
     let heard = 0
     const bell = new Doorbell(bells, 1, 1, () => heard++)
@@ -51,7 +52,7 @@ describe('in one thread', () => {
     expect(areQuiet(bells)).toBe(true)
   })
 
-  test('a ring between the last check and the sleep is heard', () => {
+  test('a ring between the last check and the sleep is not lost', () => {
     const bells = createDoorbells()
     let heard = 0
     const bell = new Doorbell(bells, 1, 1, () => heard++)
@@ -62,7 +63,7 @@ describe('in one thread', () => {
     expect(heard).toBe(1)
   })
 
-  test('a thread that something else woke sleeps again and is woken by the bell', async () => {
+  test('a thread that was woken by something else can sleep again and be woken by the doorbell', async () => {
     const bells = createDoorbells()
     await new Promise<void>((resolve) => {
       const bell = new Doorbell(bells, 1, 1, resolve)
@@ -74,7 +75,7 @@ describe('in one thread', () => {
     expect(Atomics.load(new Int32Array(bells), 16)).toBe(0)
   })
 
-  test('a thread that something else woke is not rung until it sleeps again', async () => {
+  test('a thread that was woken by something else ignores rings until it sleeps again', async () => {
     const bells = createDoorbells()
     let heard = 0
     const bell = new Doorbell(bells, 1, 1, () => heard++)
@@ -90,7 +91,7 @@ describe('in one thread', () => {
     bell.close()
   })
 
-  test('a closed bell is silent', async () => {
+  test('a closed doorbell never calls back', async () => {
     const bells = createDoorbells()
     let heard = 0
     const bell = new Doorbell(bells, 1, 1, () => heard++)
@@ -103,7 +104,7 @@ describe('in one thread', () => {
     expect(heard).toBe(0)
   })
 
-  test('a referenced bell keeps the process, one that is not does not', () => {
+  test('only a referenced doorbell keeps the process alive', () => {
     const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     const before = timers()
     const bell = new Doorbell(createDoorbells(), 1, 1, () => {})
@@ -119,7 +120,7 @@ describe('in one thread', () => {
     expect(timers()).toBe(before)
   })
 
-  test('a thread that is rung often gets a line, but not before it listens', async () => {
+  test('a thread that is rung often is switched to a message port, but only once it listens for one', async () => {
     const bells = createDoorbells()
     const { port1, port2 } = new MessageChannel()
     const switchboard = new Switchboard(0)
@@ -137,7 +138,7 @@ describe('in one thread', () => {
           ringer.ring(1)
         })
       }
-      // Messages on their way arrive.
+      // Let the messages in flight arrive.
       for (let i = 0; i < 10; i++) await turn()
       return notify.mock.calls.length
     }

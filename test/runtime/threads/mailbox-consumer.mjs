@@ -1,4 +1,4 @@
-// A worker that takes messages until it is terminated, and counts those that are damaged or out of order.
+// A worker that receives messages until it is terminated, and counts those that are corrupt or out of order.
 
 import { setImmediate as turn } from 'node:timers/promises'
 import { workerData } from 'node:worker_threads'

@@ -1,10 +1,10 @@
-// Messages that can be verified: life, number, and bytes derived from both. Most are small; some are larger than a
-// quarter of the ring, so that they are sent in pieces.
+// Self-verifying messages: an incarnation, a sequence number, and bytes derived from both. Most are small.
+// Some are larger than a quarter of the ring, so that they are sent in pieces.
 
 const pattern = Buffer.from(Array.from({ length: 1 << 16 }, (_, i) => (i * 167 + (i >>> 7) * 13) & 0xff))
 const headerBytes = 8
 
-/** The largest that `writeMessage` makes. */
+/** The size of the largest message that `writeMessage` creates. */
 export const messageBytesMax = 20_000
 
 function spread(life: number, number: number): number {
@@ -17,7 +17,7 @@ function lengthOf(life: number, number: number): number {
   return headerBytes + (random % 300)
 }
 
-/** Writes the message and answers its length. */
+/** Writes the message and returns its length. */
 export function writeMessage(into: Buffer, life: number, number: number): number {
   const length = lengthOf(life, number)
   into.writeUInt32LE(life, 0)
@@ -39,7 +39,7 @@ export function numberOf(bytes: Buffer, start: number): number {
   return bytes.readUInt32LE(start + 4)
 }
 
-/** True for all the bytes of one message and no others. */
+/** Returns whether the range holds exactly one intact message. */
 export function isWhole(bytes: Buffer, start: number, end: number): boolean {
   if (end - start < headerBytes) return false
   const life = lifeOf(bytes, start)

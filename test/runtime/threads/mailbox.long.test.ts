@@ -1,5 +1,5 @@
-// A mailbox between real threads: both ends run at once, and either end is terminated at any moment and replaced by a
-// new life on the same ring.
+// Tests a mailbox between real threads. Both ends run concurrently, and either end is terminated at a random
+// moment and replaced by a new incarnation on the same ring.
 
 import { once } from 'node:events'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -38,7 +38,7 @@ function start(name: string, workerData: object): Worker {
   return new Worker(new URL(name, import.meta.url), { workerData: { ...workerData, urls } })
 }
 
-test('a million messages of all sizes arrive whole and in order while both ends race', async () => {
+test('a million messages of all sizes arrive intact and in order while both ends race', async () => {
   const count = 1_000_000
   const memory = createMailbox(16 * 1024)
   const reader = new MailboxReader(memory, messageBytesMax)
@@ -61,7 +61,7 @@ test('a million messages of all sizes arrive whole and in order while both ends 
   expect([reader.dropped, reader.oversized, reader.cutOff]).toEqual([0, 0, 0])
 })
 
-test('fifty producers are terminated in mid-write: only whole messages arrive, none of a fenced life', async () => {
+test('when fifty producers are terminated mid-write, only intact messages of live incarnations arrive', async () => {
   const memory = createMailbox(16 * 1024)
   const status = new StatusTable(createStatusTable(), createCounters())
   const reader = new MailboxReader(memory, messageBytesMax)
@@ -105,7 +105,7 @@ test('fifty producers are terminated in mid-write: only whole messages arrive, n
   expect(reader.dropped).toBeGreaterThan(0)
 })
 
-test('twenty consumers are terminated in mid-read: each gets its own messages, whole and in order', async () => {
+test('when twenty consumers are terminated mid-read, each receives its own messages intact and in order', async () => {
   const memory = createMailbox(16 * 1024)
   const writer = new MailboxWriter(memory, 64 * 1024)
   const random = seededRandom(7)

@@ -1,5 +1,5 @@
-// A worker that calls through the gate: long calls of its own, or those of a real store, whose number it reports for
-// each step.
+// A worker that makes calls through the native gate. It either simulates long calls, or uses a real store and
+// reports the number of native calls in each step.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { NativeGate } from '../../../dist/runtime/threads/native-gate.js'

@@ -1,6 +1,6 @@
-// The gate before native code: a thread is never ended within a native call. From the moment `terminate` is called the
-// binding of RocksDB works with pointers that were never set (docs/internals/correctness.md); `npm run chaos -- native` ends
-// threads by the thousand.
+// Tests the native gate, which ensures that a thread is never terminated inside a native call. Once
+// `terminate` has been called, the RocksDB binding uses uninitialized pointers (see
+// docs/internals/correctness.md). `npm run chaos -- native` terminates thousands of threads.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { createNativeGate, NativeGate } from '../../../dist/runtime/threads/native-gate.js'
 import { temporary, until } from './cluster-helpers.js'
 
-/** Shared counters of the worker: calls begun, calls ended. */
+/** Starts the worker. Two shared counters hold its numbers of started and finished calls. */
 function begin(plan: { readonly dir?: string; readonly callMs?: number }) {
   const shared = createNativeGate()
   const counts = new Int32Array(new SharedArrayBuffer(8))
@@ -23,7 +23,7 @@ function begin(plan: { readonly dir?: string; readonly callMs?: number }) {
   return { worker, gate: new NativeGate(shared), begun, ended }
 }
 
-test('the gate waits for a thread in a native call, and lets it begin no other', async () => {
+test('shutting the gate waits for the native call in progress, and blocks further calls', async () => {
   const { worker, gate, begun, ended } = begin({ callMs: 100 })
   await until('a call has begun', () => begun() === 1)
   expect(ended()).toBe(0)
@@ -31,11 +31,11 @@ test('the gate waits for a thread in a native call, and lets it begin no other',
   expect([begun(), ended()]).toEqual([1, 1])
   await new Promise((resolve) => setTimeout(resolve, 150))
   expect(begun()).toBe(1)
-  // The thread waits at the gate, where it can be ended.
+  // The thread is waiting at the gate, where it is safe to terminate.
   await worker.terminate()
 })
 
-test('the same without a turn of the event loop, as when the process exits', async () => {
+test('shutting the gate synchronously, as on process exit, also waits for the call in progress', async () => {
   const { gate, begun, ended } = begin({ callMs: 100 })
   await until('a call has begun', () => begun() === 1)
   gate.shutNow()

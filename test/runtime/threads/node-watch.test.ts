@@ -1,4 +1,5 @@
-// What the log says of a node that stands still: once that it does, and once that it goes on. And when the cluster rests.
+// Tests the monitoring of nodes. A stalled node is logged once, and so is its recovery. Also tests when the
+// cluster becomes idle.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { loggedEvents } from '../../../src/client/operator/logged-events.js'
@@ -6,13 +7,14 @@ import type { StatusTable } from '../../../src/runtime/shared/status-table.js'
 import type { CorruptionReports } from '../../../src/runtime/threads/full-disk.js'
 import type { MachineEvents, NodeIncarnation } from '../../../src/runtime/threads/machine-options.js'
 
-// The watch takes Node's own timers, which a test cannot move. Paths from the root name the sources themselves, which Vitest can mock.
+// NodeWatch uses Node's own timers, which a test cannot advance. A path from the root refers to the source
+// file itself, which Vitest can mock.
 vi.mock('/src/runtime/threads/clock.js', () => ({
   now: () => Date.now(),
   setInterval: (...call: Parameters<typeof setInterval>) => setInterval(...call),
   clearInterval: (timer: NodeJS.Timeout) => clearInterval(timer),
 }))
-// Other files of this process may have loaded the watch with Node's timers already.
+// Other test files in this process may already have loaded NodeWatch with the real timers.
 vi.resetModules()
 const { NodeWatch } = await import('/src/runtime/threads/node-watch.js')
 
@@ -53,7 +55,7 @@ function watchNode() {
   return { lines, told, heart, watch, asked, status }
 }
 
-test('a node that stands still is logged once, and its return once', () => {
+test('a stalled node is logged once, and so is its recovery', () => {
   const { lines, told, heart, watch } = watchNode()
   for (const seconds of [5, 3]) {
     vi.advanceTimersByTime(10_000)
@@ -71,7 +73,7 @@ test('a node that stands still is logged once, and its return once', () => {
   watch.stop()
 })
 
-test('a short pause is not logged, and neither is the return of a node that was started anew', () => {
+test('a short pause is not logged, and neither is the recovery of a restarted node', () => {
   const { lines, told, heart, watch } = watchNode()
   heart.stoodAt = Date.now()
   vi.advanceTimersByTime(800)
@@ -88,7 +90,7 @@ test('a short pause is not logged, and neither is the return of a node that was 
   watch.stop()
 })
 
-test('the cluster rests a minute after a write, and half a second after a read', () => {
+test('the cluster becomes idle a minute after a write, and half a second after a read', () => {
   const { watch, asked, status } = watchNode()
   const isRestingAfter = (ms: number) => vi.advanceTimersByTime(ms) && status.isResting
   const ask = (writes: number) => {
@@ -106,7 +108,7 @@ test('the cluster rests a minute after a write, and half a second after a read',
   watch.stop()
 })
 
-test('the cluster does not rest while a node is about to count as slow', () => {
+test('the cluster does not become idle while a node is about to be marked as slow', () => {
   const { watch, asked, status, heart, told } = watchNode()
   vi.advanceTimersByTime(100_000)
   asked.at = Date.now()

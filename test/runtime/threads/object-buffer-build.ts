@@ -1,5 +1,5 @@
-// Compiles the object buffer for worker threads, which cannot load TypeScript on Node 20, into a directory of its own.
-// So these tests need no build of the product, and cannot meet an old one.
+// Compiles source files into a temporary directory for worker threads, which cannot load TypeScript on Node
+// 20. Tests that use it need no build of the product, and cannot pick up a stale one.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,12 +8,12 @@ import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
 export interface Built {
-  /** For `import()` in a worker. */
+  /** Returns the URL of a compiled module, for `import()` in a worker. */
   readonly url: (module: string) => string
   readonly remove: () => void
 }
 
-/** Compiles `files` (paths in the repository) and all that they import. */
+/** Compiles `files` (paths in the repository) and everything that they import. */
 export function build(files: readonly string[]): Built {
   const root = fileURLToPath(new URL('../../..', import.meta.url))
   const dir = mkdtempSync(join(tmpdir(), 'object-buffer-'))

@@ -1,5 +1,5 @@
-// A worker that reads random keys of an object buffer until the test stops it. It checks that each value is whole,
-// belongs to the key, and is not older than the last read of the key.
+// A worker that reads random keys from an object buffer until the test stops it. It checks that each value is
+// intact, belongs to the key, and is no older than the previous read of that key.
 
 import { parentPort, workerData } from 'node:worker_threads'
 

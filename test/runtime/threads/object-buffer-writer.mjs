@@ -1,6 +1,6 @@
-// A worker that writes an object buffer as a node does, until the test terminates it: it puts, flushes into a "store"
-// with one version for each key, and marks objects clean. It records accepted puts in `acknowledged` and flushed
-// versions in `stored`; both are shared and outlive the thread.
+// A worker that writes to an object buffer like a node, until the test terminates it. It puts objects,
+// flushes them to a fake store that holds one version number per key, and marks them as flushed. It records
+// accepted puts in `acknowledged` and flushed versions in `stored`. Both are shared, and outlive the thread.
 
 import { parentPort, workerData } from 'node:worker_threads'
 

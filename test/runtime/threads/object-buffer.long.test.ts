@@ -1,5 +1,5 @@
-// The object buffer between real threads: readers race with a writer that overwrites, removes and evicts continuously,
-// and writers are terminated at any moment, one after the other on the same memory.
+// The object buffer between real threads: readers race with a writer that overwrites, removes and evicts
+// continuously, and writers are terminated at any moment, one after the other on the same memory.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -45,7 +45,7 @@ interface Report {
   readonly stale: number
 }
 
-test('readers in other threads never see a torn value, and never an older one than before', async () => {
+test('readers in other threads never see a torn value, or one older than they saw before', async () => {
   const keys = 150
   const memory = createObjectBuffer(128 * 1024)
   const controls = [1, 2].map(() => new SharedArrayBuffer(8))

@@ -1,6 +1,6 @@
-// Compares the simulated world with real threads. A cluster of three nodes runs a load, one of its threads is ended,
-// and a second process opens the directory. Then nodes of the simulated world get the same inputs, life by life and
-// turn by turn, and must have the same outputs and state.
+// Checks the simulator against real threads. A cluster of three nodes runs a load while threads are killed,
+// and further processes reopen its directory. Simulated nodes then receive the same inputs, incarnation by
+// incarnation and turn by turn, and must produce the same outputs and state.
 
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -16,11 +16,13 @@ import { textOf } from './trace-digest.mjs'
 import { type LifeLine, Replay } from './trace-replay.js'
 
 const nodes = [1, 2, 3]
-/** The same as in trace-load.mjs. It is less than the load writes, so that objects are evicted and read back. */
+/** Must match trace-load.mjs. The load writes more than this, so that objects are evicted and read back. */
 const memoryBytes = 4 * 1024 * 1024
 const load = fileURLToPath(new URL('./trace-load.mjs', import.meta.url))
 
-/** Runs a part of the load in a process of its own; answers the end of the process. */
+/**
+ * Runs one part of the load in a child process. Returns its signal or exit status, followed by its stderr.
+ */
 function run(entry: string, dir: string, part: string): string {
   const args = [load, entry, dir, part]
   const { status, signal, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 180_000 })
@@ -66,7 +68,7 @@ function livesOf(traces: string, node: number): Recorded[] {
   const files = new Set(readdirSync(traces))
   for (let life = 1; files.has(`${node}-${life}.jsonl`); life++) {
     const lines = readFileSync(join(traces, `${node}-${life}.jsonl`), 'utf8').split('\n')
-    // The last line of an ended thread may be truncated.
+    // The last line of a terminated thread may be truncated.
     lines.pop()
     const image = `${node}-${life}.memory`
     const memory = files.has(image) ? readFileSync(join(traces, image)) : undefined
@@ -77,10 +79,12 @@ function livesOf(traces: string, node: number): Recorded[] {
 
 type Line = Readonly<Record<string, unknown>> & { readonly t: string }
 
-/** Numbers of calls that read from the disk. */
+/** The numbers of the calls that read from the disk. */
 type Reads = ReadonlySet<unknown>
 
-/** Changes one value in a line of each kind; undefined for a line in which the change would have no meaning. */
+/**
+ * For each kind of line, a function that alters one value, or returns undefined if that would have no effect.
+ */
 const changes: Readonly<Record<string, (line: Line, reads: Reads) => Line | undefined>> = {
   receive: (line) => copyChanged(line, 'replicate'),
   post: (line) => copyChanged(line, 'replicate'),
@@ -91,7 +95,7 @@ const changes: Readonly<Record<string, (line: Line, reads: Reads) => Line | unde
   'high-water': (line) => ({ ...line, sequence: (line['sequence'] as number) + 1 }),
 }
 
-/** An envelope of this type with one bit flipped in the fifth byte from its end, which belongs to its value. */
+/** Flips one bit in the value of an envelope of the given type, in the fifth byte from the end. */
 function copyChanged(line: Line, type: string): Line | undefined {
   const bytes = Buffer.from(line['bytes'] as string, 'base64')
   if (decodeEnvelope(bytes, 0, bytes.length).message.type !== type) return undefined
@@ -99,7 +103,7 @@ function copyChanged(line: Line, type: string): Line | undefined {
   return { ...line, bytes: bytes.toString('base64') }
 }
 
-/** The lives with the first line of this kind changed that lies in the second half of its life's. */
+/** Returns the traces with one line altered: the first of this kind in the second half of an incarnation. */
 function tampered(lives: readonly Recorded[], kind: string): Recorded[] {
   let done = false
   const changed = lives.map(({ lines, memory }) => {
@@ -118,7 +122,7 @@ function tampered(lives: readonly Recorded[], kind: string): Recorded[] {
   return changed
 }
 
-test('the simulated world makes the same states and envelopes as the threads, from the same inputs', {
+test('the simulator produces the same states and envelopes as real threads from the same inputs', {
   timeout: 600_000,
 }, async () => {
   const home = temporary()

@@ -1,4 +1,4 @@
-// A copy of the built product whose nodes write traces: test/runtime/threads/trace-recorder.mjs is planted into it.
+// Creates a copy of the build whose nodes write traces, by injecting test/runtime/threads/trace-recorder.mjs.
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
 
 const recorder = new URL('./trace-recorder.mjs', import.meta.url).href
 
-/** Makes the copy in `home`; its nodes write to `home`/traces. Returns the URL of its entry. */
+/** Creates the copy in `home`. Returns the URL of its entry point and the directory for its traces. */
 export async function buildRecording(
   home: string,
 ): Promise<{ readonly entry: string; readonly traces: string }> {

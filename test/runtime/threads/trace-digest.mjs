@@ -1,14 +1,15 @@
-// A digest of a host's whole state, the same on a thread and in the simulated world: all fields of the host, its
-// actors, journal, timers and trees, and the objects in memory.
+// Computes a digest of a dispatcher's whole state, which must be the same on a thread and in the simulator.
+// It covers all fields of the dispatcher, its actors, journal, timers and trees, and the objects in memory.
 //
-// Leaves out the ports and the store of the host, functions, and caches.
+// It omits the dispatcher's ports and store, as well as functions and caches.
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 
 /**
- * `ports`, `clocks`, `storage`, `store`: given. `admission` counts what the thread says, and is without effect here. The rest holds views
- * that are good for one turn, or scratch.
+ * The fields that are omitted. `ports`, `clocks`, `storage` and `store` are injected. `admission` counts what
+ * the thread reports, and has no effect here. The others hold scratch space, or views that are valid for only
+ * one turn.
  */
 const left = new Set([
   'ports',
@@ -30,7 +31,7 @@ export function textOf(bytes) {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')
 }
 
-/** One digest for each part, to locate a difference. */
+/** Returns one digest per component, so that a difference can be located. */
 export function digestOf({ host, memory, trees }) {
   const parts = { objects: objectsOf(memory), trees: hashOf(trees), unflushed: memory.unflushedBytes }
   for (const name of Object.keys(host).sort()) {
@@ -43,7 +44,7 @@ export function digestOf({ host, memory, trees }) {
   return parts
 }
 
-/** What is in the object buffer: keys, versions and values as they are encoded, and which of it is unflushed. */
+/** Digests the object buffer: its keys, its encoded objects, and which of them are unflushed. */
 function objectsOf(memory) {
   const objects = new Map()
   const take = (key, hash, value) => objects.set(key, `${hash} ${value.length} ${crc32(value)}`)
@@ -92,7 +93,7 @@ function visit(value, words, seen) {
     words.push(`${value instanceof Map ? 'map' : 'list'} ${value.size ?? value.length};`)
     for (const item of value) visit(item, words, seen)
   } else if (value.constructor?.name === 'Writer') {
-    // The bytes after its end were never written.
+    // The bytes beyond a writer's length are uninitialized.
     visit(value.bytes.subarray(0, value.length), words, seen)
   } else if (!(value instanceof SharedArrayBuffer)) {
     words.push('{')

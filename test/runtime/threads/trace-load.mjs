@@ -1,12 +1,14 @@
-// A process whose nodes write traces (trace-build.ts): runs one part of the load, and closes the cluster or dies.
-// Arguments: URL of the recording product's entry, directory of the cluster, name of the part.
+// A process whose nodes write traces (see trace-build.ts). It runs one part of the load, and then closes the
+// cluster or kills itself.
+//
+// Arguments: the URL of the recording build's entry point, the data directory, and the name of the part.
 
 import { setTimeout as pause } from 'node:timers/promises'
 
 const [entry, dir, part] = process.argv.slice(2)
 const { Cluster } = await import(entry)
 
-/** The application reads through the nodes, because its reads of shared memory would change the order of eviction. */
+/** The application reads through the nodes, because shared-memory reads would change the eviction order. */
 const options = {
   dir,
   nodes: 3,
@@ -39,7 +41,7 @@ async function one(index) {
   }
 }
 
-/** Sixteen at a time, so that turns are many and not large. */
+/** Runs sixteen requests at a time, to produce many small turns. */
 async function load(from, count) {
   let next = from
   const writer = async () => {
@@ -56,7 +58,7 @@ const isUp = (node) => cluster.status().nodes[node - 1]?.state === 'up'
 const isWhole = () => cluster.status().nodes.every(({ state, complete }) => state === 'up' && complete)
 
 const parts = {
-  /** Threads are ended in the middle of the load; then the process is. */
+  /** Kills threads under load, and finally the process. */
   async deaths() {
     await load(0, 600)
     for (let death = 0; death < 4; death++) {
@@ -71,7 +73,8 @@ const parts = {
     process.kill(process.pid, 'SIGKILL')
   },
   /**
-   * One node cannot reach another for a while, which makes hints. One node is blocked. Then the process is ended again.
+   * Cuts the link between two nodes for a while, which creates hints. Then stalls one node, and kills the
+   * process.
    */
   async silence() {
     await until(isWhole)
@@ -84,7 +87,7 @@ const parts = {
     await load(3800, 200)
     process.kill(process.pid, 'SIGKILL')
   },
-  /** A node loses all its data and catches up; then the cluster closes in order. */
+  /** Wipes one node and lets it catch up. Then closes the cluster gracefully. */
   async loss() {
     await until(isWhole)
     await load(4000, 300)

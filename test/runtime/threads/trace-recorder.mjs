@@ -1,9 +1,10 @@
-// Records the inputs and outputs of a node's host on its thread, one line of JSON for each, in order.
-// test/runtime/threads/trace-build.ts plants it into a copy of the build; the product has no code for it.
+// Records the inputs and outputs of a node's dispatcher as JSON Lines, in order.
+// test/runtime/threads/trace-build.ts injects it into a copy of the build, so the product contains no tracing
+// code.
 //
-// The host is entered by `receive`, `step`, `drain` and the answers of the store. Its actions follow the line of the
-// entry: reads of clocks and randomness, posted envelopes with their results, and calls of the store. Every K turns
-// there is a digest of the host's state.
+// The dispatcher is entered through `receive`, `step`, `drain` and the store's callbacks. The line for each
+// entry is followed by the dispatcher's actions: clock reads, random numbers, posted envelopes with their
+// results, and store calls. A digest of its state is recorded every `digestEveryTurns` turns.
 
 import { existsSync, openSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,12 +17,12 @@ import { digestOf, digestOfRows, digestOfWrites, textOf } from './trace-digest.m
 
 const digestEveryTurns = 40
 
-/** The life of the node on this thread, once it has begun; a thread of an application has none. */
+/** The incarnation of the node on this thread, once it has started. Undefined on application threads. */
 let life
-/** Of the host that this thread runs. */
+/** The trace of this thread's dispatcher. */
 let trace
 
-/** For scripts/copy-build.mjs: traces are written to `dir`. */
+/** Returns the patches for scripts/copy-build.mjs. Traces are written to `dir`. */
 export function plants(dir) {
   const recover = (recover) =>
     async function (sequenceSeen, latestStamp) {
@@ -91,14 +92,14 @@ function recorded(Host, ports, dir) {
   return host
 }
 
-/** The first row within these bounds; '' when there is none. */
+/** Returns the first row key within these bounds, or '' if there is none. */
 function firstRow(store, { after, before }) {
   return new Promise((resolve, reject) => {
     store.walk(after, before, 1, (error, rows) => (error ? reject(error) : resolve(rows[0]?.row ?? '')))
   })
 }
 
-/** The memory that the last life left, before the new life reads it. */
+/** Saves the memory that the previous incarnation left behind, before the new one adopts it. */
 function keepMemory(task, dir) {
   if (!task.hasPredecessor) return
   const shared = task.shared.memories[task.node]
@@ -135,7 +136,7 @@ class Trace {
     this.lines = []
   }
 
-  /** Calls from within the host are no entries. */
+  /** Records an entry into the dispatcher. Nested calls are not recorded as entries. */
   enter(event, run) {
     if (this.inside) return run()
     this.inside = true
@@ -148,7 +149,9 @@ class Trace {
     return result
   }
 
-  /** Reads for the reports of a node are no inputs of the host. */
+  /**
+   * Wraps a source of values. Reads from outside the dispatcher, such as for status reports, are not inputs.
+   */
   drawn(t, draw) {
     return () => {
       const value = draw()
@@ -160,7 +163,7 @@ class Trace {
   portsOf(ports) {
     return {
       ...ports,
-      // The waiting times of requests cannot be replayed, so they are no inputs.
+      // The waiting times of requests cannot be replayed, so admission control must not see them.
       lateness: undefined,
       now: this.drawn('now', ports.now),
       wall: this.drawn('wall', ports.wall),
@@ -229,7 +232,7 @@ class Trace {
     host.receive = (envelope) => {
       if (this.inside) return receive.call(host, envelope)
       this.enter({ t: 'receive', bytes: encode(envelope) }, () => receive.call(host, envelope))
-      // The first message is the ring, with which every life begins.
+      // The first message of every incarnation is the ring.
       if (this.received++ === 0) this.note({ t: 'digest', parts: this.look() })
     }
     host.step = () => {

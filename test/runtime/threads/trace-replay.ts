@@ -1,7 +1,7 @@
-// Replays the trace of a thread on a node of the simulated world (src/lab/sim/node.ts), turn by turn: the same envelopes,
-// times, random numbers and answers of the disk, in the same order. The node must act as the thread did: the same bytes
-// of every envelope, the same calls of the disk and reads of clocks, the same verdict at the start of a life, and the
-// same digest of its state.
+// Replays the trace of a thread on a simulated node (src/lab/sim/node.ts), turn by turn. The node receives
+// the same envelopes, times, random numbers and disk responses, in the same order. It must act exactly as the
+// thread did: the same envelope bytes, disk calls and clock reads, the same recovery verdict at the start of
+// each incarnation, and the same digests of its state.
 
 import { isDeepStrictEqual } from 'node:util'
 import { gossipDefaults } from '../../../dist/actors/gossip/gossip.js'
@@ -40,9 +40,9 @@ export interface LifeLine {
   readonly peersSaw: number
   readonly metaSequence: number
   readonly highWater: number
-  /** The first row of the log that the last life left, '' for none. */
+  /** The first log row that the previous incarnation left behind, or '' if there is none. */
   readonly logFrom: string
-  /** Whether the last life was in the same process and left its memory. */
+  /** Present if the previous incarnation ran in the same process and left its memory behind. */
   readonly predecessor?: { readonly wasComplete: boolean }
   readonly verdict: Verdict
   readonly incarnation: number
@@ -71,7 +71,7 @@ type Line =
 
 type LineOf<T extends Line['t']> = Extract<Line, { t: T }>
 
-/** The thread died here. */
+/** Thrown at the point in the trace where the thread died. */
 class TraceEnds extends Error {}
 
 export interface Counts {
@@ -81,11 +81,11 @@ export interface Counts {
   posts: number
   calls: number
   digests: number
-  /** Lives whose thread was ended in the middle of a turn. */
+  /** The number of incarnations whose thread was terminated in the middle of a turn. */
   cut: number
-  /** Reads and walks that were answered. */
+  /** The number of completed reads and walks. */
   read: number
-  /** The number of these that were answered with the state of the disk shortly after the call. */
+  /** The number of those that saw a later state of the disk than the one at the time of the call. */
   overtaken: number
 }
 
@@ -117,7 +117,7 @@ export class Replay implements SimNodeWorld {
   readonly reapAfterMs: number
   readonly gossipEveryMs: number
   readonly rarely = undefined
-  /** Nothing changes the n of its buckets. */
+  /** The load never changes the n of a bucket. */
   readonly copiesWanted = undefined
   readonly draws: NodeDraws
   readonly members: SimNodeWorld['members']
@@ -131,7 +131,7 @@ export class Replay implements SimNodeWorld {
   private wasCut = false
   private readonly writer = new Writer()
 
-  /** `memoryBytes`: of the object buffer, as the cluster was told. */
+  /** `memoryBytes` is the size of the object buffer that the cluster was configured with. */
   constructor(first: LifeLine, memoryBytes: number) {
     this.life = first
     this.ring = ringFromJson(first.ring)
@@ -148,7 +148,8 @@ export class Replay implements SimNodeWorld {
     this.members = {
       gossip: (_thread, kept) => {
         const history = decodeHistory(bytesOf(this.life.history))
-        // The thread merged the history on its disk with the one from its start; the simulated disk has no more.
+        // The thread merged the history on its disk with the one it was started with. The simulated disk must
+        // add nothing to that.
         const merged = kept === undefined ? history : mergeHistories(history, kept)
         this.same('history', textOf(encodeHistory(merged)), this.life.history)
         const { everyMs, seeds } = this.life
@@ -158,9 +159,12 @@ export class Replay implements SimNodeWorld {
     this.node = new SimNode(this, first.node)
   }
 
-  // -- lives --------------------------------------------------------------------------------------------
+  // -- incarnations -------------------------------------------------------------------------------------
 
-  /** Replays one life. `memory`: the memory that the last life left; needed when that one ended within a turn. */
+  /**
+   * Replays one incarnation. `memory` is the image that the previous incarnation left behind, which is needed
+   * if it died in the middle of a turn.
+   */
   play(lines: readonly unknown[], memory: Uint8Array | undefined): void {
     const [life, ...rest] = lines as [LifeLine, ...Line[]]
     this.life = life
@@ -181,7 +185,7 @@ export class Replay implements SimNodeWorld {
     }
   }
 
-  /** The end of the last life: of the thread, of the process, or with all data of the node. */
+  /** Ends the previous incarnation the way it really ended: by a thread crash, a process crash or a wipe. */
   private end(memory: Uint8Array | undefined): void {
     const { node, life, inside } = this
     this.store?.apply(() => this.isAsFound())
@@ -190,14 +194,17 @@ export class Replay implements SimNodeWorld {
     if (life.predecessor !== undefined) {
       node.die()
       if (this.wasCut && memory !== undefined) new Uint8Array(node.memory as SharedArrayBuffer).set(memory)
-      // A thread says 20 times a second whether it is complete, and may die before it does.
+      // A thread publishes its completeness 20 times a second, and may die before it does.
       const words = new Int32Array(node.memory as SharedArrayBuffer)
       words[headerWord.isNodeComplete] = life.predecessor.wasComplete ? 1 : 0
     } else if (life.generation === 1) node.loseMemory('process')
     else node.wipe()
   }
 
-  /** A batch or a deletion of the log in progress may be on the disk or not; the trace of the next life tells. */
+  /**
+   * Returns whether the disk is as the next incarnation found it. A batch or log deletion that was in flight
+   * may or may not have been applied, and only the next trace tells which.
+   */
   private isAsFound(): boolean {
     const { life, node } = this
     const row = node.disk.peek(metaRow)
@@ -209,12 +216,12 @@ export class Replay implements SimNodeWorld {
     return (row === undefined ? 0 : decodeMeta(row).sequence) >= life.metaSequence && logFrom === life.logFrom
   }
 
-  /** Private fields of a node of the simulated world. */
+  /** Exposes private fields of the simulated node. */
   private get inside(): { highWater: number | undefined } {
     return this.node as unknown as { highWater: number | undefined }
   }
 
-  /** Checks that the life begins with the same state as on the thread. */
+  /** Checks that the incarnation starts in the same state as on the thread. */
   private beginning(): void {
     const { life, node } = this
     this.take('end')
@@ -222,7 +229,7 @@ export class Replay implements SimNodeWorld {
     this.same('bytes of memory', node.memory?.byteLength, life.memoryBytes)
     this.same('sequence', node.storage?.sequence, life.sequence)
     this.same('batch on the disk', node.meta?.sequence ?? 0, life.metaSequence)
-    // Skips the ring, which a simulated node takes from the world.
+    // Skip the ring message, because a simulated node takes the ring from the world.
     const { message } = decode(this.take('receive').bytes)
     if (message.type !== 'ring-changed') throw this.fault(`the first message is ${message.type}`)
     this.same('ring', ringToJson(message.ring), ringToJson(this.ring))
@@ -260,7 +267,7 @@ export class Replay implements SimNodeWorld {
       )
   }
 
-  /** All rows that the node's disk has. */
+  /** The simulated disk of the node. */
   get disk(): MemoryStore {
     return this.node.disk
   }
@@ -327,7 +334,7 @@ export class Replay implements SimNodeWorld {
 
   note(): void {}
 
-  /** No other. */
+  /** The replay has no other nodes. */
   readonly nodes = new Map<number, SimNode>()
 
   died(_node: SimNode, reason: string): void {
@@ -346,7 +353,7 @@ export class Replay implements SimNodeWorld {
     return this.life.peersSaw
   }
 
-  /** The last thing that a node does before it makes its host. */
+  /** This is the node's last call before it creates its dispatcher. */
   wrapStore(_node: number, store: SimNode['disk'] | object): HeldStore {
     this.begun = true
     this.take('new')
@@ -375,7 +382,7 @@ function decode(text: string): Envelope {
   return decodeEnvelope(bytes, 0, bytes.length)
 }
 
-/** As in JSON: without undefined fields. */
+/** Normalizes a value through JSON, which drops undefined fields. */
 function plain(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value ?? null))
 }

@@ -1,6 +1,6 @@
-// The disk of a replayed node: the simulated disk (storage/memory-store), which answers when the thread's store did. A
-// batch takes effect at its answer, or earlier when another answer shows its effect. Each read must give the same
-// answer as RocksDB.
+// The disk of a replayed node: a memory store that responds exactly when the thread's store did. A batch
+// takes effect when it is acknowledged, or earlier if another response shows its effect. Each read must
+// return the same result as RocksDB did.
 
 import type { MemoryStore } from '../../../dist/storage/memory-store.js'
 import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../../../dist/storage/store.js'
@@ -34,9 +34,9 @@ interface Look {
 
 export class HeldStore implements Store {
   private readonly inner: MemoryStore
-  /** Notes a call, and answers its number on the thread. */
+  /** Checks a call against the trace, and returns the number that it had on the thread. */
   private readonly called: (call: Omit<Call, 'number'>) => number
-  /** Lets the inner store answer. */
+  /** Runs the pending callbacks of the inner store. */
   private readonly pump: () => void
   private readonly changes = new Map<number, Change>()
   private readonly looks = new Map<number, Look>()
@@ -108,8 +108,8 @@ export class HeldStore implements Store {
   }
 
   /**
-   * Applies pending writes in order, until the disk matches the answers. A read in the meantime may or may not have
-   * seen them.
+   * Applies pending writes in order, until `isThere` returns true. A concurrent read may or may not have seen
+   * them.
    */
   apply(isThere = () => false): void {
     for (const change of this.changes.values()) {
@@ -122,14 +122,14 @@ export class HeldStore implements Store {
     this.pump()
   }
 
-  /** The thread's store has answered. */
+  /** Delivers a response of the thread's store. */
   answer({ number, error, rows }: Answer): void {
-    // An orderly close fails the reads in progress; the life is over, and no actor waits for them.
+    // A graceful close fails the reads in flight. The incarnation is over, so no actor is waiting for them.
     if (error === 'the store is closed' && this.looks.delete(number)) return
     if (error !== undefined) throw new Error(`call ${number} failed on the thread: ${error}`)
     const change = this.changes.get(number)
     if (change !== undefined) {
-      // Does not wait for later calls: the thread may die before them.
+      // Do not apply later calls: the thread may die before they take effect.
       if (!change.applied) this.apply(() => change.applied)
       this.changes.delete(number)
       change.done(undefined)
@@ -138,7 +138,7 @@ export class HeldStore implements Store {
     const look = this.looks.get(number)
     if (look === undefined) throw new Error(`call ${number} was answered on the thread and never made here`)
     const seen = () => look.seen.find(({ flat }) => digestOfRows(flat) === rows)
-    // One after the other, and no more of them than it takes.
+    // Apply pending writes one at a time, and only as many as are needed to match the result.
     if (seen() === undefined) {
       this.apply(() => {
         look.look()

@@ -1,4 +1,4 @@
-// Threads that want to update one key get their turns in the order in which they arrived.
+// Threads that want to update the same key are served in FIFO order.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
@@ -6,7 +6,7 @@ import { createLeases, type Lease, Leases } from '../../../src/runtime/threads/l
 
 const line = { low: 0xffff_fffd, high: 0x7fff_ffff, isLine: true }
 
-/** The threads join one after the other, in an order that differs from that of their numbers. */
+/** Queues the threads one after another, in an order that differs from the order of their numbers. */
 async function join(count: number, msMax = 60_000) {
   const memory = createLeases()
   const dead = new Set<number>()
@@ -21,7 +21,7 @@ async function join(count: number, msMax = 60_000) {
   return { threads, dead }
 }
 
-test('forty threads are served in order, and a thread that comes back goes to the end', async () => {
+test('forty threads are served in order, and a returning thread goes to the end of the queue', async () => {
   const { threads } = await join(40)
   for (let turn = 0; turn < 80; turn++) {
     const served = threads.filter(({ take }) => take().ahead === undefined)
@@ -34,7 +34,7 @@ test('forty threads are served in order, and a thread that comes back goes to th
   }
 })
 
-test('a thread that gives up or dies lets no later thread overtake', async () => {
+test('the queue keeps its order when a thread gives up or dies', async () => {
   const { threads, dead } = await join(4)
   const [first, second, third, last] = threads
   third?.leases.release(third.place)

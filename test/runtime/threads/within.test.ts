@@ -1,4 +1,5 @@
-// A wait ends with its work, its time limit or its signal, whichever is first, and leaves nothing behind.
+// `within` settles on the first of three events: the work finishes, the time limit expires, or the signal is
+// aborted. It leaves no listener behind.
 
 import { getEventListeners } from 'node:events'
 import { expect, test } from 'vitest'
@@ -7,17 +8,17 @@ import { within } from '../../../src/runtime/threads/within.js'
 const never = new Promise<string>(() => {})
 const late = () => new Error('late')
 
-test('a wait has the result or the error of its work', async () => {
+test('a wait passes on the result or the error of its work', async () => {
   expect(await within(Promise.resolve('done'), { ms: 60_000, late })).toBe('done')
   await expect(within(Promise.reject(new Error('failed')), { ms: 60_000, late })).rejects.toThrow('failed')
 })
 
-test('a wait that takes too long fails, or ends with undefined', async () => {
+test('a wait that times out rejects, or resolves to undefined', async () => {
   await expect(within(never, { ms: 1, late })).rejects.toThrow('late')
   expect(await within(never, { ms: 1 })).toBeUndefined()
 })
 
-test('an aborted signal ends the wait, also one that was aborted before', async () => {
+test('a signal aborts the wait, even if it was already aborted', async () => {
   const ending = new AbortController()
   const { signal } = ending
   const waits = [within(never, { signal }), within(never, { signal, aborted: () => new Error('mine') })]

@@ -1,4 +1,4 @@
-// What the carrier of a home hears of the nodes: from a node's notes to the watch.
+// Tests how the replicator of a home learns of writes: from a node's change log to the replicator's watch.
 
 import { expect, test } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
@@ -43,7 +43,7 @@ function watching(watch: Pick<BucketWatch, 'copied'>) {
 
 const key = (name: string) => `carts\0${name}` as Key
 
-test('a watch on copies hears each new one by its key, in one message for several turns', () => {
+test('a watch on copies receives the key of each new copy, batched over several turns', () => {
   const heard: string[] = []
   const { log, flush, sent, events } = watching({ copied: (name) => heard.push(name) })
   const stamp = clockTimestamp(wall)
@@ -58,7 +58,7 @@ test('a watch on copies hears each new one by its key, in one message for severa
   expect([sent.length, events]).toEqual([2, []])
 })
 
-test('it hears of a repair when several replicas have told, like all others', () => {
+test('a watch on copies ignores a repair that only one replica has reported', () => {
   const heard: string[] = []
   const { log, flush, events } = watching({ copied: (name) => heard.push(name) })
   const old = objectOf(clockTimestamp(wall - 2 * oldAfterMs))
@@ -67,7 +67,7 @@ test('it hears of a repair when several replicas have told, like all others', ()
   expect([heard, events]).toEqual([[], []])
 })
 
-test('a watch on events of the same bucket hears of them at once', () => {
+test('a watch on events is notified in every turn, without batching', () => {
   const { log, flush, sent } = watching({})
   for (const turn of [1, 2, 3]) {
     log.stored(key('ann'), hash, objectOf(clockTimestamp(wall + turn)), wall)
