@@ -17,7 +17,7 @@ export function script(name: string): string {
   return fileURLToPath(new URL(name, import.meta.url))
 }
 
-/** A child whose lines are read as they come. */
+/** A child process whose output is collected line by line. */
 export class Child {
   readonly lines: string[] = []
   private readonly process: ChildProcess
@@ -50,7 +50,7 @@ export class Child {
     })
   }
 
-  /** Like the out-of-memory killer: the child gets no chance to do anything. Waits until it is gone. */
+  /** Kills the child with SIGKILL, like the OOM killer, and waits until it has exited. */
   async kill(): Promise<void> {
     const closed = once(this.process, 'close')
     this.process.kill('SIGKILL')

@@ -1,7 +1,10 @@
-// Commits to a store on disk and prints DONE with the number after each commit at the given level. When a commit fails,
-// it prints FAILED with the reason, and then the answer of the next commit. Arguments: URL of the compiled module, then
-// a JSON of { dir, count, writes, bytes, level, every, options, redo }: every `every`-th commit is at `level`, the
-// others at 'os' and without output. Without a count it runs until it is killed. `redo`: only rows of the redo log.
+// A child process that commits to a store on disk. It prints DONE and the commit's number after each commit
+// at the given level. If a commit fails, it prints FAILED with the reason, followed by the error of the next
+// commit.
+//
+// Arguments: the URL of the compiled module, and the JSON of { dir, count, writes, bytes, level, every,
+// options, redo }. Every `every`-th commit is at `level`, and the others are silent and at level 'os'.
+// Without `count`, it runs until it is killed. With `redo`, it writes only rows of the redo log.
 
 import { writeSync } from 'node:fs'
 

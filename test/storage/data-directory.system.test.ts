@@ -1,4 +1,5 @@
-// The data directory: created once, opened by one process at a time, and never written to by a refused opening.
+// Tests the data directory. It is created once and opened by one process at a time, and a refused attempt to
+// open it writes nothing.
 
 import {
   chmodSync,
@@ -65,8 +66,8 @@ function rewrite(change: (identity: Record<string, unknown>) => void): void {
   replaceFile(path, JSON.stringify(identity))
 }
 
-describe('a directory that is not there', () => {
-  it('is made, private, with an identity and a place for each node', () => {
+describe('a missing directory', () => {
+  it('is created with private permissions, an identity and a subdirectory for each node', () => {
     dir = join(place.path, 'some', 'where', 'data')
     const made = make()
     expect(made.created).toBe(true)
@@ -97,8 +98,8 @@ describe('a directory that is not there', () => {
   })
 })
 
-describe('a directory that is there', () => {
-  it('is opened with the options that it was made with, given or not', () => {
+describe('an existing directory', () => {
+  it('opens with the options that it was created with, whether or not they are given', () => {
     const { identity } = make()
     for (const wanted of [anything, five, { ...anything, nodes: 5 }]) {
       const again = openDataDirectory(dir, wanted, '9.9.9')
@@ -130,14 +131,15 @@ describe('a directory that is there', () => {
   ]
 
   it.each([1, 2, 3].flatMap((older) => writers.map(([when, write]) => [older, when, write] as const)))(
-    'of format %i becomes one of this when %s, so that no older version opens it again',
+    'of format %i is upgraded when %s, so that older versions no longer open it',
     (older, _when, write) => {
       const { identity } = make()
       const { needs: _, ...was } = { ...identity, format: older }
       replaceFile(join(dir, 'ringspun.json'), JSON.stringify(was))
       const before = contents(dir)
       const directory = openDataDirectory(dir, anything, '9.9.9')
-      // Nothing is written yet: if the process ends here, the older version can still open it.
+      // Nothing has been written yet. If the process exits here, the older version can still open the
+      // directory.
       expect(contents(dir)).toEqual(before)
       write(directory)
       directory.close()
@@ -147,7 +149,7 @@ describe('a directory that is there', () => {
     },
   )
 
-  it('may be empty, a link, a fresh file system, or left by an opening that was cut short', () => {
+  it('may be empty, a symbolic link, a fresh file system, or left over from an interrupted open', () => {
     mkdirSync(join(place.path, 'real', 'lost+found'), { recursive: true })
     writeFileSync(join(place.path, 'real', 'LOCK'), '')
     writeFileSync(join(place.path, 'real', 'ringspun.json.new'), '{"form')
@@ -156,7 +158,7 @@ describe('a directory that is there', () => {
     expect(make(anything).created).toBe(false)
   })
 
-  it('has its missing node directories made again', () => {
+  it('has its missing node directories recreated', () => {
     make()
     rmSync(join(dir, 'node-5'), { recursive: true })
     expect(make().created).toBe(false)
@@ -164,7 +166,7 @@ describe('a directory that is there', () => {
   })
 })
 
-describe('is refused, and nothing is written:', () => {
+describe('opening is refused without any write for', () => {
   const cases: readonly [string, RingspunError['code'], RegExp, () => void, WantedLayout?][] = [
     [
       'other nodes',
@@ -249,13 +251,13 @@ describe('is refused, and nothing is written:', () => {
     expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
   })
 
-  it.skipIf(process.getuid?.() === 0)('one that cannot be written to (skipped for root)', () => {
+  it.skipIf(process.getuid?.() === 0)('a directory that is not writable (skipped for root)', () => {
     mkdirSync(dir, { mode: 0o500 })
     expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
     chmodSync(dir, 0o700)
   })
 
-  it.skipIf(process.platform !== 'linux')('one that cannot be made', () => {
+  it.skipIf(process.platform !== 'linux')('a directory that cannot be created', () => {
     dir = '/proc/ringspun/data'
     expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
   })
@@ -340,7 +342,7 @@ describe('a JSON file of the directory', () => {
     directory.close()
   })
 
-  it('is replaced beside other work, and an earlier value never takes the place of a later one', async () => {
+  it('is replaced asynchronously, and an earlier value never overwrites a later one', async () => {
     const directory = openDataDirectory(dir, five, version)
     await Promise.all([1, 2, 3].map((value) => directory.replaceJson('home.json', value)))
     expect(directory.readJson('home.json')).toBe(3)
@@ -355,7 +357,7 @@ describe('a JSON file of the directory', () => {
     expect(readdirSync(dir).filter((name) => name.startsWith('home'))).toEqual(['home.json'])
   })
 
-  it('that is damaged is refused with its name', () => {
+  it('that is corrupt is refused with its file name', () => {
     const directory = openDataDirectory(dir, five, version)
     replaceFile(join(dir, 'buckets.json'), '{')
     expect(() => directory.readJson('buckets.json')).toThrow(/corrupt buckets\.json/)

@@ -1,4 +1,4 @@
-// Errors that say that a disk is full, and the check for free space, which leaves no file behind.
+// Tests the detection of disk-full errors, and the check for free space, which must leave no file behind.
 
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,7 +17,7 @@ test.each([
   ['While appending to file: /data/objects/000012.log: Disk quota exceeded', true],
   ['EIO: i/o error, fdatasync', false],
   ['While open a file for appending: /ENOSPC/000012.log: Permission denied', false],
-])('%s: %s', (message, isFull) => {
+])('"%s" means that the disk is full: %s', (message, isFull) => {
   expect(isDiskFull(new Error(message))).toBe(isFull)
 })
 

@@ -1,4 +1,4 @@
-// The faulty store: every fault of a plan happens where it is planned, and nowhere else.
+// Tests the fault-injecting store. Every fault in a plan happens where it is planned, and nowhere else.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.js'
@@ -23,7 +23,7 @@ function open(...plan: Fault[]) {
 const failed = (reason: string) => ({ code: 'storage-failed', outcome: 'indeterminate', details: { reason } })
 
 describe('a commit that fails', () => {
-  it('has no effect, and the store takes no more until it is healed', async () => {
+  it('has no effect, and the store refuses further writes until it is healed', async () => {
     const { store, inner } = open({ type: 'fail', call: 'commit', when: { first: 2, last: 2 }, error: 'EIO' })
     await commit(store, [put('a', '1')])
     await expect(commit(store, [put('b', '1')])).rejects.toMatchObject(failed('EIO'))
@@ -35,7 +35,7 @@ describe('a commit that fails', () => {
     expect(await rowsOf(store)).toEqual(['a', 'd'])
   })
 
-  it('may land all the same', async () => {
+  it('may be applied nevertheless', async () => {
     const { store, inner } = open({
       type: 'fail',
       call: 'commit',
@@ -61,7 +61,7 @@ describe('a sync that fails', () => {
 })
 
 describe('a full disk', () => {
-  it('refuses what does not fit and all that follows', async () => {
+  it('refuses the commit that does not fit, and all later ones', async () => {
     const { store } = open({ type: 'full', bytes: 10 })
     await commit(store, [put('a', '1234')])
     await expect(commit(store, [put('b', '123456')])).rejects.toMatchObject(failed('ENOSPC'))
@@ -71,7 +71,7 @@ describe('a full disk', () => {
 })
 
 describe('a commit that is lost', () => {
-  it('is answered like any other, and is not there', async () => {
+  it('is acknowledged like any other, but has no effect', async () => {
     const { store } = open({ type: 'lose', when: { first: 2, last: 3 } })
     for (const row of ['a', 'b', 'c', 'd']) await commit(store, [put(row, '1')], 'disk')
     expect(await rowsOf(store)).toEqual(['a', 'd'])
@@ -79,7 +79,7 @@ describe('a commit that is lost', () => {
 })
 
 describe('a row with a flipped bit', () => {
-  it('is wrong in reads and walks, and right in the store', async () => {
+  it('is corrupt in reads and walks, but intact in the underlying store', async () => {
     const { store, inner } = open({ type: 'rot', rows: 'o', chance: 1 })
     const value = Buffer.alloc(50)
     await commit(store, [
@@ -108,7 +108,7 @@ describe('a row with a flipped bit', () => {
 })
 
 describe('a row that cannot be read', () => {
-  it('gets an error in its place, and the others their values; a walk over it fails', async () => {
+  it('yields an error while other rows yield their values, and fails a walk over it', async () => {
     const { store } = open({ type: 'unreadable', rows: 'b', chance: 1 })
     await commit(store, [put('a', '1'), put('b', '1'), put('c', '1')])
     const values = await readTexts(store, 'a', 'b', 'c', 'missing')
@@ -135,7 +135,7 @@ describe('a read or walk that fails', () => {
 })
 
 describe('a slow disk', () => {
-  it('answers after the sum of the planned delays, and applies commits in order', async () => {
+  it('responds after the sum of the planned delays, and applies commits in order', async () => {
     const { store, delays } = open(
       { type: 'delay', call: 'commit', when: { first: 2, last: 3 }, delay: 200 },
       { type: 'delay', call: 'commit', when: { first: 3, last: 3 }, delay: 50 },

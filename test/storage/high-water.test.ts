@@ -1,4 +1,5 @@
-// The high-water file: the last batch that a node has acknowledged, kept beside its store.
+// Tests the high-water file, which is kept next to a node's store and records the last batch that the node
+// has acknowledged.
 
 import fs, {
   closeSync,
@@ -38,7 +39,7 @@ function last(): number | undefined {
   return file.last?.sequence
 }
 
-/** Overwrites bytes of the file, as a torn write or a rotten sector would. */
+/** Overwrites bytes of the file, as a torn write or a bad sector would. */
 function damage(position: number, bytes: Uint8Array): void {
   const file = openSync(path, 'r+')
   writeSync(file, bytes, 0, bytes.length, position)
@@ -51,7 +52,7 @@ describe('a high-water file', () => {
     expect(statSync(path).mode & 0o777).toBe(0o600)
   })
 
-  it('is unused when it was made with the cluster, until the first note', () => {
+  it('that was created with the cluster counts as unused until its first note', () => {
     const isUnused = () => {
       const file = openHighWater(path)
       file.close()
@@ -74,14 +75,14 @@ describe('a high-water file', () => {
     expect(last()).toBe(2)
   })
 
-  it('returns the last note, with its incarnation, in the next life', () => {
+  it('returns the last note and its incarnation when it is reopened', () => {
     note(1, 2, 3)
     const file = openHighWater(path)
     file.close()
     expect(file.last).toEqual({ incarnation, sequence: 3 })
   })
 
-  it('does not need to be closed or synced: a note is there when the call returns', () => {
+  it('makes a note visible immediately, without a close or an fsync', () => {
     const file = openHighWater(path)
     file.note(incarnation, 41)
     file.note(incarnation, 42)
@@ -106,12 +107,12 @@ describe('a high-water file', () => {
       expect(calls).toBe(0)
       file.note(incarnation, 3, true)
       expect(calls).toBe(1)
-      // One fsync for each request, each after the end of the last.
+      // Each request gets one fsync, which starts after the previous one has finished.
       file.note(incarnation, 4, true)
       file.syncBehind()
       file.note(incarnation, 5, true)
       expect(calls).toBe(1)
-      // A batch that a power cut may take is noted only later, because its note might be lost too.
+      // A batch that a power failure could lose is noted only later, because its note might be lost too.
       file.note(incarnation, 6)
       expect(last()).toBe(5)
       await vi.waitUntil(() => done.length > 0)
@@ -130,7 +131,7 @@ describe('a high-water file', () => {
     expect(last()).toBe(7)
   })
 
-  it('never overwrites its last note, not even with the first of a new life', () => {
+  it('never overwrites its last note, not even with the first note after it is reopened', () => {
     note(1)
     for (let sequence = 2; sequence < 8; sequence++) {
       note(sequence)

@@ -1,5 +1,5 @@
-// Opens a data directory, prints OPEN or the code of the refusal, and keeps it open until it is killed. Arguments: URL
-// of the compiled module, the directory.
+// A child process that opens a data directory and holds it until it is killed. It prints OPEN, or REFUSED
+// with the error code. Arguments: the URL of the compiled module, and the directory.
 
 import { writeSync } from 'node:fs'
 

@@ -1,5 +1,5 @@
-// The small files of a data directory: one damaged byte, in a file or in its second copy, changes nothing. What an earlier version has
-// written later counts.
+// Tests the JSON files of a data directory. One corrupt byte in a file or in its second copy does no harm. A
+// later write by an older version of ringspun takes precedence.
 
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,14 +20,14 @@ afterEach(() => place.remove())
 const copy = () => `${path}.new`
 const bytesOf = (file: string) => (existsSync(file) ? readFileSync(file, 'latin1') : undefined)
 
-/** As versions without copies write: beside the file, and then over it. */
+/** Writes like older versions, which keep no second copy: to a temporary file that is then renamed. */
 function writeAsBefore(text: string): void {
   writeFileSync(copy(), text)
   renameSync(copy(), path)
 }
 
-describe('a damaged byte', () => {
-  it.each(['buckets.json', 'buckets.json.new'])('anywhere in %s is found and mended', (file) => {
+describe('a corrupt byte', () => {
+  it.each(['buckets.json', 'buckets.json.new'])('anywhere in %s is detected and repaired', (file) => {
     const damaged = join(place.path, file)
     const both = [bytesOf(path), bytesOf(copy())]
     const whole = readFileSync(damaged)
@@ -43,7 +43,7 @@ describe('a damaged byte', () => {
     }
   })
 
-  it('in both is refused', () => {
+  it('in both copies causes an error', () => {
     writeFileSync(path, '{"carts": {"n": 2, "generation": 3}}')
     writeFileSync(copy(), (bytesOf(copy()) as string).replace('"generation": 2', '"generation": 4'))
     expect(() => readJson(path)).toThrow('neither the file nor its second copy matches the checksum')
@@ -51,7 +51,7 @@ describe('a damaged byte', () => {
 })
 
 describe('a lost file', () => {
-  it('comes back from its copy, and a lost copy from the file', () => {
+  it('is restored from its copy, and a lost copy from the file', () => {
     for (const lost of [path, copy()]) {
       rmSync(lost)
       expect(readJson(path)).toEqual(value)
@@ -61,7 +61,7 @@ describe('a lost file', () => {
     }
   })
 
-  it('without a copy is not there', () => {
+  it('is reported as absent if its copy is lost too', () => {
     for (const file of [path, copy()]) rmSync(file)
     expect(readJson(path)).toBeUndefined()
     expect(repairJson(path)).toBe(false)
@@ -69,8 +69,8 @@ describe('a lost file', () => {
   })
 })
 
-describe('a version without copies', () => {
-  it('writes later, and its value counts', () => {
+describe('an older version that keeps no second copy', () => {
+  it('can overwrite the file, and its value wins', () => {
     writeAsBefore('{"carts": {"generation": 3}}')
     expect(readJson(path)).toEqual({ carts: { generation: 3 } })
     expect(repairJson(path)).toBe(false)
@@ -79,7 +79,7 @@ describe('a version without copies', () => {
   })
 
   it.each(['', '{\n  "carts": {\n', '{"carts": {}}'])(
-    'dies while it writes %j: nothing has changed',
+    'changes nothing if it dies after writing %j',
     (text) => {
       writeFileSync(copy(), text)
       expect(readJson(path)).toEqual(value)

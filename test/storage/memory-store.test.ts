@@ -1,4 +1,4 @@
-// The memory store as the disk of the simulated world: what survives a crash.
+// Tests what survives a crash of the memory store, which is the disk of the simulator.
 
 import { describe, expect, it } from 'vitest'
 import { createMemoryStore, type MemoryStore } from '../../src/storage/memory-store.js'
@@ -6,7 +6,7 @@ import { commit, deleteRange, put, read, readTexts, remove, rowsOf } from './sto
 
 const open = (): MemoryStore => createMemoryStore((task) => queueMicrotask(task))
 
-/** 'a' on disk; then 'b', 'c', a new 'a', and no 'b', each in the log only. */
+/** Commits 'a' to disk. Then, without an fsync, puts 'b', 'c' and a new 'a', and deletes 'b'. */
 async function fiveCommits(): Promise<MemoryStore> {
   const store = open()
   await commit(store, [put('a', 'old')], 'disk')
@@ -17,22 +17,22 @@ async function fiveCommits(): Promise<MemoryStore> {
   return store
 }
 
-describe('a process that dies', () => {
-  it('leaves every commit', async () => {
+describe('a process crash', () => {
+  it('keeps every commit', async () => {
     const left = (await fiveCommits()).crash('process')
     expect(await readTexts(left, 'a', 'b', 'c')).toEqual(['new', undefined, '1'])
     expect(await rowsOf(left)).toEqual(['a', 'c'])
     expect(left.size).toBe(2)
   })
 
-  it('leaves unsynced commits in the log, where a power cut may still take them', async () => {
+  it('leaves unsynced commits in the log, where a power failure may still lose them', async () => {
     const left = (await fiveCommits()).crash('process').crash('power')
     expect(await readTexts(left, 'a', 'b', 'c')).toEqual(['old', undefined, undefined])
     expect(await rowsOf(left)).toEqual(['a'])
   })
 })
 
-describe('a power cut', () => {
+describe('a power failure', () => {
   it.each([
     [0, ['old', undefined, undefined]],
     [0.19, ['old', undefined, undefined]],
@@ -40,19 +40,19 @@ describe('a power cut', () => {
     [0.4, ['old', '1', '1']],
     [0.6, ['new', '1', '1']],
     [0.999, ['new', undefined, '1']],
-  ])('that keeps %d of the log leaves its oldest part', async (keep, expected) => {
+  ])('that keeps %d of the log keeps its oldest part', async (keep, expected) => {
     const left = (await fiveCommits()).crash('power', keep)
     expect(await readTexts(left, 'a', 'b', 'c')).toEqual(expected)
     expect(await readTexts(left.crash('power'), 'a', 'b', 'c')).toEqual(expected)
   })
 
-  it('keeps every commit before one at level disk, of any rows', async () => {
+  it('keeps every commit that precedes an fsynced one, whichever rows it wrote', async () => {
     const store = await fiveCommits()
     await commit(store, [put('z', '1')], 'disk')
     expect(await readTexts(store.crash('power'), 'a', 'b', 'c', 'z')).toEqual(['new', undefined, '1', '1'])
   })
 
-  it('brings back a range that was deleted in the log only', async () => {
+  it('restores a range whose deletion was not fsynced', async () => {
     const store = open()
     await commit(store, [put('a', '1'), put('b', '1')], 'disk')
     await deleteRange(store, 'a', 'c')
@@ -62,7 +62,7 @@ describe('a power cut', () => {
 })
 
 describe('a store that has crashed', () => {
-  it('answers calls in progress with an error, though they may have taken effect', async () => {
+  it('fails the calls in flight, though they may have taken effect', async () => {
     const store = open()
     const underWay = commit(store, [put('a', '1')], 'disk')
     const left = store.crash('power')
@@ -81,7 +81,7 @@ describe('a store that has crashed', () => {
 })
 
 describe('callbacks', () => {
-  it('wait until the scheduler runs them; the state does not', () => {
+  it('are deferred until the scheduler runs them, but the state changes immediately', () => {
     const tasks: (() => void)[] = []
     const store = createMemoryStore((task) => void tasks.push(task))
     const seen: string[] = []
@@ -97,7 +97,7 @@ describe('callbacks', () => {
     const store = open()
     const megabyte = Buffer.alloc(1_000_000)
     for (let i = 0; i < 20; i++) await commit(store, [{ row: `${i}`, value: megabyte }], 'os')
-    // The first 16 MiB were written back; a power cut takes at most the rest.
+    // The first 16 MiB were written back, so a power failure loses at most the rest.
     expect(store.crash('power').size).toBeGreaterThanOrEqual(16)
   })
 })

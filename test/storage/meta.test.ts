@@ -17,7 +17,7 @@ const meta: fc.Arbitrary<Meta> = fc.record({
 })
 
 describe('the meta row', () => {
-  it('comes back as it was', () => {
+  it('survives a round trip', () => {
     fc.assert(
       fc.property(meta, (each) => {
         expect(decodeMeta(encodeMeta(each))).toEqual(each)
@@ -25,7 +25,7 @@ describe('the meta row', () => {
     )
   })
 
-  it('distinguishes "owes everything" from "owes nothing"', () => {
+  it('distinguishes "missing everything" from "missing nothing"', () => {
     const base: Meta = {
       incarnation: 1,
       sequence: 2,
@@ -89,7 +89,7 @@ describe('the meta row', () => {
     )
   })
 
-  it('of noise is Malformed', () => {
+  it('made of random bytes is Malformed', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (noise) => {
         expect(() => decodeMeta(noise)).toThrow(Malformed)

@@ -1,5 +1,5 @@
-// The losses that a new life derives from its records: a table of all cases, and the law that a store which is behind
-// any record never counts as complete.
+// Tests how a restarted node determines which writes it may have lost. A table covers all cases, and a
+// property checks that a store that is behind any witness never counts as complete.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -155,14 +155,14 @@ const table: readonly Case[] = [
   },
 ]
 
-describe('the verdict of a node at its start', () => {
+describe('the recovery verdict of a starting node', () => {
   it.each(table)('$name', ({ findings, lacksSince, amnesia }) => {
     const verdict = assess(findings)
     expect({ lacksSince: verdict.lacksSince, amnesia: verdict.amnesia }).toEqual({ lacksSince, amnesia })
     expect(verdict.reason).not.toBe('')
   })
 
-  it('a store that is behind any record never counts as complete, whatever the other records say', () => {
+  it('never treats a store that is behind a witness as complete, whatever the other findings are', () => {
     const sequence = fc.nat(50)
     const findings = fc.record({
       newborn: fc.constant(false),
@@ -200,7 +200,7 @@ describe('the verdict of a node at its start', () => {
   })
 })
 
-describe('the floor for the stamps of a new life', () => {
+describe('the timestamp floor of a new incarnation', () => {
   const wall = storedUntil
   const clock = wall * 2048
   const ahead = clock + 5_000
@@ -216,13 +216,13 @@ describe('the floor for the stamps of a new life', () => {
     expect(stampFloorOf(found, memory, others, wall)).toBe(floor)
   })
 
-  it('for a row with only the clock, the floor is far above that, but only while the clock is behind it', () => {
+  it('is far above the floor of a clock-only meta row, but only while the clock is behind that row', () => {
     const old = { ...meta, isClockOnly: true } as const
     expect(stampFloorOf({ ...old, stampFloor: clock - 1 }, undefined, 0, wall)).toBe(clock)
     expect(stampFloorOf({ ...old, stampFloor: ahead }, undefined, 0, wall)).toBeGreaterThan(ahead + 1e9)
   })
 
-  it('a clock that is centuries off leaves room for stamps', () => {
+  it('leaves room for timestamps even if the clock is centuries ahead', () => {
     const year2226 = Date.UTC(2226, 0, 1)
     const old = { ...meta, stampFloor: year2226 * 2048, isClockOnly: true } as const
     for (const floor of [

@@ -1,8 +1,11 @@
-// Replaces a small file of a data directory on purpose, where a test needs another content and no damage.
+// A helper for tests that need to change a JSON file of a data directory without corrupting it.
 
 import { renameSync, writeFileSync } from 'node:fs'
 
-/** Writes a small file of a data directory as versions do that make no second copies: what it says counts, and is not taken for damage. */
+/**
+ * Writes the file like older versions, which keep no second copy. The new content is then accepted, and not
+ * mistaken for corruption.
+ */
 export function replaceFile(path: string, content: string | Uint8Array): void {
   writeFileSync(`${path}.new`, content)
   renameSync(`${path}.new`, path)

@@ -29,7 +29,7 @@ function isWithin(
 }
 
 describe('the row of an object', () => {
-  it('gives back its partition and key', () => {
+  it('encodes its partition and key', () => {
     fc.assert(
       fc.property(partitions, keys, (partition, key) => {
         const row = objectRow(partition, key)
@@ -50,7 +50,7 @@ describe('the row of an object', () => {
   })
 })
 
-describe('a row with data of the node itself', () => {
+describe('the meta row', () => {
   it('sorts before every object, and does not count as one', () => {
     expect(isObjectRow(metaRow)).toBe(false)
     expect(metaRow < partitionBounds(0).after).toBe(true)

@@ -1,5 +1,5 @@
-// The calls of a store as promises, and directories for stores. Checks that each callback runs once, and after its call
-// has returned.
+// Promise wrappers for the calls of a store, and temporary directories. The wrappers check that each callback
+// runs once, and only after its call has returned.
 
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -10,7 +10,7 @@ import type { CommitLevel, Row, RowKey, Store, Write } from '../../src/storage/s
 
 type Answer<T> = (error: Error | undefined, result: T) => void
 
-/** Settles with the answer of a call, and checks the rules of callbacks. */
+/** Settles with the result of a call, and checks the rules for callbacks. */
 function settled<T>(call: (done: Answer<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     let returned = false
@@ -62,7 +62,7 @@ export function remove(row: RowKey): Write {
   return { row, value: undefined }
 }
 
-/** A value as text. */
+/** Converts a value to a string. */
 export function text(value: Uint8Array | Error | undefined): string | Error | undefined {
   return value instanceof Uint8Array ? Buffer.from(value).toString('latin1') : value
 }
@@ -71,7 +71,7 @@ export async function readTexts(store: Store, ...rows: RowKey[]): Promise<(strin
   return (await read(store, rows)).map(text)
 }
 
-/** Rows between two others as [row, value] pairs. */
+/** Returns the rows between two bounds as [row, value] pairs. */
 export async function walkTexts(store: Store, after: RowKey, before: RowKey, limit: number) {
   return (await walk(store, after, before, limit)).map(({ row, value }) => [row, text(value)])
 }

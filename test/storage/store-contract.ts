@@ -1,5 +1,5 @@
-// The contract of every store: run with memory, RocksDB and a faulty store without faults.
-// `open` returns an empty store; the suite closes it.
+// The contract tests that every store implementation must pass. `open` returns an empty store, and the suite
+// closes it.
 
 import fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
@@ -19,7 +19,7 @@ import {
 } from './store-calls.js'
 
 export function storeContract(name: string, open: () => Promise<Store>): void {
-  describe(`${name} keeps the contract of stores`, () => {
+  describe(`${name} satisfies the store contract`, () => {
     let store: Store
     beforeAll(async () => {
       store = await open()
@@ -78,7 +78,7 @@ function itCommits(current: () => Store): void {
     expect(await rowsOf(store)).toHaveLength(4096)
   })
 
-  it('keeps its own copy: the buffers of a commit may be used again when it is done', async () => {
+  it('copies the values, so the buffers of a commit may be reused once it is done', async () => {
     const store = current()
     const buffer = Buffer.from('before')
     await commit(store, [{ row: 'x', value: buffer }])
@@ -86,7 +86,7 @@ function itCommits(current: () => Store): void {
     expect(await readTexts(store, 'x')).toEqual(['before'])
   })
 
-  it('takes bytes that lie in shared memory, or in the middle of a larger buffer', async () => {
+  it('accepts values in shared memory or in the middle of a larger buffer', async () => {
     const store = current()
     const shared = new Uint8Array(new SharedArrayBuffer(8)).fill(0x61)
     await commit(store, [
@@ -100,7 +100,7 @@ function itCommits(current: () => Store): void {
 const all = ['\0', 'a', 'a\0', 'a\0b', 'ab', 'b', '\x7f', '\x80', '\xff']
 
 function itWalks(current: () => Store): void {
-  it('walks in the order of bytes, without the two bounds', async () => {
+  it('walks in byte order, excluding both bounds', async () => {
     const store = current()
     await commit(
       store,
@@ -116,7 +116,7 @@ function itWalks(current: () => Store): void {
     expect(await walk(store, 'ab', 'b', 10)).toEqual([])
   })
 
-  it('stops at the limit and goes on from where it stopped', async () => {
+  it('stops a walk at the limit, and resumes where it stopped', async () => {
     const store = current()
     await commit(
       store,
@@ -142,7 +142,7 @@ function itWalks(current: () => Store): void {
     }
   })
 
-  it('deletes a range with its first row and without its last', async () => {
+  it('deletes a range, including its start and excluding its end', async () => {
     const store = current()
     await commit(
       store,
@@ -180,7 +180,7 @@ function itWalksBack(current: () => Store): void {
 }
 
 function itAnswers(current: () => Store): void {
-  it('applies commits in the order of the calls, without waiting in between, and answers in that order', async () => {
+  it('applies and acknowledges pipelined commits in call order', async () => {
     const store = current()
     const answered: number[] = []
     const all: Promise<void>[] = []

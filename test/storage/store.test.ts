@@ -30,8 +30,8 @@ storeContract('the faulty store without faults', async () =>
   ),
 )
 
-describe('rows in order', () => {
-  it('agree with a sorted list through 20,000 random additions and removals', () => {
+describe('OrderedRows', () => {
+  it('agrees with a sorted list through 20,000 random additions and removals', () => {
     const random = seededRandom(7)
     const rows = new OrderedRows()
     const model = new Set<string>()

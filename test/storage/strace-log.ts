@@ -1,21 +1,24 @@
-// The output of strace as a list of calls with their beginning and end, which tells whether one call ended before
-// another began. The time is the number of the line.
+// Parses strace output into a list of calls with their start and end, to tell whether one call finished
+// before another started. Line numbers serve as time.
 
 export interface Call {
   readonly name: string
-  /** Of the file descriptor that the call is about, or the path that it opens. */
+  /** The path of the call's file descriptor, or the path that it opens. */
   readonly path: string
   /** The whole output for the call. */
   readonly text: string
   readonly begun: number
-  /** The file descriptor that the call made, with its path as in `text`; empty when it made none. */
+  /** The file descriptor that the call returned, with its path as in `text`, or '' if there is none. */
   made: string
-  /** Infinity when strace saw no end of it. */
+  /** Infinity if strace did not see the call return. */
   ended: number
   succeeded: boolean
 }
 
-/** Of `strace -f -y -o FILE`: each line begins with the thread; calls that overlap are printed in two parts. */
+/**
+ * Parses the output of `strace -f -y -o FILE`. Each line starts with the thread ID, and overlapping calls are
+ * printed in two parts.
+ */
 export function parseStrace(log: string): Call[] {
   const calls: Call[] = []
   const unfinished = new Map<string, Call>()
@@ -52,7 +55,7 @@ function finish(call: Call, at: number, line: string): void {
   call.made = / = (\d+<[^>]*>)$/.exec(line)?.[1] ?? ''
 }
 
-/** Writes that are on disk when they return, by the flags of their descriptors. */
+/** Returns the writes that are durable when they return, because their descriptor has O_DSYNC. */
 export function syncedWrites(calls: readonly Call[]): Set<Call> {
   const through = new Set<string>()
   for (const { text, made } of calls) if (text.includes('O_DSYNC')) through.add(made)

@@ -1,4 +1,4 @@
-// Arrivals of an open loop: their number, their gaps, and that a seed repeats them.
+// Tests the arrivals of an open-loop load: their number, their gaps, and that a seed reproduces them.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -34,7 +34,7 @@ const meanOf = (values) => values.reduce((sum, value) => sum + value, 0) / value
 const between = (times, from, until) => times.filter((time) => time >= from && time < until).length
 
 describe('arrivals', () => {
-  it('at random are a Poisson process: gaps and counts have its mean and variance', () => {
+  it('with random spacing have the mean and variance of a Poisson process', () => {
     const times = arrivalsOf({ rate: 1000, seconds: 200 })
     const gaps = gapsOf(times)
     const mean = meanOf(gaps)
@@ -42,7 +42,7 @@ describe('arrivals', () => {
     expect(mean).toBeCloseTo(1, 1)
     expect(variance).toBeGreaterThan(0.95)
     expect(variance).toBeLessThan(1.05)
-    // In windows of 100 ms: both are 100.
+    // For windows of 100 ms, both the mean and the variance are 100.
     const counts = Array(2000).fill(0)
     for (const time of times) counts[Math.floor(time / 100)]++
     const count = meanOf(counts)
@@ -53,7 +53,7 @@ describe('arrivals', () => {
     expect(spread).toBeLessThan(115)
   })
 
-  it('that are even have equal gaps, and those of several clients alternate', () => {
+  it('with even spacing have equal gaps, and are interleaved across clients', () => {
     const all = [0, 1, 2, 3].flatMap((client) =>
       arrivalsOf({ rate: 100, spacing: 'even', clients: 4, client }),
     )
@@ -79,7 +79,7 @@ describe('arrivals', () => {
     expect(between(sine, 8_950, 9_050)).toBeGreaterThan(87)
   })
 
-  it('begin before the run at its first rate, and end with it', () => {
+  it('use the initial rate during the warm-up, and stop when the run ends', () => {
     const times = arrivalsOf({
       rate: { type: 'ramp', from: 1000, to: 2000 },
       warmUpMs: 2000,
@@ -89,7 +89,7 @@ describe('arrivals', () => {
     expect(times.at(-1)).toBeLessThan(10_000)
   })
 
-  it('are the same for the same seed, and others for another client', () => {
+  it('are the same for the same seed, and differ between clients', () => {
     expect(arrivalsOf({ rate: 50, seed: 7 })).toEqual(arrivalsOf({ rate: 50, seed: 7 }))
     expect(arrivalsOf({ rate: 50, seed: 7 })).not.toEqual(arrivalsOf({ rate: 50, seed: 8 }))
     expect(arrivalsOf({ rate: 50, client: 1 })).not.toEqual(arrivalsOf({ rate: 50, client: 0 }))
@@ -97,7 +97,7 @@ describe('arrivals', () => {
 })
 
 describe('wake-ups', () => {
-  it('release what was due before them', () => {
+  it('release each request at the first wake-up at or after its due time', () => {
     const wakeUps = new WakeUps()
     for (const time of [10, 20, 50]) wakeUps.note(time)
     expect([3, 9, 10, 12, 20, 21, 49, 51].map((due) => wakeUps.releaseOf(due))).toEqual([

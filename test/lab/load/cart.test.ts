@@ -1,4 +1,4 @@
-// The cart workload: what a right cart is, and which users write at the same time.
+// Tests the cart workload: which carts are correct, and which users write concurrently.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -32,7 +32,7 @@ describe('carts', () => {
     })
     .map((all): readonly Item[] => all.sort(compareItems))
 
-  it('merge in any order, any way, any number of times to the same cart', () => {
+  it('have a commutative, associative and idempotent merge', () => {
     fc.assert(
       fc.property(items, items, items, (a, b, c) => {
         expect(mergeCarts([a, b])).toEqual(mergeCarts([b, a]))
@@ -45,7 +45,7 @@ describe('carts', () => {
 })
 
 describe('the cart workload', () => {
-  it('finds every item again, until as many later ones are in the cart', async () => {
+  it('finds every item until later items displace it from the cart', async () => {
     const cart = await cartOf({ robots: 0 }, 2)
     const writes: Update[] = []
     let value: Uint8Array[] = []
@@ -59,7 +59,7 @@ describe('the cart workload', () => {
     }
   })
 
-  it('misses an item that a concurrent write has replaced', async () => {
+  it('detects an item that a concurrent write has replaced', async () => {
     const cart = await cartOf({ robots: 1 })
     const [first, second] = [cart.draw(moment) as Update, cart.draw(moment) as Update]
     expect(first.key).toBe(second.key)
@@ -69,7 +69,7 @@ describe('the cart workload', () => {
     expect(cart.contains?.([], first)).toBe(false)
   })
 
-  it('says when a value belongs to another cart', async () => {
+  it('detects a value that belongs to another cart', async () => {
     const cart = await cartOf({ robots: 0 })
     const [one, other] = [cart.draw(moment) as Update, cart.draw(moment) as Update]
     expect(cart.check?.(one, [other.change([])])).toBe(

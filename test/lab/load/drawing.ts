@@ -3,8 +3,9 @@
 import type { Draw } from '../../../src/lab/load/draws.js'
 
 /**
- * How many standard deviations the statistic lies above what chance gives (Wilson and Hilferty, 1931): above 4 by chance once in
- * 30,000 tests. Neighbours with few expected draws count as one class.
+ * Returns by how many standard deviations the chi-square statistic exceeds its expected value (Wilson and
+ * Hilferty, 1931). A result above 4 occurs by chance once in 30,000 tests. Adjacent classes with few expected
+ * draws are merged.
  */
 export function misfit(draw: Draw, probabilities: ArrayLike<number>, draws: number): number {
   const counts = new Float64Array(probabilities.length)

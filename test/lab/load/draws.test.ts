@@ -1,4 +1,4 @@
-// Draws of keys agree with their exact probabilities.
+// Checks that the random distributions match their exact probabilities.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -25,7 +25,7 @@ function zipfShares(items: number, exponent: number): number[] {
 }
 
 describe('the chi-square test', () => {
-  it('finds a law that is off by two hundredths in its exponent', () => {
+  it('detects an exponent that is off by 0.02', () => {
     expect(misfit(zipf(seededRandom(1), 1000, 0.99), zipfShares(1000, 0.97), draws)).toBeGreaterThan(4)
   })
 })
@@ -43,7 +43,7 @@ describe('Zipf', () => {
     [1000, 2.5],
     [1000, 0],
   ] as const) {
-    it(`gives ${items} keys their shares at exponent ${exponent}`, () => {
+    it(`matches the distribution for ${items} keys at exponent ${exponent}`, () => {
       const draw = zipf(seededRandom(7), items, exponent)
       if (items === 1) expect([draw(), draw()]).toEqual([0, 0])
       else expect(misfit(draw, zipfShares(items, exponent), draws)).toBeLessThan(4)
@@ -59,7 +59,7 @@ describe('scrambled Zipf', () => {
     expect(scramble(9_999_999_999, 1_000_003)).toBe(Number(fnv(9_999_999_999n) % 1_000_003n))
   })
 
-  it('gives the most popular key 3.8 % of the draws, whatever their number', () => {
+  it('gives the most popular key 3.8% of the draws, for any number of keys', () => {
     for (const items of [10_000, 1_000_000]) {
       const draw = scrambledZipf(seededRandom(3), items, 0.99)
       const hottest = scramble(0, items)
@@ -70,7 +70,7 @@ describe('scrambled Zipf', () => {
   })
 })
 
-/** With 64-bit integers: slow and obvious. */
+/** A simple reference implementation of the FNV hash, with 64-bit integers. */
 function fnv(value: bigint): bigint {
   let hash = 0xcbf29ce484222325n
   for (let octet = 0n; octet < 8n; octet++) {
@@ -80,7 +80,7 @@ function fnv(value: bigint): bigint {
   return signed < 0n ? -signed : signed
 }
 
-describe('others', () => {
+describe('other distributions', () => {
   it('uniform', () => {
     expect(misfit(uniform(seededRandom(1), 1000), new Array(1000).fill(0.001), draws)).toBeLessThan(4)
   })
@@ -98,7 +98,7 @@ describe('others', () => {
     expect(hotSpot(seededRandom(1), 1)()).toBe(0)
   })
 
-  it('exponential: 95 % of the draws go to 86 % of the keys, but for those beyond the last', () => {
+  it('exponential: 95% of the draws go to 86% of the keys, ignoring draws beyond the last key', () => {
     const fall = 0.05 ** (1 / (100 * 0.8571428571))
     const expected = shares(Array.from({ length: 100 }, (_, index) => fall ** index))
     expect(misfit(exponential(seededRandom(1), 100), expected, draws)).toBeLessThan(4)
@@ -119,7 +119,7 @@ describe('others', () => {
 })
 
 describe('sizes', () => {
-  /** Ten classes that are equally probable, by the cumulative distribution. */
+  /** Measures the fit over ten equally probable classes, derived from the cumulative distribution. */
   const tenths = (draw: Draw, below: (value: number) => number) =>
     misfit(() => Math.min(9, Math.floor(below(draw()) * 10)), new Array(10).fill(0.1), draws)
 

@@ -1,4 +1,4 @@
-// From a running cluster to a file, and from the file to a new directory, by the library.
+// Tests backups through the library: from a running cluster to a file, and from the file to a new directory.
 
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
@@ -14,7 +14,7 @@ import { all, openCluster, temporary } from '../../runtime/threads/cluster-helpe
 
 const golden = fileURLToPath(new URL('../../fixtures/backup-1.rsb', import.meta.url))
 
-test('a backup of format 1 brings back one of everything, for five nodes in place of three', async () => {
+test('a format 1 backup of three nodes restores every kind of data onto five nodes', async () => {
   const dir = join(temporary(), 'new')
   await restoreTo(dir, golden, { nodes: 5, partitions: 8, log: () => {} })
   const cluster = await openCluster({ dir, nodes: 5, partitions: 8 })
@@ -23,7 +23,7 @@ test('a backup of format 1 brings back one of everything, for five nodes in plac
   expect((await carts.get('deleted')).values).toEqual([])
   expect(await carts.get('until 2099')).toMatchObject({ value: new Date(0), expiresAt: 4_070_908_800_000 })
   expect((await carts.get(Buffer.from([0xff, 0, 0x0a]))).value).toEqual(Buffer.from([1, 2, 3]))
-  // The context that a program had before the backup replaces both siblings.
+  // A context that was read before the backup still replaces both siblings.
   const context = (await cluster.bucket<string>('notes').get('context of ann')).value as string
   await carts.put('ann', ['bread', 'milk'], { context })
   expect((await carts.get('ann')).values).toEqual([['bread', 'milk']])
@@ -62,13 +62,13 @@ async function expectSameBehindExport(cluster: LocalCluster, buckets: readonly s
     const name = `again-${buckets.indexOf(bucket)}`
     const imported = { written: lines.length, replaced: 0, expired: 0, reduced: 0, faults: [] }
     expect(await importLines(cluster, name, bytes)).toEqual(imported)
-    // To import them again changes nothing.
+    // The import is idempotent.
     expect(await importLines(cluster, name, bytes)).toEqual({ ...imported, replaced: lines.length })
     expect(await linesIn(framesOf(backupOf(cluster, name)), name), bucket).toEqual(lines)
   }
 }
 
-test('a bucket that is cleared during its backup begins anew', async () => {
+test('the backup of a bucket restarts if the bucket is cleared meanwhile', async () => {
   const cluster = await openCluster({ dir: temporary() })
   const bucket = cluster.bucket<Buffer>('carts', { conflicts: 'last-write-wins' })
   const keys = Array.from({ length: 400 }, (_, at) => `k${at}`)
@@ -91,7 +91,7 @@ test('a bucket that is cleared during its backup begins anew', async () => {
   expect(reader.end()).toEqual({ keys: 1, buckets: 1 })
 })
 
-test('the stream gets the backup and its end, or the backup fails with the stream', async () => {
+test('a backup is written to its stream completely, and fails if the stream fails', async () => {
   const cluster = await openCluster({ dir: temporary() })
   await cluster.bucket('carts').put('ann', 'bread')
   const stream = new PassThrough()

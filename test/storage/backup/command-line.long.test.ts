@@ -1,4 +1,5 @@
-// Backups by the command line: of servers, of closed directories, and commands that are killed while they write.
+// Tests backups from the command line: of servers, of closed directories, and with commands that are killed
+// while they write.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +24,7 @@ import { runs } from '../../support/runs.js'
 
 const command = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 
-test('a directory of format 3 whose program was killed is backed up and restored', async () => {
+test('a format 3 directory whose process was killed can be backed up and restored', async () => {
   const folder = temporary()
   const at = (name: string) => join(folder, name)
   unpackFormat3(at('data'))
@@ -44,13 +45,13 @@ test('a directory of format 3 whose program was killed is backed up and restored
   expectRefused(ringspun('backup', '--check', at('empty.rsb')), 1, /empty\.rsb: the backup is empty/)
   expectRefused(ringspun('backup', at('none.rsb'), '--dir', at('none')), 78, /none has no cluster/)
   expect([at('none.rsb'), at('none.rsb.part')].filter(existsSync)).toEqual([])
-  // This process has the directory for itself, and makes the backup.
+  // This process holds the directory exclusively, so it writes the backup on behalf of the command.
   const child = spawn(process.execPath, [command, 'backup', at('open.rsb'), '--dir', at('new')])
   expect(await once(child, 'exit')).toEqual([0, null])
   expect(await checkBackup(at('open.rsb'))).toMatchObject({ keys: expect.any(Number) })
 }, 180_000)
 
-test('a command that is killed leaves nothing that looks whole', async () => {
+test('a killed command leaves no partial result that looks complete', async () => {
   const folder = temporary()
   const at = (name: string) => join(folder, name)
   const cluster = await openCluster({ dir: at('data') })
@@ -90,7 +91,7 @@ test('a command that is killed leaves nothing that looks whole', async () => {
   expect(killed).toBeGreaterThan(0)
 }, 600_000)
 
-test('the command line backs up a server by its port and by its directory, and refuses what is not whole', async () => {
+test('the command line backs up a server by port or by directory, and refuses incomplete input', async () => {
   const folder = temporary()
   const at = (name: string) => join(folder, name)
   const serving = await serve('--dir', at('data'), '--nodes', '3', '--partitions', '8', '--memory', '32')

@@ -1,4 +1,5 @@
-// The format of backups: whole ones are read in pieces of any size, and no other is read to its end.
+// Tests the backup format. A valid backup can be read in chunks of any size, and every invalid one is
+// refused.
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
@@ -18,7 +19,7 @@ function objects(writer: FrameWriter, rows: Readonly<Record<string, string>>): B
   return writer.objects(deflateSync(all.take()), count)
 }
 
-/** Bucket `carts` was cleared while it was read. */
+/** Builds a backup during which the bucket `carts` was cleared. */
 function example(): Buffer {
   const writer = new FrameWriter()
   return Buffer.concat([
@@ -42,7 +43,7 @@ function read(bytes: Buffer, pieceBytes = bytes.length || 1) {
 }
 
 describe('a backup', () => {
-  it('is the same in pieces of any size', () => {
+  it('reads the same in chunks of any size', () => {
     const bytes = example()
     for (const pieceBytes of [1, 7, 100, bytes.length]) {
       const { frames, summary } = read(bytes, pieceBytes)
@@ -55,7 +56,7 @@ describe('a backup', () => {
     }
   })
 
-  it('is refused wherever it is cut off', () => {
+  it('is refused wherever it is truncated', () => {
     const bytes = example()
     for (let length = 0; length < bytes.length; length++)
       expect(() => read(bytes.subarray(0, length)), `${length} bytes`).toThrow(/is empty|is truncated/)
@@ -70,7 +71,7 @@ describe('a backup', () => {
     }
   })
 
-  it('is refused without one of its frames, and with something behind its end', () => {
+  it('is refused if a frame is missing or bytes follow its end', () => {
     const bytes = example()
     const { frames } = read(bytes)
     let from = 'ringspun backup 1\n'.length
@@ -83,14 +84,14 @@ describe('a backup', () => {
     expect(() => read(Buffer.concat([bytes, bytes]))).toThrow('has extra bytes after its end')
   })
 
-  it('names what it is when it is something else', () => {
+  it('is refused with the reason if it has a foreign or newer format', () => {
     expect(() => read(Buffer.from('PK\x03\x04 a folder of letters'))).toThrow('was not written by ringspun')
     expect(() => read(Buffer.from('no'))).toThrow('was not written by ringspun')
     expect(() => read(Buffer.from('ringspun backup 2\n'))).toThrow(/has format 2, .* reads format 1$/)
     fc.assert(fc.property(fc.uint8Array(), (bytes) => void expect(() => read(Buffer.from(bytes))).toThrow()))
   })
 
-  it.runIf(hasPython)('is read by a program in another language', () => {
+  it.runIf(hasPython)('can be read by the Python example', () => {
     const program = join(root, 'examples/backup-keys.py')
     const { stdout } = spawnSync('python3', [program, join(root, 'test/fixtures/backup-1.rsb')], {
       encoding: 'utf8',

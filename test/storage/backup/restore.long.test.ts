@@ -1,4 +1,4 @@
-// Restores into existing directories and into smaller clusters, and backups that try to exhaust the memory.
+// Tests restores into existing directories and into smaller clusters, and backups crafted to exhaust memory.
 
 import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ import { openCluster, refusalOf, temporary } from '../../runtime/threads/cluster
 const MiB = 1024 * 1024
 const log = () => {}
 
-test('a restore fills an empty volume in place, and names what does not fit', async () => {
+test('a restore fills an empty volume in place, and reports what does not fit', async () => {
   const file = join(temporary(), 'shop.rsb')
   const source = await openCluster({ dir: temporary(), memory: 64 * MiB, valueBytesMax: 4 * MiB })
   await source.bucket('scans').put('passport', Buffer.alloc(3 * MiB), { timeout: 60_000 })
@@ -46,7 +46,7 @@ test('an unfinished restore excludes a second restore, and cannot be opened as a
   createStage(dir)
   expect(() => createStage(dir)).toThrow('another restore is running')
   expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-invalid' })
-  // The process died while it was moving the files up.
+  // Simulate a process that died while it was moving the staged files into place.
   mkdirSync(join(dir, 'node-1'))
   expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-invalid' })
   await expect(restoreTo(dir, 'shop.rsb', { log })).rejects.toThrow('running or was interrupted')

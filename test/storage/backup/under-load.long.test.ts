@@ -1,5 +1,5 @@
-// Backups at drawn moments while clients write and nodes die. Each is restored and compared with what was acknowledged: nothing is missing, and
-// nothing is there that never was.
+// Takes backups at random moments while clients write and nodes die. Each backup is restored and compared
+// with the acknowledged writes: none may be missing, and no value may appear that was never written.
 
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
@@ -11,12 +11,15 @@ import { quick, temporary, until } from '../../runtime/threads/cluster-helpers.j
 import { seeds } from '../../support/runs.js'
 
 const keysMax = 24
-/** In the life of one cluster. */
+/** The number of backups per cluster. */
 const backupsMax = 4
-/** On a machine with much other work. */
+/** A timeout that is long enough for a heavily loaded machine. */
 const busyMsMax = 120_000
 
-/** What one writer has done to its key, in its order. Even numbers are puts of this number, odd ones deletes. */
+/**
+ * The operations of one writer on its key, in order. An even number is a put of that number, and an odd
+ * number is a delete.
+ */
 class Ledger {
   attempted = -1
   acknowledged = -1
@@ -33,7 +36,10 @@ class Ledger {
     }
   }
 
-  /** The values that a backup may have, if `floor` was acknowledged when it began, and `ceiling` attempted when it ended. */
+  /**
+   * Returns the values that a backup may contain, if operation `floor` was acknowledged when it started and
+   * `ceiling` had been attempted when it finished.
+   */
   possible(floor: number, ceiling: number): Set<number | undefined> {
     const values = new Set<number | undefined>(floor < 0 ? [undefined] : [])
     for (let number = Math.max(0, floor); number <= ceiling; number++)
@@ -44,9 +50,9 @@ class Ledger {
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-// One cluster of each size. RINGSPUN_RUNS=17 makes 204 backups.
+// Runs one cluster of each size. With RINGSPUN_RUNS=17, that makes 204 backups.
 test.each(seeds(1, 3))(
-  'backups of cluster %i have all that was acknowledged, and nothing else',
+  'backups of cluster %i contain every acknowledged write, and no refused one',
   async (seed) => {
     const random = seededRandom(seed)
     const dir = temporary()

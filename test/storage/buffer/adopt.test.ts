@@ -1,6 +1,7 @@
-// The writer of an object buffer dies at any instruction, and its next life adopts the memory. The test copies the memory before
-// and after each atomic store. Plain stores in between may be visible or not, in any order, so it makes copies with some of them
-// too: more states than a real processor shows. Each copy is adopted and compared with what puts had promised by then.
+// The writer of an object buffer may die at any instruction, and its next incarnation adopts the memory. The
+// test snapshots the memory before and after each atomic store. Plain stores in between may become visible in
+// any order, so it also builds snapshots with random subsets of them, which covers more states than a real
+// CPU produces. Each snapshot is adopted and checked against the puts acknowledged by then.
 
 import assert from 'node:assert/strict'
 import { afterEach, expect, test, vi } from 'vitest'
@@ -44,7 +45,7 @@ function copyOf(
   return copy
 }
 
-/** A state between two others: each word that differs has its old or its new value. */
+/** Returns a state between two others, in which each differing word has either its old or its new value. */
 function mixed(before: SharedArrayBuffer, after: SharedArrayBuffer, random: Random): SharedArrayBuffer {
   const picture = copyOf(before)
   const words = new Int32Array(picture)
@@ -68,7 +69,7 @@ function checkAdopted(picture: SharedArrayBuffer, promised: Promised): ObjectBuf
     if (value === undefined) {
       const mayBeGone = allowed.some((known) => known?.state !== 'unflushed')
       if (!mayBeGone) expect.fail(`lost ${number}: ${JSON.stringify(allowed)}`)
-      // When a flushed object is missing, `complete` must be false.
+      // If a flushed object is missing, `hasAllRows` must be false.
       if (!allowed.some((known) => known?.state !== 'unflushed' && known?.state !== 'flushed')) {
         assert.equal(buffer.hasAllRows, false)
       }
@@ -84,7 +85,7 @@ function checkAdopted(picture: SharedArrayBuffer, promised: Promised): ObjectBuf
   return buffer
 }
 
-/** The next life must work: more puts than memory holds, with flushes in between. */
+/** Checks that the next incarnation works, with more puts than memory holds and flushes in between. */
 function workOn(buffer: ObjectBuffer, random: Random): void {
   for (let i = 0; i < 100; i++) {
     const number = randomBelow(random, keysUsual)
@@ -103,13 +104,13 @@ function flush(buffer: ObjectBuffer): void {
 
 const keysUsual = 120
 
-/** Runs random steps on a buffer; `promised` says at any instant what must be there. */
+/** Runs random steps on a buffer. At every instant, `promised` holds the versions that are allowed. */
 class Writer {
   readonly memory: SharedArrayBuffer
   readonly buffer: ObjectBuffer
   readonly promised: Promised = new Map()
   keys = keysUsual
-  /** The bucket gets a limit now and then, and loses it again. */
+  /** Whether the bucket's memory budget is set and removed at random. */
   limits = false
   private readonly known = new Map<number, Known>()
   private readonly random: Random
@@ -139,7 +140,7 @@ class Writer {
   private changeLimit(): void {
     const { random, buffer } = this
     buffer.limits.set(random() < 0.7 ? [['b', 20_000 + randomBelow(random, 20_000)]] : [])
-    // Its entries are half moved when a death comes.
+    // Migrate only some of the entries, so that a crash can interrupt the migration.
     buffer.limits.settle(0, randomBelow(random, 1000))
   }
 
@@ -155,7 +156,7 @@ class Writer {
     this.settle(number, done ? next : old)
   }
 
-  /** As in a node that has evicted objects, and then found that memory is complete again. */
+  /** Acts like a node that has evicted objects, and later finds that its memory is complete again. */
   forget(): void {
     for (const [number, known] of this.known) {
       if (known.state === 'unflushed' || this.buffer.has(keyOf(number), hashOf(number))) continue
@@ -178,7 +179,7 @@ class Writer {
     }
   }
 
-  /** While a step runs, the key is as before or as after. */
+  /** While a step runs, the key may have either its old or its new version. */
   private during(number: number, next: Known | undefined): void {
     this.promised.set(number, [this.known.get(number), next])
   }
@@ -195,7 +196,7 @@ const deaths = seeds(1, 4).flatMap((seed) => [
   { seed, limits: true },
 ])
 test.each(deaths)(
-  'a death at any atomic store loses no acknowledged put: $seed, limits: $limits',
+  'a crash at any atomic store loses no acknowledged put: $seed, limits: $limits',
   ({ seed, limits }) => {
     const random = seededRandom(seed)
     const writer = new Writer(random)
@@ -216,7 +217,7 @@ test.each(deaths)(
         const buffer = checkAdopted(picture, writer.promised)
         if (++pictures % 16 === 0) workOn(buffer, random)
       }
-      // The next copy takes the place of the older one: new shared memory is slow.
+      // Reuse the older snapshot, because allocating shared memory is slow.
       ;[last, now] = [now, last]
       watching = true
     })
@@ -232,7 +233,7 @@ test.each(deaths)(
 )
 
 test.each([8, 7, 6].slice(0, runs(3)))(
-  'a death while the index grows loses no acknowledged put (%i)',
+  'a crash while the index grows loses no acknowledged put (%i)',
   (seed) => {
     const random = seededRandom(seed)
     const writer = new Writer(random, 256 * 1024)
@@ -252,7 +253,7 @@ test.each([8, 7, 6].slice(0, runs(3)))(
         whileGrowing++
         const buffer = checkAdopted(copyOf(picture), writer.promised)
         workOn(buffer, random)
-        // The next index to grow finds its area empty.
+        // The next growth of the index must find its area empty.
         const after = new ObjectBuffer(copyOf(picture))
         after.adopt(isWhole)
         const others = Array.from({ length: 300 }, (_, index) => 1000 + index)
@@ -262,7 +263,7 @@ test.each([8, 7, 6].slice(0, runs(3)))(
         expect(stored).toEqual(others)
         expect(others.filter((number) => after.has(keyOf(number), hashOf(number)))).toEqual(others)
       }
-      // The next copy takes the place of the older one: new shared memory is slow.
+      // Reuse the older snapshot, because allocating shared memory is slow.
       ;[last, now] = [now, last]
       watching = true
     })
@@ -272,7 +273,7 @@ test.each([8, 7, 6].slice(0, runs(3)))(
   },
 )
 
-test('a life that dies while it adopts the memory loses nothing either', () => {
+test('a crash during adoption loses no acknowledged put', () => {
   const random = seededRandom(5)
   const writer = new Writer(random)
   for (let i = 0; i < 600; i++) writer.step()
@@ -292,7 +293,7 @@ test('a life that dies while it adopts the memory loses nothing either', () => {
   expect(second).toBeGreaterThan(100)
 })
 
-/** Adopts `memory`, with a picture at each store of that, each of which is adopted in turn. */
+/** Adopts `memory`, takes a snapshot at each atomic store, and then adopts each snapshot. */
 function dieAdopting(memory: SharedArrayBuffer, promised: Promised): number {
   const pictures: SharedArrayBuffer[] = []
   const spies = vi.mocked(Atomics.store)

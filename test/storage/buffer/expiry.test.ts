@@ -14,7 +14,10 @@ const MiB = 1024 * KiB
 const keyOf = (number: number) => `b\0${number}` as Key
 const hashOf = (number: number) => Math.imul(number + 1, 0x9e3779b1) >>> 0
 
-/** Values here begin with their expiry: 0 for never, and for a tombstone the negative time of its deletion. */
+/**
+ * A buffer whose values start with their expiry time: 0 means never, and a negative number is the deletion
+ * time of a tombstone.
+ */
 class Cache {
   wall = 1_000
   buffer: ObjectBuffer
@@ -40,7 +43,7 @@ class Cache {
     return this.buffer.put(key, hashOf(number), value, state)
   }
 
-  /** How many of these are there. */
+  /** Returns how many keys of this range are present. */
   count(from: number, to: number): number {
     let count = 0
     for (let number = from; number < to; number++) if (this.buffer.has(keyOf(number), hashOf(number))) count++
@@ -74,7 +77,7 @@ test('with any mix of lifetimes, no live object is evicted while a third of memo
   let bytes = 0
   for (let number = 0; number < 60_000; number++) {
     cache.wall++
-    // From milliseconds to for ever.
+    // Lifetimes range from milliseconds to forever.
     const end = random() < 0.01 && bytes < MiB / 2 ? 0 : cache.wall + Math.ceil(2 ** (random() * 12))
     if (end === 0) bytes += 250
     ends.set(number, end)
@@ -86,7 +89,7 @@ test('with any mix of lifetimes, no live object is evicted while a third of memo
   expect([lost, cache.buffer.evictions]).toEqual([0, 0])
 })
 
-test('small keys, which fill the index first, make room as well', () => {
+test('expired keys also make room when they are so small that the index fills first', () => {
   const cache = new Cache(256 * KiB)
   for (let number = 0; number < 500; number++) cache.put(number, 0, 8)
   for (let number = 500; number < 50_000; number++) {
@@ -136,7 +139,7 @@ test('a tombstone is dropped first once it is a minute old, and never counts as 
   expect(cache.buffer.evictions).toBeLessThanOrEqual(200)
 })
 
-test('an expired hint is still of use: it shows that older versions have expired', () => {
+test('an expired hint is kept, because it shows that older versions have expired', () => {
   const cache = new Cache(256 * KiB)
   const keys = Array.from({ length: 100 }, (_, number) => hintKey(2, keyOf(number)))
   for (const [number, key] of keys.entries()) cache.putKey(key, number, cache.wall + 1, 100, 'volatile')

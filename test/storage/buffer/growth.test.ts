@@ -1,5 +1,5 @@
-// The index of an object buffer grows with its objects: none is lost, also not for reads, walks and flushes that are going on.
-// Deaths while it grows are in adopt.test.ts.
+// The index of an object buffer grows with the number of objects. No object is lost, not even for reads,
+// walks and flushes in progress. adopt.test.ts covers crashes during growth.
 
 import { afterEach, expect, test, vi } from 'vitest'
 import { HashList } from '../../../src/base/hash-list.js'
@@ -33,24 +33,27 @@ test.each(
     { mebibytes: 16, count: 19_000, sizes: 8 },
     { mebibytes: 128, count: 150_000, sizes: 11 },
   ].slice(0, runs(2)),
-)('all objects are there at each size of the index of $mebibytes MiB', ({ mebibytes, count, sizes }) => {
-  const { buffer, put, level } = setUp(mebibytes * MiB)
-  const levels = new Set<number>()
-  for (let number = 0; number < count; number++) {
-    put(number)
-    const before = levels.size
-    if (levels.add(level()).size === before || before === 0) continue
-    for (let other = 0; other <= number; other++)
-      if (!buffer.has(keyOf(other), hashOf(other))) expect.fail(`${other} is gone at ${number}`)
-  }
-  expect([...levels]).toEqual(Array.from({ length: sizes }, (_, size) => sizes - 1 - size))
-  expect([buffer.objects, buffer.unflushedObjects, buffer.evictions]).toEqual([count, count, 0])
-  for (let number = 0; number < count; number += 2) buffer.remove(keyOf(number), hashOf(number))
-  for (let number = 0; number < count; number++)
-    if (buffer.has(keyOf(number), hashOf(number)) !== (number % 2 === 1)) expect.fail(`${number}`)
-})
+)(
+  'all objects are found at every size of the index in a buffer of $mebibytes MiB',
+  ({ mebibytes, count, sizes }) => {
+    const { buffer, put, level } = setUp(mebibytes * MiB)
+    const levels = new Set<number>()
+    for (let number = 0; number < count; number++) {
+      put(number)
+      const before = levels.size
+      if (levels.add(level()).size === before || before === 0) continue
+      for (let other = 0; other <= number; other++)
+        if (!buffer.has(keyOf(other), hashOf(other))) expect.fail(`${other} is gone at ${number}`)
+    }
+    expect([...levels]).toEqual(Array.from({ length: sizes }, (_, size) => sizes - 1 - size))
+    expect([buffer.objects, buffer.unflushedObjects, buffer.evictions]).toEqual([count, count, 0])
+    for (let number = 0; number < count; number += 2) buffer.remove(keyOf(number), hashOf(number))
+    for (let number = 0; number < count; number++)
+      if (buffer.has(keyOf(number), hashOf(number)) !== (number % 2 === 1)) expect.fail(`${number}`)
+  },
+)
 
-test('a read while the index grows finds its object, and no version from before the read', () => {
+test('a read during index growth finds its object, and never an outdated version', () => {
   const random = seededRandom(3)
   const real = Atomics.load as (words: Int32Array, at: number) => number
   const copy = new ObjectCopy()
@@ -98,7 +101,7 @@ test('a read while the index grows finds its object, and no version from before 
 })
 
 test.each([0, 1, 70, 150])(
-  'a flush that has handed out %i objects goes on after the index has grown',
+  'a flush that has handed out %i objects continues after the index has grown',
   (first) => {
     const { buffer, level } = setUp(MiB)
     // Each object has its own hash: objects that share one are handed out together.
@@ -115,7 +118,7 @@ test.each([0, 1, 70, 150])(
     for (let number = 180; number < 900; number++) put(number)
     expect(level()).toBeLessThan(before)
     while (buffer.flushLeft > 0) buffer.handOutNext(50, 1e9, take)
-    // All objects from the beginning of the flush, and no later ones.
+    // The flush covers all objects that existed when it started, and no later ones.
     expect(handedOut.sort((a, b) => a - b)).toEqual(Array.from({ length: 180 }, (_, number) => number))
     buffer.handOutNext(1e6, 1e9, take)
     expect(handedOut.length).toBe(900)
@@ -135,7 +138,7 @@ test('a walk during which the index grows visits every object that stays', () =>
   for (let number = 0; number < 200; number++) expect(seen.has(keyOf(number))).toBe(true)
 })
 
-test('the hashes of all keys with a prefix are found while others come and go', () => {
+test('the hashes of all keys with a prefix are found despite concurrent puts and removals', () => {
   const { buffer, put } = setUp(16 * MiB)
   const random = seededRandom(5, 3)
   for (let number = 0; number < 4_000; number++) put(number)
@@ -145,7 +148,7 @@ test('the hashes of all keys with a prefix are found while others come and go', 
     cursor = buffer.findKeys(cursor, Buffer.from('b\x00000'), found)
     if (cursor === 0) break
     for (let i = 0; i < 300 && next < 12_000; i++) put(next++)
-    // Of the keys with the prefix, those from 100 to 999 may go.
+    // Among the keys with the prefix, only those from 100 to 999 may be removed.
     for (let i = 0; i < 50; i++) {
       const number = 100 + randomBelow(random, 3_900)
       buffer.remove(keyOf(number), hashOf(number))

@@ -1,5 +1,6 @@
-// A bucket with a limit of its own keeps what is worth keeping: it hits as often as an LRU list with as many entries, less 1.5 points,
-// or oftener. Requests are drawn, and those of real caches where RINGSPUN_TRACES names their directory: one key a line, gzipped.
+// Tests the eviction policy of a bucket with its own memory budget. Its hit ratio may be at most 1.5 points
+// below that of an LRU list with as many entries. The requests are synthetic. If RINGSPUN_TRACES names a
+// directory, its traces of real caches are used too (gzipped, one key per line).
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,10 +15,10 @@ import { type PoolUse, poolUse } from '../../../src/storage/buffer/pools.js'
 
 const MiB = 1024 * 1024
 const value = Buffer.alloc(500, 'x')
-/** Header, key and value, padded. */
+/** The size of header, key and value, including padding. */
 const entryBytes = 552
 
-/** Numbers of keys by a Zipf distribution, with or without a scan in between. */
+/** Draws keys from a Zipf distribution, optionally interleaved with a scan. */
 function drawn(exponent: number, scans: boolean): string[] {
   const keys = 30_000
   const random = seededRandom(1)
@@ -58,7 +59,7 @@ const loads: readonly (readonly [string, () => readonly string[]])[] = [
   ),
 ]
 
-/** Hits of a bucket that may have `entries` entries in a node's memory of 64 MiB. */
+/** Counts the hits of a bucket with a budget of `entries` entries, in a node with 64 MiB of memory. */
 function bucketHits(requests: readonly string[], entries: number): { hits: number; held: number } {
   const memory = createObjectBuffer(64 * MiB)
   const buffer = new ObjectBuffer(memory)
@@ -87,7 +88,7 @@ function lruHits(requests: readonly string[], entries: number): number {
 describe.each(loads)('%s', (_name, requestsOf) => {
   const requests = requestsOf()
   const keys = new Set(requests).size
-  test.each([0.01, 0.1])('with room for %d of the keys', (share) => {
+  test.each([0.01, 0.1])('the hit ratio is close to LRU or better with room for %d of the keys', (share) => {
     const { hits, held } = bucketHits(requests, Math.floor(keys * share))
     expect(held).toBeGreaterThan(keys * share * 0.98)
     const points = ((hits - lruHits(requests, held)) / requests.length) * 100

@@ -1,4 +1,4 @@
-// Large pages for the memory of objects: the kernel's table of mappings shows that they were requested.
+// Tests that huge pages are requested for the object buffer, by reading the kernel's table of mappings.
 
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -16,7 +16,7 @@ function askedByProgram(): boolean {
   }
 }
 
-/** Flags of the mapping in which an address lies, as the kernel has them. */
+/** Returns the kernel's flags for the mapping that contains an address. */
 function flagsAt(address: bigint): string[] {
   let inside = false
   for (const line of readFileSync('/proc/self/smaps', 'utf8').split('\n')) {
@@ -28,7 +28,7 @@ function flagsAt(address: bigint): string[] {
 }
 
 test.skipIf(!askedByProgram())(
-  'the kernel is asked for large pages, and nothing in the memory changes',
+  'huge pages are requested from the kernel without changing the contents of memory',
   async () => {
     const koffi = await import('koffi')
     const memory = new SharedArrayBuffer(16 * MiB)
@@ -42,6 +42,6 @@ test.skipIf(!askedByProgram())(
   },
 )
 
-test('memory that may hold no whole large page is left alone', () => {
+test('memory that may be too small to contain an aligned huge page is left alone', () => {
   expect(useLargePages(new SharedArrayBuffer(2 * MiB))).toBe(false)
 })

@@ -1,6 +1,9 @@
-// The object buffer against a Map, in tiny memories that reclaim room all the time, with random steps. Unflushed objects are there
-// with their newest bytes, others are right or gone. Counts agree. The signature of a stale row is that of the last flush. A flush
-// that has looked at all its objects has handed out all that were unflushed when it began.
+// Compares the object buffer with a Map under random operations, in buffers so small that they reclaim space
+// constantly. The invariants are:
+// - Unflushed objects are present with their newest bytes. Other objects are correct or evicted.
+// - The counts agree.
+// - The signature of a stale row is the signature of the last flushed version.
+// - A completed flush has handed out every object that was unflushed when it started.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -21,7 +24,7 @@ interface Known {
   instead: number
 }
 
-/** What stands for a version in the store: no other is like it. */
+/** Returns a unique signature that stands for a version in the store. */
 function signatureOf(version: number): Stored {
   return { high: Math.imul(version, 0x9e3779b1) >>> 0, low: version, copies: (version % 16) + 1 }
 }
@@ -32,7 +35,7 @@ class Model {
   readonly known = new Map<number, Known>()
   /** Unflushed and not handed out. */
   readonly unflushed = new Set<number>()
-  /** Unflushed when the last flush began, and since. */
+  /** The objects that have been unflushed since the last flush started. */
   waiting = new Set<number>()
   handedOut: { number: number; token: number }[] = []
   version = 0
@@ -55,7 +58,7 @@ class Model {
     const isInStore = old === undefined || old.state === 'flushed' || old.token !== undefined
     const instead = isInStore ? (old?.version ?? 0) : old.instead
     if (!buffer.put(keyOf(number), hashOf(number), value, state, signatureOf(old?.version ?? 0))) {
-      // Refused: too large, or a good part of memory is unflushed.
+      // A put is refused only if it is too large, or if much of memory is unflushed.
       const isSmall = value.length <= largest
       if (isSmall) expect(buffer.unflushedBytes + value.length).toBeGreaterThan(buffer.capacityBytes / 3)
       return
@@ -130,7 +133,7 @@ class Model {
     expect(this.buffer.beginFlush()).toBe(this.unflushed.size)
   }
 
-  /** One begins now, asked for or not. */
+  /** Records that a flush starts now, whether or not it was requested explicitly. */
   expectFlush(): void {
     this.waiting = new Set(this.unflushed)
   }
@@ -146,7 +149,7 @@ class Model {
     this.leave(number)
   }
 
-  /** It waits for no flush any more. */
+  /** Records that an object no longer waits for a flush. */
   leave(number: number): void {
     this.unflushed.delete(number)
     this.waiting.delete(number)
@@ -178,7 +181,7 @@ class Model {
     this.handedOut = []
     this.waiting = new Set()
     for (const [number, known] of this.known) {
-      // A row that was being written may be in the store or not. Here it is.
+      // A row that was being written may or may not be in the store. This model assumes that it is.
       if (known.token !== undefined) {
         known.instead = known.version
         after.correctStaleRow(keyOf(number), hashOf(number), signatureOf(known.version))
@@ -222,7 +225,7 @@ class Model {
   }
 }
 
-/** Whole words of 8 bytes; whole segments (of 2 KiB in these memories) when larger than one. */
+/** Rounds up to 8-byte words, or to whole segments for an entry that is larger than a segment. */
 function footprint(buffer: ObjectBuffer, bytes: number): number {
   const segmentBytes = buffer.capacityBytes < 100 * KiB ? 2 * KiB : 8 * KiB
   return bytes <= segmentBytes ? Math.ceil(bytes / 8) * 8 : Math.ceil(bytes / segmentBytes) * segmentBytes

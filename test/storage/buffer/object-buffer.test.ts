@@ -36,7 +36,7 @@ function get(buffer: ObjectBuffer, number: number): number | undefined {
   return value && versionOf(number, value)
 }
 
-/** Numbers in the order in which they are handed out; all are marked clean. */
+/** Flushes objects, and returns their numbers in the order in which they were handed out. */
 function flush(buffer: ObjectBuffer, countMax = 1e6): number[] {
   const taken: [number, number][] = []
   buffer.handOutNext(countMax, 1e9, (key, _hash, _value, token) =>
@@ -47,7 +47,7 @@ function flush(buffer: ObjectBuffer, countMax = 1e6): number[] {
 }
 
 test.each([64 * KiB, 100_000, MiB, 10 * MiB, 64 * MiB, 512 * MiB])(
-  'a budget of %i is used and kept',
+  'a budget of %i bytes is nearly used up, but never exceeded',
   (budget) => {
     const bytes = objectBufferBytes(budget)
     expect(bytes).toBeLessThanOrEqual(budget)
@@ -60,7 +60,7 @@ test('a budget that no Buffer can span is refused', () => {
   expect(() => objectBufferBytes(Number.NaN)).toThrow(expect.objectContaining({ code: 'option-invalid' }))
 })
 
-test('any byte may be part of a key, and any length from none to 64 KiB', () => {
+test('a key may contain any bytes, and have any length from 0 to 64 KiB', () => {
   const buffer = fresh(MiB)
   const keys = [
     '',
@@ -93,7 +93,7 @@ test('an object that is overwritten while it is being flushed is flushed once mo
   expect([buffer.unflushedObjects, buffer.unflushedBytes]).toEqual([0, 0])
 })
 
-test('keys of the same hash are all flushed, also when one of them can wait', () => {
+test('keys with the same hash are all flushed, even if one of them is deferred', () => {
   const buffer = fresh(MiB)
   const all = ['a', 'b', 'c'] as Key[]
   for (const key of all) buffer.put(key, 7, Buffer.from(key), 'unflushed')
@@ -107,7 +107,7 @@ test('keys of the same hash are all flushed, also when one of them can wait', ()
   expect(taken).toEqual(['b', 'c', 'a'])
 })
 
-test('objects that are overwritten at random stay within three times their own memory', () => {
+test('objects that are overwritten at random occupy less than 3.5 times their own size', () => {
   const memory = createObjectBuffer(16 * MiB)
   const buffer = new ObjectBuffer(memory)
   const random = seededRandom(3)
@@ -121,7 +121,7 @@ test('objects that are overwritten at random stay within three times their own m
   expect(last * 4 - indexBytes).toBeLessThan(3.5 * buffer.liveBytes)
 })
 
-test('a flush goes in the order of hashes, and hands out all objects from its beginning before later ones', () => {
+test('a flush proceeds in hash order, and hands out the objects present at its start before later ones', () => {
   const buffer = fresh(4 * MiB)
   for (let number = 0; number < 1000; number++) put(buffer, number, 1, 100, 'unflushed')
   buffer.beginFlush()
@@ -137,7 +137,7 @@ test('a flush goes in the order of hashes, and hands out all objects from its be
   expect(flushed.length - old.length).toBeLessThan(200)
 })
 
-test('handOutNext stops at its count and at its bytes, but hands out one at least', () => {
+test('handOutNext stops at its count or byte limit, but hands out at least one object', () => {
   const buffer = fresh(MiB)
   for (const number of [1, 2, 3]) put(buffer, number, 1, 1000, 'unflushed')
   expect(buffer.handOutNext(10, 1, () => {})).toBe(1)
@@ -168,7 +168,7 @@ test('a memory full of unflushed objects refuses more, loses none, and takes mor
   expect(buffer.hasAllRows).toBe(false)
 })
 
-test('memory is complete while it has room, also after many overwrites', () => {
+test('memory stays complete while it has room, even after many overwrites', () => {
   const buffer = fresh(MiB)
   for (let round = 0; round < Math.max(10, runs(40)); round++) {
     for (let number = 0; number < 2500; number++) put(buffer, number, round, 200, 'unflushed')
@@ -220,14 +220,14 @@ test('a scan does not evict objects in use', () => {
   expect(left).toBeGreaterThan(inUse * 0.95)
 })
 
-test('the largest object is a quarter of memory; it evicts what it must and nothing unflushed', () => {
+test('an object may take a quarter of memory, and evicts no unflushed object to make room', () => {
   const buffer = fresh(4 * MiB)
   const largest = buffer.capacityBytes / 4 - entryHeaderBytes - keyOf(1).length
   for (let number = 100; number < 12_000; number++) put(buffer, number, 1, 300, 'flushed')
   for (let number = 0; number < 100; number++) put(buffer, number * 100 + 101, 2, 300, 'unflushed')
   expect(put(buffer, 1, 1, largest + 1, 'unflushed')).toBe(false)
   expect(put(buffer, 1, 1, largest, 'unflushed')).toBe(true)
-  // 17, because its key is as long.
+  // Key 17 has the same length as key 1.
   expect(put(buffer, 17, 1, largest, 'unflushed')).toBe(true)
   expect([get(buffer, 1), get(buffer, 17)]).toEqual([1, 1])
   for (let number = 0; number < 100; number++) expect(get(buffer, number * 100 + 101)).toBe(2)
@@ -242,7 +242,7 @@ test('a value of 64 MiB fits into 300 MiB', () => {
   expect(Buffer.compare(buffer.get('b\0large' as Key, 77) as Uint8Array, value)).toBe(0)
 })
 
-test('a value that is a view of the same memory survives the room that is made for it', () => {
+test('a value that is a view into the buffer is stored intact, even if its source is evicted for it', () => {
   const buffer = fresh(64 * KiB)
   let oldest = 0
   for (let number = 0; number < 3000; number++) {
@@ -280,17 +280,20 @@ test('overwrites of objects that cannot be evicted never run out of room', () =>
 
 const cachedKeys = Array.from({ length: 700 }, (_, number) => keyOf(number))
 
-test.each(['unflushed', 'flushed'] as const)('objects so small that the index is full first: %s', (state) => {
-  const buffer = fresh(256 * KiB)
-  let refused = 0
-  for (let i = 0; i < 6000; i++) {
-    if (!buffer.put(`b\0${i}` as Key, Math.imul(i, 0x9e3779b1) >>> 0, Buffer.alloc(0), state)) refused++
-  }
-  expect(buffer.liveBytes).toBeLessThan(buffer.capacityBytes / 2)
-  expect(buffer.objects).toBeGreaterThan(1000)
-  if (state === 'unflushed') expect(buffer.unflushedObjects + refused).toBe(6000)
-  else expect([buffer.objects + buffer.evictions, refused]).toEqual([6000, 0])
-})
+test.each(['unflushed', 'flushed'] as const)(
+  'tiny objects fill the index before they fill the memory: %s',
+  (state) => {
+    const buffer = fresh(256 * KiB)
+    let refused = 0
+    for (let i = 0; i < 6000; i++) {
+      if (!buffer.put(`b\0${i}` as Key, Math.imul(i, 0x9e3779b1) >>> 0, Buffer.alloc(0), state)) refused++
+    }
+    expect(buffer.liveBytes).toBeLessThan(buffer.capacityBytes / 2)
+    expect(buffer.objects).toBeGreaterThan(1000)
+    if (state === 'unflushed') expect(buffer.unflushedObjects + refused).toBe(6000)
+    else expect([buffer.objects + buffer.evictions, refused]).toEqual([6000, 0])
+  },
+)
 
 test('a walk visits every object that stays, while others are added and removed', () => {
   const buffer = fresh(256 * KiB)

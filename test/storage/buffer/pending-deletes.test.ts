@@ -1,5 +1,5 @@
-// An object is removed from memory before its row is deleted. If the node dies in between, its next life finds the row, so
-// adopted memory must not claim to hold all that the store has.
+// An object is removed from memory before its row is deleted. If the node dies in between, its next
+// incarnation finds the row, so the adopted memory must not claim to hold every row of the store.
 
 import { describe, expect, it } from 'vitest'
 import type { Key } from '../../../src/base/units.js'

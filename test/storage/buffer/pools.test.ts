@@ -1,5 +1,5 @@
-// Buckets with a memory limit of their own, against a Map: whatever is put, flushed, removed or adopted after a death, a bucket keeps
-// to its limit, and takes nothing from another.
+// Compares buckets that have their own memory budget with a Map. Across puts, flushes, removals and adoption
+// after a crash, a bucket stays within its budget and takes no memory from another.
 
 import assert from 'node:assert/strict'
 import { expect, test } from 'vitest'
@@ -45,7 +45,7 @@ class Node {
     return this.buffer.put(key, hashOf(key), makeValue(number, version, length), state)
   }
 
-  /** Version of the value, or undefined. */
+  /** Returns the version of the value, or undefined. */
   get(bucket: string, number: number): number | undefined {
     const key = keyIn(bucket, number)
     const value = this.buffer.get(key, hashOf(key))
@@ -94,7 +94,7 @@ test('small values count as 132 bytes, so that they do not fill the index', () =
   expect(node.has('other', 5_000)).toBe(5_000)
 })
 
-test('a bucket that is flooded takes nothing from others, with a limit or without', () => {
+test('a flooded bucket takes no memory from others, whether or not it has a budget', () => {
   const node = new Node(8 * MiB, [
     ['first', MiB],
     ['second', 2 * MiB],
@@ -110,14 +110,14 @@ test('a bucket that is flooded takes nothing from others, with a limit or withou
   expect(node.use('second').bytes).toBeGreaterThan(2 * MiB - 4 * KiB)
 })
 
-test('a bucket gets its room although others have filled all memory', () => {
+test('a bucket gets its budget even if other buckets have filled all memory', () => {
   const node = new Node(8 * MiB, [['cache', 2 * MiB]])
   for (let number = 0; number < 50_000; number++) node.put('rest', number)
   for (let number = 0; number < 7_000; number++) node.put('cache', number)
   expect(node.has('cache', 7_000)).toBe(7_000)
 })
 
-test('a limit that shrinks, grows or ends counts at once, for stored values too', () => {
+test('lowering, raising or removing a budget takes effect at once, even for stored values', () => {
   const node = new Node(8 * MiB, [])
   for (let number = 0; number < 10_000; number++) node.put('cache', number)
   for (let number = 0; number < 1_000; number++) node.put('rest', number)
@@ -147,7 +147,7 @@ test('a bucket that is emptied gives all its room back', () => {
   expect(node.buffer.freeBytes).toBe(freeBytes)
 })
 
-test('keys of a bucket that was cleared belong to its limit too, and hints do not', () => {
+test('keys of a cleared bucket count toward its budget, and hints do not', () => {
   const node = new Node(4 * MiB, [['cache', MiB]])
   for (let number = 0; number < 100; number++) node.put('cache#12', number)
   for (let number = 0; number < 100; number++) node.put(`\0\u0007cache`, number)
@@ -168,7 +168,7 @@ test('a scan does not evict entries in use', () => {
   expect(node.has('cache', 500)).toBeGreaterThan(475)
 })
 
-test('a value larger than a segment has its room within the limit', () => {
+test('values larger than a segment are kept within the budget', () => {
   const node = new Node(16 * MiB, [['cache', 2 * MiB]])
   for (let number = 0; number < 20_000; number++) node.put('rest', number)
   for (let number = 0; number < 200; number++) {
@@ -184,7 +184,7 @@ test('a value larger than a segment has its room within the limit', () => {
   expect(node.use('cache').objects).toBe(1)
 })
 
-test('unflushed values that exceed a limit are overdue, and go when they are flushed', () => {
+test('unflushed values that exceed a budget are overdue, and are evicted once they are flushed', () => {
   const node = new Node(8 * MiB, [['cache', 64 * KiB]])
   const { limits } = node.buffer
   const flushOverdue = () => {
@@ -200,7 +200,7 @@ test('unflushed values that exceed a limit are overdue, and go when they are flu
   for (let number = 0; number < 1_000; number++) node.put('cache', number, 200, 'unflushed')
   expect(node.has('cache', 1_000)).toBe(1_000)
   let flushed = 0
-  // A batch is under way while 50 more values are written.
+  // A batch is in flight while 50 more values are written.
   for (let number = 1_000; number < 5_000; number += 50) {
     const written = flushOverdue()
     for (let i = 0; i < 50; i++) expect(node.put('cache', number + i, 200, 'unflushed')).toBe(true)
@@ -211,7 +211,7 @@ test('unflushed values that exceed a limit are overdue, and go when they are flu
   expect(node.buffer.evictions).toBeGreaterThan(4_000)
 })
 
-test('an eviction on behalf of a limit leaves it provable that keys of other buckets are absent', () => {
+test('after an eviction for one budget, keys of other buckets can still be proven absent', () => {
   const node = new Node(4 * MiB, [['cache', 64 * KiB]])
   node.buffer.hasAllRows = true
   const reader = new ObjectReader(node.memory)
@@ -247,7 +247,7 @@ test('an eviction on behalf of a limit leaves it provable that keys of other buc
 
 const buckets = ['small', 'large', 'rest'] as const
 
-/** Runs drawn steps on a node, and knows what must be in its memory. */
+/** Runs random steps on a node, and tracks what must be in its memory. */
 class Drawn {
   readonly node: Node
   readonly limits = new Map([
@@ -311,7 +311,7 @@ class Drawn {
 
   check(): void {
     const { node, limits, known } = this
-    // What was flushed since the last put can go now.
+    // Objects that were flushed since the last put can be evicted now.
     node.limit([...limits])
     const sums = new Map(buckets.map((bucket) => [bucket as string, { objects: 0, unflushed: 0 }]))
     for (const [name, { version, state }] of known) {
@@ -341,7 +341,7 @@ class Drawn {
 }
 
 test.each(seeds(1, 60))(
-  'drawn puts, deaths and limits: all is there or was evicted by its own bucket (%i)',
+  'under random puts, crashes and budgets, no unflushed object is lost and budgets hold (%i)',
   (seed) => {
     const drawn = new Drawn(seededRandom(seed))
     for (let i = 0; i < 8_000; i++) {
@@ -355,7 +355,7 @@ test.each(seeds(1, 60))(
   },
 )
 
-test('a reader knows the buckets with a limit by their prefixes, however often they were cleared', () => {
+test('a reader recognizes a bucket with a budget by its prefix, in any generation', () => {
   const { memory } = new Node(MiB, [['limited', 64 * KiB]])
   const words = new Int32Array(memory, 0, memory.byteLength >>> 2)
   const isLimited = (prefix: string) =>

@@ -1,5 +1,5 @@
-// A prefetch only loads memory, so it can have two faults: it loads other bytes than the read needs, which is slow, or
-// it follows garbage out of the memory.
+// A prefetch only reads memory, so it can fail in two ways. It can load different bytes than the read needs,
+// which is slow, or it can follow garbage out of bounds.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -8,9 +8,9 @@ import { runs } from '../../support/runs.js'
 
 const hash = 77
 
-test('the entry that the index names is loaded, all four lines of it, and forgotten afterwards', () => {
+test('all four cache lines of the indexed entry are loaded, and only once', () => {
   const memory = new Int32Array(1024)
-  // Behind two others, as after collisions.
+  // The slot follows two others, as it would after collisions.
   memory.set([5, 200, 6, 210, hash, 100], 8)
   for (const [at, word] of [200, 216, 232, 244].entries()) memory[word] = 0x1000 << at
   const loads = new Prefetcher(4)

@@ -1,5 +1,6 @@
-// Reads of another thread's memory, step by step: at each atomic load of the reader the writer may act, and even
-// overwrite the object that is being read. Real threads do the same in test/runtime/threads/object-buffer.long.test.ts.
+// Tests reads of another thread's memory with controlled interleaving. At each atomic load of the reader, the
+// writer may act, and may even overwrite the object being read.
+// test/runtime/threads/object-buffer.long.test.ts does the same with real threads.
 
 import { afterEach, expect, test, vi } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -25,7 +26,7 @@ function put(buffer: ObjectBuffer, number: number, version: number, length: numb
   if (!isStored) expect.fail(`no room for ${number}`)
 }
 
-test('a reader finds what the writer has, and nothing else', () => {
+test('a reader finds exactly the objects that the writer has stored', () => {
   const { buffer, reader } = setUp()
   const copy = new ObjectCopy()
   for (let number = 0; number < keys; number++) put(buffer, number, number + 1, number * 11)
@@ -39,7 +40,7 @@ test('a reader finds what the writer has, and nothing else', () => {
   expect(reader.copyInto(soughtOf(keys), copy)).toBeUndefined()
 })
 
-test('reads from other threads count as uses: they keep an object from eviction', () => {
+test('reads from other threads count as uses, and protect an object from eviction', () => {
   const { buffer, reader } = setUp()
   const copy = new ObjectCopy()
   put(buffer, 0, 1, 200)
@@ -147,7 +148,7 @@ test.each([0.1, 0.3, 0.9])(
   },
 )
 
-test('a copy is whole, and another replica is compared with it in place', () => {
+test('a copy is complete, and another replica can be compared with it in place', () => {
   const { buffer, reader } = setUp()
   const other = setUp()
   const copy = new ObjectCopy()
@@ -166,7 +167,7 @@ test('a copy is whole, and another replica is compared with it in place', () => 
   }
 })
 
-test('a copy with any bit changed does not count as whole', () => {
+test('a copy with any flipped bit fails the integrity check', () => {
   const { buffer, reader } = setUp()
   const copy = new ObjectCopy()
   for (const [number, length] of [8, 30, 101, 102, 103, 700].entries()) {
@@ -179,7 +180,7 @@ test('a copy with any bit changed does not count as whole', () => {
       if (copy.isWhole) expect.fail(`bit ${bit} of ${length} bytes`)
       copy.bytes[at] = (copy.bytes[at] as number) ^ (1 << (bit & 7))
     }
-    // With another length.
+    // A different length must fail too.
     for (const more of [-2, -1, 1, 2, 64]) {
       copy.valueEnd += more
       expect(copy.isWhole).toBe(false)
@@ -188,7 +189,7 @@ test('a copy with any bit changed does not count as whole', () => {
   }
 })
 
-test('a key in two parts is the key, and no other', () => {
+test('a key that is split into head and tail matches only that key', () => {
   const { buffer, reader } = setUp()
   const copy = new ObjectCopy()
   for (let number = 0; number < keys; number++) put(buffer, number, number + 1, 40)
@@ -200,7 +201,7 @@ test('a key in two parts is the key, and no other', () => {
       expect(versionOf(number, copy.value)).toBe(number + 1)
       expect(reader.matches(sought, copy)).toBe(true)
       expect(reader.isAbsent(sought)).toBe(false)
-      // Of the same hash, but one byte longer, one shorter, or another in any place.
+      // Keys with the same hash that are one byte longer, one byte shorter, or differ in one byte.
       const at = (number * 7) % key.length
       const others = [`${key}x`, key.slice(0, -1), `${key.slice(0, at)}\xff${key.slice(at + 1)}`]
       for (const other of others) {
@@ -238,7 +239,7 @@ test('a key counts as absent only while memory is complete', () => {
 })
 
 test.each([0.05, 0.3, 0.8])(
-  'at any rate of interleaving, a comparison and an absence were true at some instant (%d)',
+  'under any interleaving, the result of a comparison or absence check was true at some instant (%d)',
   (share) => {
     const { memory, buffer, reader } = setUp()
     const random = seededRandom(Math.round(share * 100) + 7)

@@ -1,5 +1,5 @@
-// A round over the unflushed slots, a few at a time, while others are added, removed and moved. At its end all objects
-// that were unflushed at its beginning are handed out, each part in the order of hashes.
+// Tests an incremental round over the unflushed slots while objects are added, removed and moved. By its end,
+// the round has handed out every object that was unflushed at its start, each part in hash order.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -11,9 +11,9 @@ const slots = 300
 interface Story {
   readonly words: Int32Array
   readonly unflushed: UnflushedSlots
-  /** What is unflushed, by slot. */
+  /** The hashes of the unflushed objects, by slot. */
   readonly there: Map<number, number>
-  /** Of those that were there when the round began: not handed out yet. */
+  /** The objects that existed when the round started and have not been handed out yet. */
   waiting: Set<number>
 }
 
@@ -22,7 +22,7 @@ type Step = (story: Story) => void
 const slot = fc.nat(slots - 1)
 
 const add = fc.tuple(slot, fc.nat(0xffff)).map(([at, name]): Step => {
-  // Each has a hash of its own.
+  // Each object gets a distinct hash.
   const hash = (Math.imul(name, 0x9e37_79b1) ^ at) | 0
   return ({ words, unflushed, there, waiting }) => {
     waiting.delete(there.get(at) ?? 0)
@@ -40,7 +40,7 @@ const remove = slot.map((at): Step => {
   }
 })
 
-/** Moves an object, as a removal from the index does with those behind it. */
+/** Moves an object, as a removal from the index does with the entries that follow it. */
 const move = fc.tuple(slot, slot).map(([a, b]): Step => {
   const [to, from] = [Math.min(a, b), Math.max(a, b)]
   return ({ words, unflushed, there }) => {
@@ -79,7 +79,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant(begin) },
 )
 
-test('a round hands out every object from its beginning, whatever happens meanwhile', () => {
+test('a round hands out every object that existed at its start, despite concurrent changes', () => {
   const stories = fc.tuple(fc.integer({ min: 1, max: 40 }), fc.array(step, { maxLength: 800, size: 'max' }))
   fc.assert(
     fc.property(stories, ([together, steps]) => {
@@ -104,7 +104,7 @@ test('a round hands out every object from its beginning, whatever happens meanwh
   )
 })
 
-test('each part is in the order of hashes, from the last slots to the first', () => {
+test('a round proceeds from the last slots to the first, with each part in hash order', () => {
   const words = new Int32Array(2 * 1000)
   const unflushed = new UnflushedSlots(words, 0, 1000, 320)
   for (let at = 0; at < 1000; at++) {
@@ -115,7 +115,7 @@ test('each part is in the order of hashes, from the last slots to the first', ()
   const lists: number[] = []
   for (; unflushed.left > 0; unflushed.advance()) lists.push(unflushed.firstHash >>> 24)
   expect(lists).toHaveLength(1000)
-  // Whole words of 32 slots: the uppermost has 8.
+  // Parts consist of whole 32-slot words. The highest word has only 8 slots.
   for (const [from, to] of [
     [0, 328],
     [328, 648],

@@ -1,11 +1,11 @@
-// Values that describe themselves, for the tests of the object buffer: number of the key, version, length, a pattern
-// made of all three, and a checksum. So a torn, mixed-up or stale value is detected.
+// Self-describing values for the tests of the object buffer. Each contains the key's number, a version, its
+// length, a fill pattern and a checksum, so that a torn, misplaced or stale value is detected.
 
 import { crc32 } from 'node:zlib'
 import type { Key } from '../../../src/base/units.js'
 import { hashKey, KeyWords } from '../../../src/core/ring/hash.js'
 
-/** The least bytes of a value. */
+/** The minimum size of a value. */
 export const valueBytesMin = 16
 
 const keys = new Map<number, Key>()
@@ -40,7 +40,7 @@ function makeHash(number: number): number {
   return hashKey([7, 9], keyOf(number % 7 === 0 ? 1_000_000 + (number % 3) : number))
 }
 
-/** The key as a reader wants it; `cut`: how much of it is its head. */
+/** Returns the key in the form that a reader takes. `cut` is the length of its head. */
 export function soughtOf(number: number, cut = 2): KeyWords {
   const key = keyOf(number)
   const sought = new KeyWords(key.slice(0, cut))
@@ -62,7 +62,7 @@ function checksum(value: Buffer): number {
   return (crc32(value.subarray(0, 12)) ^ crc32(value.subarray(16))) >>> 0
 }
 
-/** The version, or -1 when it is not a whole value of this key. */
+/** Returns the version, or -1 if the bytes are not an intact value of this key. */
 export function versionOf(number: number, bytes: Uint8Array): number {
   const value = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (value.length < valueBytesMin || value.readUInt32LE(8) !== value.length) return -1
@@ -70,7 +70,7 @@ export function versionOf(number: number, bytes: Uint8Array): number {
   return value.readUInt32LE(4)
 }
 
-/** The check that an adoption is handed: true for a whole value under its own key. */
+/** The check passed to `adopt`. Returns whether the value is intact and stored under its own key. */
 export function isWhole(key: Key, hash: number, bytes: Uint8Array): boolean {
   const number = Number(key.slice(2, 8))
   return keyOf(number) === key && hashOf(number) === hash && versionOf(number, bytes) >= 0

@@ -1,5 +1,6 @@
-// A disk in memory for the files of a redo log, with rows that crash with it. Writes go to a page cache. A power cut keeps any part of
-// what was not synced, sector by sector: later writes without earlier ones, in one file and not in another. `schedule` runs callbacks.
+// An in-memory disk for the files of a redo log, and a row store that crashes along with it. Writes go to a
+// page cache. A power failure keeps an arbitrary subset of the unsynced sectors: later writes may survive
+// without earlier ones, and in one file but not in another. `schedule` runs the callbacks.
 
 import type { Random } from '../../../src/base/random.js'
 import type { MemoryStore } from '../../../src/storage/memory-store.js'
@@ -12,7 +13,7 @@ const sectorBytes = 512
 
 type Schedule = (task: () => void) => void
 
-/** `process`: all written bytes stay. `kept`: the chance that an unsynced sector stays. */
+/** A `process` crash keeps all written bytes. `kept` is the probability that an unsynced sector survives. */
 export interface Crash {
   readonly kind: 'process' | 'power'
   readonly kept: number
@@ -33,7 +34,7 @@ interface UnderWay {
 /** One file: its content as a process reads it, and the part that is surely on disk. */
 class StoredFile {
   cache: Buffer = Buffer.alloc(0)
-  /** In the writes that are not, oldest first. */
+  /** The writes that have not been merged into the disk image yet, oldest first. */
   landed: Landed[] = []
   isNamed = false
   handle: Handle | undefined
@@ -69,7 +70,7 @@ class StoredFile {
   }
 }
 
-/** `bytes` at `at` of a file: a new one, because others may have a view of the old. */
+/** Returns a copy of the file with `bytes` written at `at`. Others may still hold a view of the original. */
 function over(file: Buffer, bytes: Uint8Array, at: number): Buffer {
   const changed = Buffer.alloc(Math.max(file.length, at + bytes.length))
   changed.set(file)
@@ -77,7 +78,7 @@ function over(file: Buffer, bytes: Uint8Array, at: number): Buffer {
   return changed
 }
 
-/** The parts of a write that lie in one sector each, as bounds within the write. */
+/** Splits a write at sector boundaries. The returned bounds are relative to the write. */
 function sectorsOf(at: number, length: number): [number, number][] {
   const parts: [number, number][] = []
   for (let start = 0; start < length; ) {
@@ -171,7 +172,7 @@ export class LogDisk {
     const isKept = () => this.random() < kept
     for (const { file, at, bytes } of this.underWay) {
       const sectors = sectorsOf(at, bytes.length)
-      // A process that is killed during a write has written the beginning.
+      // A process that is killed during a write has written a prefix of it.
       const torn = kind === 'process' ? sectors.findIndex(() => !isKept()) : -1
       file.land(torn < 0 ? bytes : bytes.subarray(0, sectors[torn]?.[0]), at, false)
     }
@@ -194,7 +195,7 @@ export class LogDisk {
     return [...this.names.values()].some(({ cache }) => cache.includes(text, 0, 'latin1'))
   }
 
-  /** Damages the file with this text: deletes it, empties it, or flips one bit of the text. */
+  /** Corrupts the file that contains this text: deletes it, empties it, or flips one bit of the text. */
   damage(text: string, how: 'removed' | 'emptied' | 'flipped'): void {
     for (const [number, file] of this.names) {
       const at = file.cache.indexOf(text, 0, 'latin1')
@@ -215,7 +216,7 @@ export class LogDisk {
 
 class Handle implements LogFile {
   readonly number: number
-  /** From its first use on, until it is closed. */
+  /** True from the first use of the handle until it is closed. */
   isOpen = false
   isClosing = false
   private readonly disk: LogDisk
@@ -230,7 +231,7 @@ class Handle implements LogFile {
     file.handle = this
   }
 
-  /** Runs the call later; a closed file is searched by its name first. */
+  /** Schedules the call. A closed file is first looked up by name, and must still exist. */
   private use(task: () => void): void {
     if (!this.isOpen && !this.disk.has(this.file)) throw new Error(`ENOENT: no file ${this.number}`)
     this.isOpen = true
@@ -273,8 +274,8 @@ function noSpace(): Error {
 }
 
 /**
- * The rows of a memory store. Each call begins a little later, and is answered later still: `schedule` may run others
- * first. A commit at level disk is a write, and then a sync.
+ * Adapts a memory store to `Rows`. Each call starts after a delay and completes after another, so `schedule`
+ * may run other tasks first. A commit at level disk is a write followed by a sync.
  */
 export function memoryRows(store: MemoryStore, schedule: Schedule): Rows {
   let isBusy = false

@@ -1,6 +1,6 @@
-// The law of a store with a redo log: after any writes and deletions, and any end of a life, the next life finds the
-// state after one of the calls, and none before the last call that must survive. Damage is reported only if there is
-// some, and once.
+// Tests the invariant of a store with a redo log. After any writes and deletions, followed by any crash or
+// close, the next incarnation finds the state after one of the calls, and no earlier than the last call that
+// had to survive. Corruption is reported only if there is some, and only until it has been dealt with.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -12,7 +12,10 @@ import { LoggedWorld, type Step } from './logged-world.js'
 
 const seed = Number(process.env['RINGSPUN_LOG_SEED'] ?? 7)
 
-/** An entry with a record of this size is as long as two entries with 5 bytes each, so an old entry follows it. */
+/**
+ * An entry with a record of this size is as long as two entries with 5-byte records, so in a reused file it
+ * ends exactly where an old entry starts.
+ */
 const sizeOfTwo = 56
 const level = fc.constantFrom('os' as const, 'disk' as const)
 const batch = {
@@ -58,13 +61,13 @@ const life = fc.record({
   steps: fc.array(stepOrFull, { maxLength: 16, size: 'max' }),
   isClosed: fc.boolean(),
   crash,
-  /** The number of tasks of an opening that the next crash ends. */
+  /** If set, the next crash interrupts the opening of the store after this many tasks. */
   opening: fc.option(fc.nat(12), { nil: undefined, freq: 6 }),
 })
 const fileBytes = fc.constantFrom(4_096, 1_000, 300, 100)
 
-describe('whatever happens', () => {
-  it('a life begins with the state after the last call that must survive, or after a later one', async () => {
+describe('after any sequence of calls and crashes', () => {
+  it('the store opens in the state after the last durable call, or after a later one', async () => {
     await fc.assert(
       fc.asyncProperty(
         fileBytes,
@@ -92,11 +95,11 @@ const other = (level: CommitLevel): Step => {
 const settle: Step = { do: 'settle' }
 const trim = (left: number): Step => ({ do: 'trim', left })
 
-/** One entry for each file, so that the first of two may be lost alone. */
+/** A file size that fits one entry, so that the first of two entries can be lost alone. */
 const oneEntry = 60
 const lucks = Array.from({ length: 64 }, (_, luck) => luck + 1)
 
-it('moves to a prepared file after some fsyncs, long before its first file is full', async () => {
+it('the log moves to a preallocated file after some fsyncs, long before its first file is full', async () => {
   const world = new LoggedWorld(64 * 1024, 0)
   const synced = (count: number) => Array.from({ length: count }, () => [record('disk'), settle]).flat()
   await world.live(synced(8))
@@ -110,8 +113,8 @@ it('moves to a prepared file after some fsyncs, long before its first file is fu
   await world.live([])
 })
 
-describe('a power cut', () => {
-  it('that loses an entry and keeps the next one is no damage', async () => {
+describe('a power failure', () => {
+  it('that loses an entry and keeps the next one is not reported as corruption', async () => {
     for (const luck of lucks) {
       const world = new LoggedWorld(oneEntry, luck)
       await world.live([record('os'), record('os'), settle])
@@ -120,7 +123,7 @@ describe('a power cut', () => {
     }
   })
 
-  it('may undo a deletion that an earlier life has seen, and the deleted records are there again', async () => {
+  it('may undo a deletion that an earlier incarnation has seen, which restores the deleted records', async () => {
     const world = new LoggedWorld(oneEntry, 0)
     await world.live([record('disk'), record('disk'), trim(1), settle])
     await world.crash({ kind: 'process', kept: 1 })
@@ -129,21 +132,22 @@ describe('a power cut', () => {
     await world.live([])
   })
 
-  it('brings back no entry that an earlier one had cut off, though the log continues at its place', async () => {
+  it('resurrects no entry that an earlier failure cut off, even if the log continues at its offset', async () => {
     for (const luck of lucks) {
       const world = new LoggedWorld(4_096, luck)
-      // Longer than a sector: the head of a torn entry may stay, which tells where the next entry begins.
+      // This is longer than a sector, so the header of a torn entry may survive and point to the next entry.
       const long: Step = { do: 'log', records: 1, meta: false, size: 700, level: 'os' }
       await world.live([record('disk'), long, record('os'), record('os'), settle])
       await world.crash({ kind: 'power', kept: 0.5 })
-      // What was lost has its numbers again, and all is deleted: the next number is that of an entry of the first life.
+      // The lost numbers are reused and everything is deleted, so the next number matches an entry of the
+      // first incarnation.
       await world.live([record('disk'), record('disk'), trim(0), settle])
       await world.crash({ kind: 'process', kept: 1 })
       await world.live([])
     }
   })
 
-  it('brings back no entry that an earlier one had cut off, though its file was reused and the first entry is torn', async () => {
+  it('resurrects no entry that an earlier failure cut off, even in a reused file with a torn first entry', async () => {
     const long = (size: number, level: CommitLevel): Step => ({
       do: 'log',
       records: 1,
@@ -155,7 +159,8 @@ describe('a power cut', () => {
       const world = new LoggedWorld(2_048, luck)
       await world.live([record('disk'), long(700, 'os'), record('os'), record('os'), settle])
       await world.crash({ kind: 'power', kept: 0.5 })
-      // The same numbers again; then another file, with an entry as long as the first two of the first life.
+      // Reuse the same numbers. Then start another file with an entry as long as the first two entries of the
+      // first incarnation.
       await world.live([long(700, 'disk'), record('disk'), record('disk'), settle, trim(3), other('disk')])
       for (const each of [long(700, 'disk'), long(751, 'os'), settle]) await world.take(each)
       await world.crash({ kind: 'power', kept: 0.5 })
@@ -163,7 +168,7 @@ describe('a power cut', () => {
     }
   })
 
-  it('brings back no entry that an earlier one had cut off in a file of its own', async () => {
+  it('resurrects no entry that an earlier failure cut off in a separate file', async () => {
     for (const luck of lucks) {
       const world = new LoggedWorld(oneEntry, luck)
       await world.live([record('disk'), record('os'), record('os'), settle])
@@ -196,12 +201,15 @@ function recordsOf(rows: ReadonlyMap<RowKey, string>): string[] {
   return [...rows].filter(([row]) => row > 'r' && row < 's').map(([, value]) => value)
 }
 
-describe('damage', () => {
+describe('corruption', () => {
   const some = fc.array(step, { maxLength: 10, size: 'max' })
   const story = fc.record({ bytes: fileBytes, luck: fc.nat(), first: some, crash, second: some, later: some })
   type Story = typeof story extends fc.Arbitrary<infer S> ? S : never
 
-  /** Each opening reports it until the meta row is written. Later lives are normal. */
+  /**
+   * Checks that every open reports the corruption until the meta row is written, and that later opens are
+   * normal.
+   */
   const goOn = async (world: LoggedWorld, { crash, later }: Story) => {
     await world.accept()
     for (const each of [other('disk'), settle]) await world.take(each)
@@ -217,7 +225,7 @@ describe('damage', () => {
   }
   const everything: Crash = { kind: 'power', kept: 0 }
 
-  it('of a file with synced entries is reported, and the entries of other files are there', async () => {
+  it('of a file with synced entries is reported, and the entries of other files survive', async () => {
     const how = fc.constantFrom('removed' as const, 'emptied' as const, 'flipped' as const)
     await fc.assert(
       fc.asyncProperty(story, how, fc.nat(), async (told, hurt, which) => {
@@ -251,7 +259,7 @@ describe('damage', () => {
     expect(recordsOf(await world.rows())).toEqual([first])
   })
 
-  it('is reported again by the next life, though its proof is deleted', async () => {
+  it('is reported again by the next incarnation, even though the evidence has been deleted', async () => {
     const long: Step = { do: 'log', records: 1, meta: true, size: 700, level: 'os' }
     const withMeta: Step = { ...long, size: 5, level: 'disk' }
     for (const luck of lucks) {
@@ -291,7 +299,7 @@ describe('damage', () => {
 
 describe('a disk that is full', () => {
   it.each([60, 4_096])(
-    'fails the commit, with files of %d bytes, and all after it until the next life',
+    'fails the commit and all later ones until a restart, with files of %d bytes',
     async (bytes) => {
       const world = new LoggedWorld(bytes, 0)
       await world.live([

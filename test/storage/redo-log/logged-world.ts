@@ -1,5 +1,6 @@
-// Lives of one store with a redo log on a disk that crashes, and the states that a life may find: one after each call,
-// from the last call that must survive on. The story gives the number of tasks that run, the seed their order.
+// Runs successive incarnations of a store with a redo log on a disk that crashes. It tracks the states that
+// an incarnation may find: one after each call, starting with the last call that must survive. The scenario
+// determines how many tasks run, and the seed determines their order.
 
 import { expect } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -30,7 +31,7 @@ export type Step =
       readonly size: number
       readonly level: CommitLevel
     }
-  /** Deletes the oldest records, except for so many batches. */
+  /** Deletes the oldest records, and leaves those of the last `left` batches. */
   | { readonly do: 'trim'; readonly left: number }
   | { readonly do: 'clear' }
   | { readonly do: 'walk'; readonly after: RowKey; readonly limit: number }
@@ -51,22 +52,22 @@ export class LoggedWorld {
   memory: MemoryStore
   store!: Store
   damage: Error | undefined
-  /** Wrong answers to callbacks: an error thrown there would be lost. */
+  /** Failures detected inside callbacks, where a thrown error would be lost. */
   readonly faults: string[] = []
   private readonly fileBytes: number
   private readonly random: Random
-  /** Calls of the rows are answered in order; all others in any order. */
+  /** Tasks of the row store run in order. All other tasks run in random order. */
   private rowTasks: Task[] = []
   private otherTasks: Task[] = []
   /** The state after each call; the first is from before all calls. */
   private states: State[] = [{ rows: new Map(), sequence: 0 }]
-  /** The last states that must survive a power cut and the death of the process. */
+  /** The indexes of the last states that must survive a power failure and a process crash. */
   private onDisk = 0
   private answered = 0
-  /** The next state is completely on disk. */
+  /** Set after a power failure: the state found next is entirely on disk. */
   private wasCut = false
   private serial = 0
-  /** Calls that were answered with an error, because the disk was full. */
+  /** The number of calls that failed because the disk was full. */
   failures = 0
   private hasFailed = false
 
@@ -81,7 +82,7 @@ export class LoggedWorld {
     return this.states.at(-1) as State
   }
 
-  /** False when the crash comes before it is open. */
+  /** Opens the store. Returns false if it is not open after `tasksMax` tasks. */
   async open(tasksMax = Number.POSITIVE_INFINITY): Promise<boolean> {
     const rows = memoryRows(this.memory, this.disk.schedule)
     const opened = await this.until(openLoggedStore(rows, this.disk.files, this.fileBytes), tasksMax)
@@ -93,7 +94,10 @@ export class LoggedWorld {
     return true
   }
 
-  /** A whole life, the first or one after a plain crash. False when the next crash comes before the store is open. */
+  /**
+   * Runs one incarnation that must find no corruption. Returns false if the store is not open after
+   * `tasksMax` tasks.
+   */
   async live(steps: readonly Step[], tasksMax?: number): Promise<boolean> {
     if (!(await this.open(tasksMax))) return false
     expect(this.damage).toBeUndefined()
@@ -103,7 +107,7 @@ export class LoggedWorld {
     return true
   }
 
-  /** Runs tasks until the promise is settled; undefined when so many do not suffice. */
+  /** Runs tasks until the promise settles. Returns undefined if that takes more than `tasksMax`. */
   async until<T>(promise: Promise<T>, tasksMax = Number.POSITIVE_INFINITY): Promise<T | undefined> {
     let isSettled = false
     const note = () => {
@@ -213,7 +217,7 @@ export class LoggedWorld {
     }
   }
 
-  /** A walk during other calls: it finds each row as it was at some moment between call and answer. */
+  /** Starts a concurrent walk. It must find each row as it was at some moment between call and response. */
   private look(after: RowKey, limit: number): void {
     const first = this.answered
     // Records of the log are walked before anything is written, and not again.
@@ -238,7 +242,7 @@ export class LoggedWorld {
     return this.records().map((row) => this.last.rows.get(row) as string)
   }
 
-  /** All rows, page after page, and read one by one where they are. */
+  /** Returns all rows. Checks that forward walks, backward walks and point reads agree. */
   async rows(page = 3): Promise<Map<RowKey, string>> {
     const found = new Map<RowKey, string>()
     for (let after = ''; ; ) {
@@ -262,7 +266,9 @@ export class LoggedWorld {
     return found
   }
 
-  /** The rows must equal one of the states since `answered`, from which the story continues. */
+  /**
+   * Checks that the rows equal one of the states since `answered`. The scenario continues from that state.
+   */
   async check(): Promise<void> {
     const found = await this.rows()
     let at = this.states.length - 1
@@ -327,7 +333,7 @@ function pictureOf(rows: ReadonlyMap<RowKey, string>): string {
   return `{${parts.join(' ')}}`
 }
 
-/** Of a record its number. */
+/** Returns a printable name for a row. A log record is shown by its number. */
 function nameOf(row: RowKey): string {
   return row.length < 8 || row[0] !== 'r' ? row : `r${row.charCodeAt(7)}${row.slice(8)}`
 }

@@ -1,4 +1,5 @@
-// Tests that only the RocksDB store needs: files that outlive it, locks, damage, and the order of its system calls.
+// Tests that are specific to the RocksDB store: persistence, locks, corruption, and the order of its system
+// calls.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
@@ -58,7 +59,7 @@ function newestLog(): string {
 }
 
 describe('a directory', () => {
-  it('is made with its missing parent directories, and keeps its rows', async () => {
+  it('is created along with missing parent directories, and keeps its rows', async () => {
     const first = await openRocks(dir)
     await commit(first.store, [put('a', '1')], 'disk')
     await commit(first.store, [put('b', '2')], 'os')
@@ -69,7 +70,7 @@ describe('a directory', () => {
     await close(second.store)
   })
 
-  it('keeps the logs of the last two openings, however often it is opened', async () => {
+  it('keeps only the most recent info logs, however often it is opened', async () => {
     await close((await openRocks(dir)).store)
     for (let time = 100; time < 110; time++) writeFileSync(join(dir, `LOG.old.${time}`), 'early')
     await close((await openRocks(dir)).store)
@@ -77,7 +78,7 @@ describe('a directory', () => {
     expect(old.sort()).toEqual(['LOG.old.108', 'LOG.old.109', expect.stringMatching(/^LOG\.old\.\d{12,}$/)])
   })
 
-  it('on a full disk is opened for reading: it has all rows and records, refuses writes, and stays as it is', async () => {
+  it('on a full disk opens read-only: it serves all rows and records, refuses writes, and is not modified', async () => {
     const { store } = await openRocks(dir)
     await commit(store, [put('a', '1')])
     await commit(store, [put(redoRow(1), 'record'), put(metaRow, 'meta')])
@@ -114,7 +115,7 @@ describe('a directory', () => {
     await close((await openRocks(dir)).store)
   })
 
-  it('that is a file, or whose tables are gone, is refused with the reason', async () => {
+  it('that is a file, or has a corrupt CURRENT file, is refused as unavailable', async () => {
     const file = join(place.path, 'file')
     writeFileSync(file, '')
     await expect(openRocks(file)).rejects.toMatchObject({ code: 'storage-unavailable' })
@@ -131,7 +132,7 @@ describe('a directory', () => {
 })
 
 describe('kill -9', () => {
-  it.each(['os', 'disk'] as const)('leaves every commit that was answered at level %s', async (level) => {
+  it.each(['os', 'disk'] as const)('keeps every commit that was acknowledged at level %s', async (level) => {
     const child = new Child(process.execPath, childArguments({ writes: 3, bytes: 200, level }))
     await child.line('DONE 60')
     await child.kill()
@@ -141,7 +142,8 @@ describe('kill -9', () => {
     const rows = await rowsOf(store)
     const [last] = await readTexts(store, 'last')
     expect(Number(last)).toBeGreaterThanOrEqual(answered)
-    // Whole commits, without a gap: three rows for each up to the last, and the row that names it.
+    // Commits are atomic and have no gaps: three rows for each commit, plus the row that holds the last
+    // number.
     expect(rows).toHaveLength(Number(last) * 3 + 1)
     await close(store)
   })
@@ -155,7 +157,7 @@ describe('a log', () => {
     return newestLog()
   }
 
-  it('with a torn tail opens without complaint: the torn commit was never answered', async () => {
+  it('with a torn tail opens without an error, because the torn commit was never acknowledged', async () => {
     const log = await hundredCommits()
     truncateSync(log, readFileSync(log).length - 20)
     const { store, damage } = await openRocks(dir)
@@ -174,7 +176,7 @@ describe('a log', () => {
     expect(first.damage?.message).toMatch(/checksum|middle of record/)
     const left = await rowsOf(first.store)
     expect(left.length).toBeGreaterThan(5)
-    // RocksDB joins concurrent batches in its log, so the damage may hit any of their rows.
+    // RocksDB groups concurrent batches in its log, so the corruption may affect any of their rows.
     expect(left.length).toBeLessThan(100)
     await commit(first.store, [put('new', '1')], 'disk')
     await close(first.store)
@@ -185,7 +187,7 @@ describe('a log', () => {
   })
 })
 
-describe.skipIf(!hasStrace)('seen by strace (skipped where there is none): a commit to disk', () => {
+describe.skipIf(!hasStrace)('under strace, a commit to disk', () => {
   const traced = 'trace=write,pwrite64,writev,pwritev,pwritev2,fdatasync,fsync,openat,unlink,unlinkat'
 
   function trace(plan: ChildPlan, ...more: string[]): { readonly calls: Call[]; readonly output: string } {
@@ -198,11 +200,11 @@ describe.skipIf(!hasStrace)('seen by strace (skipped where there is none): a com
   }
 
   const isLog = (call: Call) => call.path.startsWith(dir) && /\/(\d+\.log|redo-\d+)$/.test(call.path)
-  /** The next file of the log is filled with zeros in the background. */
+  /** Ignores the zeros that preallocate the next log file in the background. */
   const isWrite = (call: Call) => call.name.includes('write') && !call.text.includes('"\\0\\0\\0\\0')
   const isSync = (call: Call) => call.name === 'fsync' || call.name === 'fdatasync'
 
-  /** A successful sync of `path` that began after `after` and was over before `before`. */
+  /** Returns whether a successful sync of `path` started after `after` and finished before `before`. */
   function syncedBetween(calls: readonly Call[], path: string, after: Call, before: Call): boolean {
     return calls.some(
       (call) =>
@@ -214,7 +216,10 @@ describe.skipIf(!hasStrace)('seen by strace (skipped where there is none): a com
     )
   }
 
-  /** Before each DONE: every log that was written to is synced after its last write, and so is the new one's name. */
+  /**
+   * Checks that before each DONE, every log file is synced after its last write, as is the directory entry of
+   * a new one.
+   */
   function expectDurable(calls: readonly Call[]): { readonly marks: number; readonly logs: Set<string> } {
     const marks = calls.filter((call) => isWrite(call) && call.text.includes('"DONE '))
     const logs = new Set<string>()
@@ -238,14 +243,14 @@ describe.skipIf(!hasStrace)('seen by strace (skipped where there is none): a com
     return { marks: marks.length, logs }
   }
 
-  it('is written to the log, then synced, then answered', () => {
+  it('is written to the log, then synced, then acknowledged', () => {
     const { calls } = trace({ count: 12, writes: 8, bytes: 100, level: 'disk' })
     const { marks, logs } = expectDurable(calls)
     expect(marks).toBe(12)
     expect(logs.size).toBe(1)
   })
 
-  it('also when the log rotates, once within a commit or several times between two', () => {
+  it('is durable even if the log rotates within a commit or several times between two commits', () => {
     const options = { writeBufferBytes: 65_536 }
     const { calls } = trace({ count: 60, writes: 16, bytes: 2_000, level: 'disk', every: 6, options })
     const { marks, logs } = expectDurable(calls)
@@ -256,7 +261,7 @@ describe.skipIf(!hasStrace)('seen by strace (skipped where there is none): a com
   it.each([
     ['alone', 1],
     ['after some at level os', 3],
-  ])('also when it has only records of the redo log, %s, and when its files roll', (_, every) => {
+  ])('of only redo records is durable, %s, even when the log files rotate', (_, every) => {
     const options = { logFileBytes: 20_000 }
     const { calls } = trace({ count: 60, writes: 1, bytes: 2_000, level: 'disk', every, options, redo: true })
     const { marks, logs } = expectDurable(calls)
@@ -264,7 +269,7 @@ describe.skipIf(!hasStrace)('seen by strace (skipped where there is none): a com
     expect([...logs].filter((path) => path.includes('redo-')).length).toBeGreaterThan(5)
   })
 
-  it('whose fsync fails is answered with an error, and the store takes no more', () => {
+  it('fails if its fsync fails, and the store refuses further commits', () => {
     const inject = ['-P', join(dir, '000004.log'), '-e', 'inject=fdatasync:error=EIO:when=2+']
     const { output } = trace({ count: 50, writes: 1, bytes: 10, level: 'disk' }, ...inject)
     expect(output).toMatch(/^FAILED storage-failed .*EIO/m)
