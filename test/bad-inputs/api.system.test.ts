@@ -1,5 +1,6 @@
-// The sixty bad inputs (README.md) through the library, by number. Each has the expected code or is accepted,
-// nothing else is written, and all nodes serve afterwards. test/client has more of each kind.
+// The sixty bad inputs (README.md) through the library API, by number. Each is refused with the expected code
+// or accepted. Nothing else is written, and all nodes still serve afterwards. test/client has more cases of
+// each kind.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { type BucketOptions, Cluster, type ClusterOptions, type PutOptions } from '../../dist/index.js'
@@ -23,7 +24,7 @@ const nested = (depth: number): unknown => {
   return value
 }
 
-describe('a put with it is refused, and so is a batch that holds it', () => {
+describe('put and putMany refuse', () => {
   type Row = readonly [title: string, key: unknown, value: unknown, options: unknown, code: string]
   const table: readonly Row[] = [
     ['#1 an empty key', '', 1, {}, 'key-empty'],
@@ -73,7 +74,7 @@ describe('a put with it is refused, and so is a batch that holds it', () => {
     const { bucket } = shared
     const options = given as PutOptions
     const error = await expectRefused(() => bucket.put(key as string, value, options), code)
-    // One line that fits a log, whatever was handed in.
+    // The message is a single line that fits in a log, whatever the input was.
     expect(error.message).toMatch(/^[^\n]{6,300}$/)
     await expectRefused(
       () =>
@@ -89,7 +90,7 @@ describe('a put with it is refused, and so is a batch that holds it', () => {
     await shared.expectIntact()
   })
 
-  test('#2 and the error says how long it was, and how long it may be', async () => {
+  test('#2 a long key, with its length and the limit in the error', async () => {
     const error = await expectRefused(() => shared.bucket.get('k'.repeat(65_537)), 'key-too-large')
     expect(error.details).toEqual({ bytes: 65_537, limit: 65_536 })
   })
@@ -103,7 +104,7 @@ describe('keys that only look dangerous', () => {
     ['#6 10,000 that look like integers', Array.from({ length: 10_000 }, (_, i) => String(i))],
   ]
 
-  test.each(strange)('%s: each is a key of its own', async (title, keys) => {
+  test.each(strange)('%s are all distinct keys', async (title, keys) => {
     const bucket = shared.cluster.bucket<string>(`strange-${title.slice(1, 2)}`)
     const expected = keys.map((_, i) => [`value ${i}`])
     await bucket.putMany(
@@ -116,7 +117,7 @@ describe('keys that only look dangerous', () => {
     await shared.expectIntact()
   })
 
-  test('#7 keys that were chosen to hit one partition are spread by another seed', () => {
+  test('#7 keys that were chosen to hit one partition are spread evenly by another seed', () => {
     const ringOf = (seed: readonly [number, number]) =>
       createRing({ epoch: 1, partitions: 64, copies: 3, nodes: [1, 2, 3], hash: 'halfsip', seed })
     const [known, ours] = [ringOf([1, 2]), ringOf([0x5eed, 0xfeed])]
@@ -126,7 +127,7 @@ describe('keys that only look dangerous', () => {
     const counts = new Array<number>(64).fill(0)
     for (const key of sought) counts[place(ours, key)] = (counts[place(ours, key)] as number) + 1
     const chiSquare = counts.reduce((sum, count) => sum + (count - 100) ** 2 / 100, 0)
-    // 63 degrees of freedom: above 113 in one of 10,000 rings that spread evenly.
+    // With 63 degrees of freedom, an even distribution exceeds 113 once in 10,000 rings.
     expect(chiSquare).toBeLessThan(113)
   })
 })
@@ -158,7 +159,7 @@ describe('settings', () => {
 })
 
 describe('contexts', () => {
-  test('#24 of another key, and of the same key of another bucket', async () => {
+  test('#24 a context from another key or another bucket is refused', async () => {
     const { bucket, cluster } = shared
     await cluster.bucket('elsewhere').put('kept', 'there')
     for (const [from, key] of [
@@ -175,8 +176,8 @@ describe('contexts', () => {
   })
 })
 
-describe('too many', () => {
-  test('#28 the put that would make sibling 101', async () => {
+describe('limits', () => {
+  test('#28 the put that would create the 101st sibling is refused', async () => {
     const { bucket } = shared
     for (let i = 0; i < 100; i++) await bucket.put('crowd', i)
     await expectRefused(() => bucket.put('crowd', 100), 'too-many-siblings')
@@ -186,7 +187,7 @@ describe('too many', () => {
     await shared.expectIntact()
   })
 
-  test('#31 a batch of 100,001', async () => {
+  test('#31 a batch of 100,001 entries is refused', async () => {
     const { bucket } = shared
     const entries = Array.from({ length: 100_001 }, (_, i) => [`key ${i}`, i] as const)
     await expectRefused(() => bucket.putMany(entries), 'batch-too-large')
@@ -194,7 +195,7 @@ describe('too many', () => {
     await shared.expectIntact()
   })
 
-  test('#31 a batch with a key twice makes two concurrent writes', async () => {
+  test('#31 a batch with a duplicate key makes two concurrent writes', async () => {
     const { bucket, cluster } = shared
     const entries = [
       ['twice', 'first'],
@@ -204,7 +205,7 @@ describe('too many', () => {
     const { values, context } = await bucket.get('twice', { r: 3 })
     expect([...values].sort()).toEqual(['first', 'second'])
     await bucket.delete('twice', context === undefined ? {} : { context })
-    // In a last-write-wins bucket the later one wins: both went to one coordinator, in order.
+    // In a last-write-wins bucket the later entry wins, because both went to one coordinator in order.
     const latest = cluster.bucket<string>('latest', { conflicts: 'last-write-wins' })
     await latest.putMany(entries)
     expect((await latest.get('twice', { r: 3 })).value).toBe('second')
@@ -224,14 +225,14 @@ describe('stored bytes that no encoder wrote', () => {
     ['#36 the unused byte C1', Buffer.from('c1', 'hex')],
   ]
 
-  test.each(table)('%s are value-undecodable, without memory taken for them', (_title, value) => {
+  test.each(table)('%s: refused as value-undecodable, without a large allocation', (_title, value) => {
     const before = process.memoryUsage().arrayBuffers
     const stored = { value, encoding: encodings.messagePack }
     expect(() => decodeValue(stored, 'auto')).toThrow(
       expect.objectContaining({ code: 'value-undecodable', outcome: 'refused' }),
     )
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(MiB)
-    // A bucket of bytes can still read them.
+    // A bucket with the bytes codec can still read them.
     expect(value.equals(decodeValue(stored, 'bytes') as Uint8Array)).toBe(true)
   })
 })

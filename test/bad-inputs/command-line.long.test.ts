@@ -1,5 +1,5 @@
-// The sixty bad inputs (README.md) on the command line: one sentence on standard error, an exit code of
-// sysexits, no stack, and no new directory. test/cli has more of each kind.
+// The sixty bad inputs (README.md) on the command line. Each gives a one-line error on standard error and a
+// sysexits code, with no stack trace and no new directory. test/cli has more cases of each kind.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { replaceFile } from '../storage/replace-file.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '16']
 
-describe('before anything is made', () => {
+describe('options are checked before anything is created', () => {
   const table: readonly (readonly [string, string, number, string])[] = [
     ['#18 n = 65', '--n 65', 64, 'got 65'],
     ['#18 n = 1.5', '--n 1.5', 64, '--n must be an integer from 0 to 1000, got 1.5'],
@@ -30,8 +30,8 @@ describe('before anything is made', () => {
     expect(existsSync(dir)).toBe(false)
   })
 
-  test('#55 an address that is not known as loopback is served, with a warning; loopback without', async () => {
-    // An IPv4 address of loopback in the form of IPv6: the test opens no port to other machines.
+  test('#55 the server warns about an address that it does not recognize as loopback', async () => {
+    // An IPv4-mapped loopback address, so that the test opens no port to other machines.
     const open = await serve('--dir', temporary(), ...few, '--host', '::ffff:127.0.0.1', '--quiet')
     expect(await (await Connection.open(open.port)).say('PING')).toBe('PONG')
     expect((await open.end('SIGTERM')).stderr).toMatch(
@@ -42,22 +42,22 @@ describe('before anything is made', () => {
   })
 })
 
-describe('#56 the directory', () => {
-  test('#56 a file: 78', () => {
+describe('#56 the data directory', () => {
+  test('#56 a file exits with 78', () => {
     const file = join(temporary(), 'file')
     writeFileSync(file, 'precious')
     expectRefused(ringspun('serve', '--dir', file), 78, 'is not a directory')
     expect(readFileSync(file, 'utf8')).toBe('precious')
   })
 
-  test('#56 of something else: 78', () => {
+  test('#56 a directory with unrelated contents exits with 78', () => {
     const dir = temporary()
     mkdirSync(join(dir, 'thesis'))
     expectRefused(ringspun('serve', '--dir', dir), 78, 'holds "thesis" and no cluster')
     expect(readdirSync(dir)).toEqual(['thesis'])
   })
 
-  test('#56 locked: 75, and the first process goes on; a newer format: 78', async () => {
+  test('#56 a locked directory exits with 75 without disturbing its server, and a newer format with 78', async () => {
     const dir = temporary()
     const first = await serve('--dir', dir, ...few)
     const connection = await Connection.open(first.port)
@@ -77,7 +77,7 @@ describe('#56 the directory', () => {
   })
 })
 
-test('#44 a command that asks a port where something else listens, or nothing: 69 or a sentence', async () => {
+test('#44 a command exits with 69 and a message if no ringspun server listens on its port', async () => {
   const ended = ringspun('status', '--port', '1')
   expect(ended.status).toBe(69)
   expect(ended.stderr).toMatch(/^ringspun: .*1\b/)

@@ -1,5 +1,6 @@
 // The sixty bad inputs (README.md) in the data directory. A directory that cannot be opened is refused with
-// its code and stays as it was, to the byte. Full and read-only disks are real ones (tmpfs), where this process may mount.
+// its error code and left byte-for-byte unchanged. Full and read-only disks are real tmpfs mounts, if this
+// process is allowed to mount.
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -39,14 +40,14 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(join(template, '..'), { recursive: true }))
 
-/** A closed cluster with one key. */
+/** Creates the directory of a closed cluster that holds one key. */
 function made(): string {
   const dir = join(temporary(), 'data')
   cpSync(template, dir, { recursive: true })
   return dir
 }
 
-/** Every file with its bytes, but for the lock. */
+/** Returns the contents of every file except the lock. */
 function contents(dir: string): Record<string, string> {
   if (!statSync(dir).isDirectory()) return { [dir]: readFileSync(dir, 'latin1') }
   const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile())
@@ -69,7 +70,7 @@ async function expectServes(dir: string, options: ClusterOptions = {}): Promise<
 const rewrite = (dir: string, file: string, change: (text: string) => string) =>
   replaceFile(join(dir, file), change(readFileSync(join(dir, file), 'utf8')))
 
-describe('#56 refused, and left as it was', () => {
+describe('#56 a directory is refused and left unchanged', () => {
   type Spoil = (dir: string) => void
   type Row = readonly [title: string, code: string, sentence: RegExp, spoil: Spoil]
   const table: readonly Row[] = [
@@ -162,7 +163,7 @@ describe('#56 refused, and left as it was', () => {
     expect(({} as { polluted?: unknown }).polluted).toBeUndefined()
   })
 
-  test('#56 other settings', async () => {
+  test('#56 different settings', async () => {
     const dir = made()
     const before = contents(dir)
     const error = await refusalOf({ dir, nodes: 4 })
@@ -171,14 +172,14 @@ describe('#56 refused, and left as it was', () => {
     expect(contents(dir)).toEqual(before)
   })
 
-  test('#56 a file', async () => {
+  test('#56 a file instead of a directory', async () => {
     const file = join(temporary(), 'file')
     writeFileSync(file, 'precious')
     expect(await refusalOf({ dir: file })).toMatchObject({ code: 'data-dir-invalid' })
     expect(readFileSync(file, 'utf8')).toBe('precious')
   })
 
-  test('#56 locked by another opening', async () => {
+  test('#56 a directory that is locked by an open cluster', async () => {
     const dir = made()
     const cluster = await openCluster({ dir })
     expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-locked' })
@@ -186,21 +187,21 @@ describe('#56 refused, and left as it was', () => {
   })
 })
 
-describe('#56 opened', () => {
-  test('#56 missing: made, for its owner only', async () => {
+describe('#56 a directory is opened', () => {
+  test('#56 a missing directory is created, accessible only to its owner', async () => {
     const dir = join(temporary(), 'not', 'there')
     await make(dir)
     expect(statSync(dir).mode & 0o777).toBe(0o700)
     await expectServes(dir)
   })
 
-  test('#56 by a symbolic link', async () => {
+  test('#56 a symbolic link is followed', async () => {
     const link = join(temporary(), 'link')
     symlinkSync(made(), link)
     await expectServes(link)
   })
 
-  test('#56 with a node that is not there: it is made again, and asks the others', async () => {
+  test('#56 a missing node folder is recreated, and the node catches up from its peers', async () => {
     const dir = made()
     rmSync(join(dir, 'node-2'), { recursive: true })
     await expectServes(dir)
@@ -216,7 +217,7 @@ describe('#56 opened', () => {
     ],
   ]
 
-  test.skipIf(process.getuid?.() !== 0).each(open)('%s: with a warning', async (_title, change, sentence) => {
+  test.skipIf(process.getuid?.() !== 0).each(open)('%s logs a warning', async (_title, change, sentence) => {
     const dir = made()
     change(dir)
     const lines: string[] = []
@@ -226,7 +227,7 @@ describe('#56 opened', () => {
   })
 })
 
-/** Mounts a disk of so many bytes until the end of the test; undefined where this process may not mount. */
+/** Mounts a disk of this size until the test finishes. Returns undefined if this process may not mount. */
 function disk(bytes: number): string | undefined {
   const dir = temporary()
   if (process.platform !== 'linux') return undefined
@@ -244,7 +245,7 @@ const remount = (dir: string, options: string) =>
 describe('#56 disks', () => {
   const MiB = 1024 * 1024
 
-  test('#56 read-only: refused, and served when it can be written again', async (context) => {
+  test('#56 a read-only disk is refused, and served once it is writable again', async (context) => {
     const place = disk(256 * MiB)
     if (place === undefined) return context.skip('this process may not mount')
     const dir = join(place, 'data')
@@ -258,7 +259,7 @@ describe('#56 disks', () => {
     await expectServes(dir)
   })
 
-  test('#56 full, for a new cluster: refused, and made when there is room', async (context) => {
+  test('#56 a new cluster is refused on a full disk, and created once there is space', async (context) => {
     const place = disk(16 * 1024)
     if (place === undefined) return context.skip('this process may not mount')
     const dir = join(place, 'data')
@@ -272,7 +273,7 @@ describe('#56 disks', () => {
     await expectServes(dir)
   })
 
-  test('#56 full, for one that is there: it is read, and written when there is room', async (context) => {
+  test('#56 an existing cluster on a full disk serves reads, and accepts writes once there is space', async (context) => {
     const place = disk(256 * MiB)
     if (place === undefined) return context.skip('this process may not mount')
     const dir = join(place, 'data')
@@ -291,19 +292,22 @@ describe('#56 disks', () => {
     await expectServes(dir)
   })
 
-  // In pages of 4 KiB: the status table that processes share has four.
-  test.for([0, 4])('#56 full but for %i pages: processes share the cluster', async (pages, context) => {
-    const place = disk(256 * MiB)
-    if (place === undefined) return context.skip('this process may not mount')
-    const dir = join(place, 'data')
-    cpSync(template, dir, { recursive: true })
-    writeFileSync(join(place, 'free'), Buffer.alloc(pages * 4096))
-    fill(join(place, 'ballast'))
-    rmSync(join(place, 'free'))
-    const cluster = await Cluster.open({ ...quick, dir, shared: { lingerMs: 0 } })
-    expect((await cluster.bucket('inputs').get('kept')).values).toEqual(['before'])
-    await cluster.close()
-  })
+  // Pages are 4 KiB. The status table that processes share takes four of them.
+  test.for([0, 4])(
+    '#56 processes can share a cluster on a disk with only %i free pages',
+    async (pages, context) => {
+      const place = disk(256 * MiB)
+      if (place === undefined) return context.skip('this process may not mount')
+      const dir = join(place, 'data')
+      cpSync(template, dir, { recursive: true })
+      writeFileSync(join(place, 'free'), Buffer.alloc(pages * 4096))
+      fill(join(place, 'ballast'))
+      rmSync(join(place, 'free'))
+      const cluster = await Cluster.open({ ...quick, dir, shared: { lingerMs: 0 } })
+      expect((await cluster.bucket('inputs').get('kept')).values).toEqual(['before'])
+      await cluster.close()
+    },
+  )
 })
 
 /** Fills the rest of the disk. */
@@ -320,7 +324,7 @@ function fill(file: string): void {
   }
 }
 
-test('#27 a context from before a backup was restored: versions that it has not read survive it', async () => {
+test('#27 a context from before a restore does not replace versions that it has not seen', async () => {
   const dir = made()
   const backup = join(temporary(), 'backup')
   const begin = async () => {
@@ -339,7 +343,7 @@ test('#27 a context from before a backup was restored: versions that it has not 
 
   const again = await begin()
   expect((await again.bucket.get('kept', { r: 3 })).values).toEqual(['before'])
-  // More writes than the lost ones: the context must not cover any of them.
+  // Make more writes than the restore discarded. The old context must not cover any of them.
   const { context: now } = await again.bucket.get('kept')
   await again.bucket.put('kept', 'new', { context: now as string })
   await again.bucket.put('kept', 'newer')

@@ -1,6 +1,6 @@
-// The sixty bad inputs (README.md) through the Redis protocol, on a real cluster. An invalid request ends its
-// connection with one line; a wrong command gets an error and the connection goes on. Nothing is written, and all nodes serve
-// afterwards.
+// The sixty bad inputs (README.md) through the Redis protocol, on a real cluster. A malformed request gets a
+// one-line error and closes its connection. An invalid command gets an error, and the connection stays open.
+// Nothing is written, and all nodes still serve afterwards.
 
 import { connect } from 'node:net'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
@@ -44,7 +44,7 @@ async function expectIntact(): Promise<void> {
   await shared.expectIntact()
 }
 
-describe('an invalid request gets one line, and the connection ends', () => {
+describe('a malformed request gets a one-line error, and the connection is closed', () => {
   const protocolError = (text: string) => `-ERR Protocol error: ${text}\r\n`
   const set = '*3\r\n$3\r\nSET\r\n$4\r\nkept\r\n'
   const table: readonly (readonly [string, string, string])[] = [
@@ -90,14 +90,14 @@ describe('an invalid request gets one line, and the connection ends', () => {
     await expectIntact()
   })
 
-  test('#11 sent byte by byte it is the same, and a client that sends whole requests has no time limit', async () => {
+  test('#11 a request sent byte by byte times out, while a client that sends complete requests does not', async () => {
     const impatient = await start({ limits: { requestMsMax: 0 } })
     onTestFinished(() => impatient.close())
     const quiet = await Client.open(impatient)
     const client = await Client.open(impatient)
     for (let i = 0; !client.closed; i++) {
       client.send(i === 0 ? '*1\r\n$1000000\r\n' : 'x')
-      // A round trip a byte: far below the rate that earns more time.
+      // One round trip per byte is far below the rate that extends the timeout.
       await quiet.command('PING')
     }
     expect(client.taken()).toContain('was not complete in time')
@@ -133,7 +133,7 @@ describe('the server closes HTTP connections, and runs no part of them as a comm
   })
 })
 
-describe('a request that is wrong: an answer, and the connection goes on', () => {
+describe('an invalid command gets an error, and the connection stays open', () => {
   const key = Buffer.alloc(65_537, 'k').toString('latin1')
   const table: readonly (readonly [string, readonly string[], RegExp])[] = [
     ['#1 an empty key', ['SET', '', 'after'], /^-ERR key-empty: /],
@@ -187,7 +187,7 @@ describe('a request that is wrong: an answer, and the connection goes on', () =>
     await expectIntact()
   })
 
-  test('#24 a context of another key', async () => {
+  test('#24 a context from another key', async () => {
     const client = await Client.open(server)
     const put = await client.command('RS.PUT', 'elsewhere', 'kept', 'x')
     const context = put.split('\r\n')[1] as string
@@ -197,7 +197,7 @@ describe('a request that is wrong: an answer, and the connection goes on', () =>
   })
 })
 
-describe('strange, and taken', () => {
+describe('unusual input is accepted', () => {
   const table: readonly (readonly [string, readonly Uint8Array[]])[] = [
     ['#3 NUL, CR, LF and ESC', ['\0', '\r\n', 'a\x1b[2J', '\r\n+OK\r\n'].map((key) => Buffer.from(key))],
     ['#4 names of the prototype', ['__proto__', 'constructor', 'toString'].map((key) => Buffer.from(key))],
@@ -206,7 +206,7 @@ describe('strange, and taken', () => {
     ['#51 what a browser or a table would run', ['<img onerror=x>', '=cmd()'].map((key) => Buffer.from(key))],
   ]
 
-  test.each(table)('%s: keys and values like any other', async (_title, keys) => {
+  test.each(table)('%s: stored like any other key and value', async (_title, keys) => {
     const client = await Client.open(server)
     for (const key of keys) expect(await client.command('SET', key, key)).toBe('+OK\r\n')
     for (const key of keys) {
@@ -217,7 +217,7 @@ describe('strange, and taken', () => {
     await expectIntact()
   })
 
-  test('#42 before any AUTH: there are no users, and the default one may all', async () => {
+  test('#42 without a password, the default user may do everything', async () => {
     const client = await Client.open(server)
     expect(await client.command('AUTH', 'default', 'anything')).toBe('+OK\r\n')
     expect(await client.command('GET', 'kept')).toBe('$6\r\nbefore\r\n')
@@ -225,8 +225,8 @@ describe('strange, and taken', () => {
   })
 })
 
-describe('too much', () => {
-  test('#17 ten thousand requests in one piece are answered, in order, a bounded number at once', async () => {
+describe('overload', () => {
+  test('#17 a pipeline of ten thousand requests is answered in order', async () => {
     const client = await Client.open(server)
     const answer = await client.ask(
       Buffer.concat(Array.from({ length: 10_000 }, () => request('GET', 'kept'))),
@@ -235,7 +235,7 @@ describe('too much', () => {
     await expectIntact()
   })
 
-  test('#52 a connection beyond the limit gets an error; the others are served', async () => {
+  test('#52 a connection beyond the limit gets an error, and the others are still served', async () => {
     const narrow = await start({ connectionsMax: 2 })
     onTestFinished(() => narrow.close())
     const first = await Client.open(narrow)
@@ -247,7 +247,7 @@ describe('too much', () => {
     await expectIntact()
   })
 
-  test('#53 a client that never reads is closed; the others are served meanwhile', async () => {
+  test('#53 a client that never reads is disconnected, while the others are still served', async () => {
     const narrow = await start({ limits: { outputStallMsMax: 0, outputBytesMax: 2 * 1024 * 1024 } })
     onTestFinished(() => narrow.close())
     await shared.cluster.bucket('big', { codec: 'bytes' }).put('big', Buffer.alloc(512 * 1024))

@@ -1,4 +1,4 @@
-// The table of the sixty bad inputs (README.md) has each once, and each names a test that exists.
+// The table of the sixty bad inputs (README.md) lists each input once, and refers only to tests that exist.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -19,12 +19,12 @@ const rows = page
     return { number: Number(cells[0]), cells, where: (cells[3] ?? '').split(', ') }
   })
 
-test('sixty rows, in order, each with an answer and a place', () => {
+test('the table has sixty rows in order, each with a result and a test', () => {
   expect(rows.map(({ number }) => number)).toEqual(Array.from({ length: 60 }, (_, i) => i + 1))
   expect(rows.filter(({ cells }) => cells.length !== 4 || cells.some((cell) => cell === ''))).toEqual([])
 })
 
-test('a row that names a door is in the test of that door, and no test has a row that the table lacks', () => {
+test('the rows that name an entry point match the numbered tests for that entry point', () => {
   const inTable = rows.flatMap(({ number, where }) =>
     where.filter((each) => doors.includes(each)).map((door) => `${door} #${number}`),
   )
@@ -35,7 +35,7 @@ test('a row that names a door is in the test of that door, and no test has a row
   expect(inTests.sort()).toEqual(inTable.sort())
 })
 
-test('a row that names another file names one that is there', () => {
+test('every other file that a row names exists', () => {
   const others = rows.flatMap(({ where }) => where.filter((each) => !doors.includes(each) && each !== 'none'))
   expect(others.filter((path) => !existsSync(at(path)))).toEqual([])
   expect(rows.filter(({ where }) => where.includes('none')).map(({ number }) => number)).toEqual([30, 57])

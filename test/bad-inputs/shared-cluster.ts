@@ -1,5 +1,5 @@
-// Shared by the tests of the sixty bad inputs: a real cluster with one value, and a check that the value is still alone and that
-// every node serves.
+// Shared by the tests of the sixty bad inputs: a real cluster with a single value, and a check that nothing
+// else was written and that every node still serves.
 
 import { expect } from 'vitest'
 import { type Bucket, Cluster } from '../../dist/index.js'
@@ -8,9 +8,11 @@ import { small } from '../client/helpers.js'
 export interface SharedCluster {
   readonly cluster: Cluster
   readonly bucket: Bucket<unknown>
-  /** Restores the one value after any input. */
+  /** Resets the bucket to its single value. */
   restore(): Promise<void>
-  /** Nothing was written, nothing is left open, and a write and a read through all nodes are answered. */
+  /**
+   * Asserts that nothing was written, no request is in flight, and a write and a read succeed on all nodes.
+   */
   expectIntact(): Promise<void>
 }
 
@@ -32,12 +34,12 @@ export async function openSharedCluster(name: string, cluster?: Cluster): Promis
     async expectIntact() {
       expect((await bucket.get('kept', { r: 3 })).values).toEqual(['before'])
       expect(await bucket.count()).toBe(1)
-      // Copies on all three nodes: each of them has written and read.
+      // With w = r = 3, each of the three nodes must write and read.
       await probe.put('probe', ++probes, { w: 3 })
       expect((await probe.get('probe', { r: 3 })).value).toBe(probes)
       const { nodes, requestsInFlight } = open.status()
       expect(requestsInFlight).toBe(0)
-      // Each node is still in its first life: none has died.
+      // Each node is still in its first incarnation, so none has crashed.
       expect(nodes.map(({ generation }) => generation)).toEqual(nodes.map(() => 1))
       expect(Object.getOwnPropertyNames(Object.prototype)).not.toContain('polluted')
     },

@@ -1,4 +1,4 @@
-// The HTTP server of the monitor: what it answers, to which names, and within which limits.
+// Tests the monitor's HTTP server: what it serves, which host names it accepts, and its limits.
 
 import { once } from 'node:events'
 import { request } from 'node:http'
@@ -54,7 +54,7 @@ test('serves the page, its files and the metrics', async () => {
   expect((await ask(monitor, '/monitor/page/../http-server.js')).status).toBe(404)
 })
 
-test('keys and values need the password', async () => {
+test('keys and values require the password', async () => {
   const keys = {
     buckets: () => ['carts'],
     keys: async (bucket: string, prefix: string, cursor = 'none') => ({
@@ -75,7 +75,7 @@ test('keys and values need the password', async () => {
   expect((await ask(closed, '/buckets', { headers })).status).toBe(404)
 })
 
-test('every answer forbids scripts and connections of others', async () => {
+test('every response has a restrictive content security policy', async () => {
   const monitor = await start()
   for (const path of ['/', '/metrics', '/other']) {
     const policy = (await ask(monitor, path)).headers['content-security-policy']
@@ -84,7 +84,7 @@ test('every answer forbids scripts and connections of others', async () => {
   }
 })
 
-test('answers only to its own names', async () => {
+test('accepts only its own host names', async () => {
   const monitor = await start(['metrics.example'])
   const { port } = monitor
   for (const host of [`127.0.0.1:${port}`, '127.0.0.1', `localhost:${port}`, 'Metrics.example:80'])
@@ -102,7 +102,7 @@ test('answers only to its own names', async () => {
       })
 })
 
-test('with a password, every path needs it, with any user name', async () => {
+test('a configured password is required on every path, with any user name', async () => {
   const monitor = await start([], { passwords: new Passwords(['a:b ü']) })
   const as = (pair: string) => ({
     headers: { authorization: `Basic ${Buffer.from(pair).toString('base64')}` },
@@ -122,7 +122,7 @@ test('with a password, every path needs it, with any user name', async () => {
   expect(await ask(monitor, '/metrics', { ...as('me:a:b ü'), host })).toMatchObject({ status: 421 })
 })
 
-test('other sites may link to the page, and load nothing', async () => {
+test('other sites may link to the page, but may not fetch from it', async () => {
   const monitor = await start()
   const from = (site: string, mode: string) =>
     ask(monitor, '/metrics', { headers: { 'sec-fetch-site': site, 'sec-fetch-mode': mode } })
@@ -132,7 +132,7 @@ test('other sites may link to the page, and load nothing', async () => {
   expect(await from('same-site', 'cors')).toMatchObject({ status: 403 })
 })
 
-test.skipIf(!hasOpenssl)('over TLS it also answers to the names in its certificate', async () => {
+test.skipIf(!hasOpenssl)('over TLS, the names in the certificate are also accepted', async () => {
   const authority = new Authority()
   authority.sign('server')
   const tls = new TlsIdentity({ cert: authority.pem('server.pem'), key: authority.pem('server.key') })
@@ -143,7 +143,7 @@ test.skipIf(!hasOpenssl)('over TLS it also answers to the names in its certifica
   expect(await ask(monitor, '/metrics', { ca, host: 'other.test' })).toMatchObject({ status: 421 })
 })
 
-test('takes GET and HEAD only', async () => {
+test('accepts only GET and HEAD', async () => {
   const monitor = await start()
   expect(await ask(monitor, '/metrics', { method: 'HEAD' })).toMatchObject({ status: 200, body: '' })
   for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS'])
@@ -175,7 +175,7 @@ test('closes connections that send too much, or nothing', async () => {
   ])
 })
 
-test('a page too many is told so', async () => {
+test('a dashboard beyond the limit receives a "full" event', async () => {
   const monitor = await start()
   const open = async () => {
     const sent = request({ host: '127.0.0.1', port: monitor.port, path: '/events', agent: false })
@@ -188,7 +188,7 @@ test('a page too many is told so', async () => {
   expect(await open()).toBe(`event: full\ndata: ${limits.livePagesMax}\n\n`)
 })
 
-test('events begin with the history, go on each second, and end with the server', async () => {
+test('the event stream starts with the history, continues with samples, and ends when the server closes', async () => {
   const monitor = await start()
   const sent = request({ host: '127.0.0.1', port: monitor.port, path: '/events' })
   sent.end()

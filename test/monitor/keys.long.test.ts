@@ -1,4 +1,4 @@
-// The key browser of the dashboard, over a real cluster and in a real browser.
+// Tests the dashboard's key browser against a real cluster, and in a real browser.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { openDatabase } from '../../dist/client/databases.js'
@@ -38,7 +38,7 @@ test('keys that look alike get labels that differ in visible ASCII', () => {
   expect(labelOf(Buffer.from('user:ann'))).toEqual({ text: 'user:ann' })
 })
 
-test('pages list every key once and in order, also when a page ends with a long key', async () => {
+test('pages list every key once and in order, even when a page ends with a long key', async () => {
   const cluster = await open()
   const short = Array.from({ length: 250 }, (_, at) => `k${String(at).padStart(3, '0')}`)
   const all = [...short, ...['1', '2', '3'].map((end) => `k097${long.slice(4)}${end}`)].sort()
@@ -56,7 +56,7 @@ test('pages list every key once and in order, also when a page ends with a long 
   const bounded = new ClusterKeys(cluster, 50)
   expect(await bounded.keys('items', 'k')).toMatchObject({ keys: { length: 50 }, sampleSize: 50 })
   expect(await bounded.keys('items', 'k2')).toEqual({ keys: expect.objectContaining({ length: 50 }) })
-  // Browsing has not made the nodes build ordered lists.
+  // Browsing did not cause the nodes to build ordered lists.
   expect(cluster.status().nodes.map(({ listEntries }) => listEntries)).toEqual([0, 0, 0])
 })
 
@@ -83,7 +83,8 @@ test.runIf(hasChromium)(
       ['<b>short</b>', 'first'],
       [`${long}!`, 'second'],
     ])
-    // The source has no charts, because redrawing them takes all the time that a browser gets on a busy machine.
+    // The source has no charts, because redrawing them takes all the time that a browser gets on a busy
+    // machine.
     const sample = () => ({ values: [], tiles: [], tables: [], notices: [], events: [] })
     const source = { title: 'keys', panels: [], sample, metrics: () => [], keys: new ClusterKeys(cluster) }
     const passwords = new Passwords(['sesame'])

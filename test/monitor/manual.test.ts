@@ -1,4 +1,4 @@
-// The configurations in docs/operations/monitoring.md are accepted by Prometheus' own tool, and name metrics that exist.
+// The configurations in docs/operations/monitoring.md pass promtool, and refer only to metrics that exist.
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -16,7 +16,7 @@ const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 test.runIf(hasPromtool).each([
   ['config', scrape],
   ['rules', rules],
-])('promtool checks the %s', (what, text) => {
+])('promtool accepts the %s', (what, text) => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-manual-'))
   onTestFinished(() => rmSync(dir, { recursive: true }))
   writeFileSync(join(dir, 'it.yml'), text as string)
@@ -24,7 +24,7 @@ test.runIf(hasPromtool).each([
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })
 
-test.runIf(hasPromtool)('alerts fire when the server is gone or refuses requests, and not otherwise', () => {
+test.runIf(hasPromtool)('alerts fire only when the server is down or refuses requests', () => {
   const server = '{job="ringspun",instance="a:9464"}'
   const operations = (outcome: string) => `ringspun_operations_total{operation="put",outcome="${outcome}"}`
   const check = (alert: string, minutes: number, labels?: Readonly<Record<string, string>>) => ({
@@ -36,7 +36,7 @@ test.runIf(hasPromtool)('alerts fire when the server is gone or refuses requests
     Object.entries(values).map(([name, each]) => ({ series: name, values: each }))
   const stories = [
     {
-      // Up for ten minutes, then gone.
+      // The server is up for ten minutes, and then down.
       input_series: series({ [`up${server}`]: '1x9 0x20' }),
       alert_rule_test: [
         check('RingspunServerGone', 9),
@@ -53,7 +53,7 @@ test.runIf(hasPromtool)('alerts fire when the server is gone or refuses requests
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-alerts-'))
   onTestFinished(() => rmSync(dir, { recursive: true }))
   writeFileSync(join(dir, 'rules.yml'), rules as string)
-  // JSON is YAML.
+  // JSON is valid YAML.
   writeFileSync(join(dir, 'test.yml'), JSON.stringify({ rule_files: ['rules.yml'], tests: stories }))
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', join(dir, 'test.yml')], {
     encoding: 'utf8',
@@ -62,7 +62,7 @@ test.runIf(hasPromtool)('alerts fire when the server is gone or refuses requests
   expect(status).toBe(0)
 })
 
-test('alerts name metrics that exist', () => {
+test('the alerts refer only to metrics that exist', () => {
   const names = clusterMetrics.map(({ name }) => name)
   const used = [...(rules as string).matchAll(/ringspun_\w+/g)].map(([name]) => name.replace(/_bucket$/, ''))
   expect(used.length).toBeGreaterThan(5)

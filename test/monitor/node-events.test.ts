@@ -1,4 +1,4 @@
-// What the page says of nodes that join, start, fail and leave.
+// Tests the dashboard's messages about nodes that join, start, fail and leave.
 
 import { expect, test } from 'vitest'
 import { nodeEvents } from '../../src/monitor/node-events.js'
@@ -21,7 +21,7 @@ test('a new node joins, starts, is up, and leaves', () => {
   ])
 })
 
-test('a node is up again after a restart or a bad state', () => {
+test('a node is reported as up again after a restart or an unhealthy state', () => {
   const restarted = { ...up, generation: 2 }
   expect(nodeEvents([restarted], [up])).toEqual(['Node 1 was restarted.'])
   expect(nodeEvents([restarted], [{ ...restarted, state: 'starting' }])).toEqual(['Node 1 is up again.'])

@@ -1,4 +1,4 @@
-// The live page in a real browser.
+// Tests the dashboard in a real browser.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Monitor, startMonitor } from '../../dist/monitor/http-server.js'
@@ -15,11 +15,13 @@ async function start(port = 0, source = hostileSource()): Promise<Monitor> {
 
 const waiting = { timeout: 40_000, interval: 100 }
 
-test.runIf(hasChromium)('shows curves and the copies, and names of users as text', async () => {
-  const monitor = await start()
-  const page = await Page.open(`http://127.0.0.1:${monitor.port}/`)
-  const seen = () =>
-    page.evaluate(`({
+test.runIf(hasChromium)(
+  'the dashboard shows plots and replicas, and renders user-supplied names as text',
+  async () => {
+    const monitor = await start()
+    const page = await Page.open(`http://127.0.0.1:${monitor.port}/`)
+    const seen = () =>
+      page.evaluate(`({
       curves: [...document.querySelectorAll('.plot path')].filter((path) => path.getAttribute('fill') === 'none').length,
       arcs: document.querySelectorAll('#copies path').length,
       away: document.querySelectorAll('#copies path.away').length,
@@ -31,36 +33,41 @@ test.runIf(hasChromium)('shows curves and the copies, and names of users as text
       title: document.title,
       status: document.getElementById('connection')?.textContent,
     })`)
-  await vi.waitFor(async () => {
-    expect(await seen()).toEqual({
-      curves: expect.toSatisfy((count: number) => count >= 2),
-      arcs: 2,
-      away: 1,
-      cell: hostile,
-      notice: hostile,
-      event: hostile,
-      legend: true,
-      markup: 0,
-      title: `source ${hostile}`,
-      status: 'live',
-    })
-  }, waiting)
-  // The page's own policy has blocked nothing.
-  expect(page.complaints).toEqual([])
-})
+    await vi.waitFor(async () => {
+      expect(await seen()).toEqual({
+        curves: expect.toSatisfy((count: number) => count >= 2),
+        arcs: 2,
+        away: 1,
+        cell: hostile,
+        notice: hostile,
+        event: hostile,
+        legend: true,
+        markup: 0,
+        title: `source ${hostile}`,
+        status: 'live',
+      })
+    }, waiting)
+    // The page's content security policy blocked nothing.
+    expect(page.complaints).toEqual([])
+  },
+)
 
-test.runIf(hasChromium)('says that the server has ended, and connects again when it is back', async () => {
-  const monitor = await start()
-  const page = await Page.open(`http://127.0.0.1:${monitor.port}/`)
-  const status = () => page.evaluate(`document.getElementById('connection')?.textContent`)
-  await vi.waitFor(async () => expect(await status()).toBe('live'), waiting)
-  await monitor.close()
-  await vi.waitFor(async () => expect(await status()).toMatch(/^The program has exited/), waiting)
-  // Another program, without tables and events: nothing of the first stays.
-  const other = hostileSource()
-  const sample = () => ({ ...other.sample(), tables: [], events: [] })
-  await start(monitor.port, { ...other, sample })
-  await vi.waitFor(async () => expect(await status()).toBe('live'), waiting)
-  const shown = `[document.querySelectorAll('table').length, document.getElementById('events-section').hidden]`
-  expect(await page.evaluate(shown)).toEqual([0, true])
-})
+test.runIf(hasChromium)(
+  'the dashboard reports that the server has exited, and reconnects when it is back',
+  async () => {
+    const monitor = await start()
+    const page = await Page.open(`http://127.0.0.1:${monitor.port}/`)
+    const status = () => page.evaluate(`document.getElementById('connection')?.textContent`)
+    await vi.waitFor(async () => expect(await status()).toBe('live'), waiting)
+    await monitor.close()
+    await vi.waitFor(async () => expect(await status()).toMatch(/^The program has exited/), waiting)
+    // Start a different program, without tables or events. Nothing from the first program may remain on the
+    // page.
+    const other = hostileSource()
+    const sample = () => ({ ...other.sample(), tables: [], events: [] })
+    await start(monitor.port, { ...other, sample })
+    await vi.waitFor(async () => expect(await status()).toBe('live'), waiting)
+    const shown = `[document.querySelectorAll('table').length, document.getElementById('events-section').hidden]`
+    expect(await page.evaluate(shown)).toEqual([0, true])
+  },
+)

@@ -1,4 +1,4 @@
-// A source of the monitor whose names try to be markup.
+// A monitor source whose names contain HTML markup.
 
 import type { MonitorSource, Sample } from '../../src/monitor/source.js'
 
