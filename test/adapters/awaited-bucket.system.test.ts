@@ -1,4 +1,5 @@
-// Every adapter takes a promise of a bucket, for applications that create their stores before the cluster is open.
+// Every adapter accepts a promise of a bucket, for applications that create their stores before the cluster
+// is open.
 
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
@@ -20,7 +21,7 @@ function later(name: string, options: BucketOptions<unknown> = {}): Promise<Buck
   return new Promise((resolve) => setImmediate(() => resolve(cluster.bucket(name, options))))
 }
 
-test('calls made before the bucket is open take effect in their order', async () => {
+test('calls made before the bucket is open take effect in order', async () => {
   const store = keyvStore(later('keyv'))
   await Promise.all(Array.from({ length: 100 }, (_, index) => store.set('k', index)))
   expect(await all(keyvStore(later('keyv')).iterator())).toEqual([['k', 99]])
@@ -36,7 +37,7 @@ test('the cache adapters wait for the bucket', async () => {
   expect(await undiciStore(later('undici')).get(request)).toBeUndefined()
 })
 
-test('sessions and rate limits use the ttl of the bucket that arrives', async () => {
+test('sessions and rate limits handle the default ttl of a bucket that resolves later', async () => {
   const sessions = sessionStore(later('sessions', { ttl: 600_000 }))
   await promisify(sessions.set)('id', { cookie: {} })
   expect((await cluster.bucket('sessions').get('id')).expiresAt).toBeLessThanOrEqual(Date.now() + 600_000)
@@ -51,7 +52,7 @@ test('sessions and rate limits use the ttl of the bucket that arrives', async ()
   expect(limits.prefix).toBe('limits:')
 })
 
-test('a rejected promise or a wrong bucket fails every call, and is no unhandled rejection', async () => {
+test('a rejected promise or an unsuitable bucket fails every call, without an unhandled rejection', async () => {
   const failure = new Error('the cluster did not open')
   const rejected = keyvStore(Promise.reject(failure))
   const wrong = keyvStore(later('siblings', { conflicts: 'siblings' }))

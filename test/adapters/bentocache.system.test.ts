@@ -1,4 +1,4 @@
-// ringspun/bentocache by the test suite that BentoCache has for drivers.
+// Runs BentoCache's own driver test suite against ringspun/bentocache.
 
 import { registerCacheDriverTestSuite } from 'bentocache/test_suite'
 import { afterAll } from 'vitest'
@@ -9,7 +9,7 @@ import { japa } from './suite-under-vitest.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 afterAll(() => cluster.close())
-/** As docs/guides/adapters.md recommends it. */
+/** The settings that docs/guides/adapters.md recommends. */
 const cache = { durability: 'memory', memory: 8 * 1024 * 1024, n: 1, r: 1, w: 1 } as const
 
 registerCacheDriverTestSuite({

@@ -1,5 +1,5 @@
-// Processes with jobs are killed, one by one, with the holder of the cluster, and all at once. No job is lost, none has two living workers,
-// none is begun again when it was done, and none fails.
+// Kills processes that add and run jobs: individually, together with the holder process, and all at once. No
+// job is lost, has two live workers, starts again after completing, or fails.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,9 +12,12 @@ import { temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { runs } from '../support/runs.js'
 
 const program = fileURLToPath(new URL('./job-process.mjs', import.meta.url))
-/** One round of each kind. RINGSPUN_RUNS=25 makes 100 rounds of each test, and 100,000 jobs in all. */
+/** One round of each kind. RINGSPUN_RUNS=25 runs 100 rounds of each test, and 100,000 jobs in total. */
 const rounds = runs(4)
-/** Where processes share the cluster. Alone, each round begins by making the lists of all kept jobs again, so it has few. */
+/**
+ * Jobs per round when processes share the cluster. The single-process test runs few, because each of its
+ * rounds starts by rebuilding the lists of all retained jobs.
+ */
 const jobsOfRound = Math.max(10, runs(20))
 const timeout = 600_000 + rounds * 30_000
 
@@ -25,7 +28,7 @@ class JobProcesses {
   private readonly read: string[][] = []
   private readonly descriptor: number
   private readBytes = 0
-  /** When a process was killed, by its id. */
+  /** The time at which each process was killed, by pid. */
   readonly killedAt = new Map<string, number>()
 
   constructor(dir: string, isShared: boolean) {
@@ -45,7 +48,7 @@ class JobProcesses {
     return this.read
   }
 
-  /** Resolves when so many notes are new that `matches`. */
+  /** Resolves when `count` new notes satisfy `matches`. */
   async untilNoted(what: string, count: number, matches: (note: string[]) => boolean): Promise<void> {
     let at = this.notes.length
     let left = count
@@ -81,7 +84,7 @@ class JobProcesses {
     this.killedAt.set(String(child.pid), Date.now())
   }
 
-  /** Has a last process do what is left. */
+  /** Starts a final process that runs the remaining jobs. */
   async finish(): Promise<void> {
     const child = await this.start('finish')
     const [code] = await once(child, 'exit')
@@ -90,7 +93,7 @@ class JobProcesses {
     process.stdout.write(`${added.length} jobs were added, ${this.killedAt.size} of their processes killed\n`)
   }
 
-  /** What must not have happened. */
+  /** The invariant violations that the notes reveal. */
   get faults(): string[] {
     const faults: string[] = []
     const completed = new Set<string>()
@@ -129,7 +132,7 @@ class JobProcesses {
 const pause = () => new Promise((resolve) => setTimeout(resolve, 300 + Math.random() * 700))
 
 test(
-  'one process is killed again and again, with its cluster',
+  'jobs survive repeated kills of a single process and its cluster',
   async () => {
     const processes = new JobProcesses(temporary(), false)
     for (let round = 0; round < rounds; round++) {
@@ -145,7 +148,7 @@ test(
 )
 
 test(
-  'processes that share a cluster are killed, its holder, and all at once',
+  'jobs survive kills of workers, of the holder, and of all processes at once',
   async () => {
     const processes = new JobProcesses(sharedDirectory(), true)
     const start = () => Promise.all((['add', 'work', 'work'] as const).map((role) => processes.start(role)))

@@ -1,4 +1,5 @@
-// Queues and workers of BullMQ on a cluster. Each call of `bullmq` stands for a process: it knows of the others only what they tell.
+// Tests BullMQ queues and workers on a cluster. Each call of `bullmq` represents a process, which shares no
+// state with the others except through the cluster.
 
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -12,7 +13,7 @@ import { expectRefused, openShared } from '../client/helpers.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
 
 const connection = {}
-/** As src/adapters/bullmq-queue/records.ts declares them. */
+/** Must match the declaration in src/adapters/bullmq-queue/records.ts. */
 const indexes = { places: ['queue', 'list', 'rank', 'turn'] }
 let cluster: Cluster
 
@@ -41,7 +42,7 @@ async function startProcess() {
   }
 }
 
-/** Resolves when the worker has completed so many jobs. */
+/** Resolves when the worker has completed `count` jobs. */
 function completed(worker: Worker, count: number): Promise<void> {
   return new Promise((resolve) => {
     let left = count
@@ -49,7 +50,7 @@ function completed(worker: Worker, count: number): Promise<void> {
   })
 }
 
-test('a worker takes the urgent jobs first, the delayed ones when they are due, and failed ones again', async () => {
+test('a worker takes jobs in priority order, runs delayed jobs when they are due, and retries failed ones', async () => {
   const { queue, worker } = await startProcess()
   const mail = queue('order')
   await Promise.all([
@@ -79,7 +80,7 @@ test('a worker takes the urgent jobs first, the delayed ones when they are due, 
   })
 })
 
-test('a new worker is drained after the jobs that are added at once, not before them', async () => {
+test('a new worker emits drained only after the jobs that were added immediately', async () => {
   const { queue, worker } = await startProcess()
   const done: string[] = []
   const working = worker('drained', async ({ name }) => void done.push(name))
@@ -88,7 +89,7 @@ test('a new worker is drained after the jobs that are added at once, not before 
   expect(await drained).toEqual(['first', 'second'])
 })
 
-test('a process is told how the job has ended that another one has done', async () => {
+test('a process is notified of the result of a job that another process ran', async () => {
   const [here, there] = await Promise.all([startProcess(), startProcess()])
   const events = await here.events('results')
   there.worker('results', async ({ data }) => {
@@ -101,7 +102,7 @@ test('a process is told how the job has ended that another one has done', async 
   await expect(bad?.waitUntilFinished(events, 30_000)).rejects.toThrow('no number')
 })
 
-test('a job whose worker is gone is done by another one, and by one only', async () => {
+test('a stalled job is completed by exactly one other worker', async () => {
   const [here, there] = await Promise.all([startProcess(), startProcess()])
   const queue = here.queue('stalled')
   const job = await queue.add('once', {})
@@ -114,7 +115,7 @@ test('a job whose worker is gone is done by another one, and by one only', async
   expect((await queue.getJob(job.id as string))?.returnvalue).toBe('done')
 })
 
-test('limits of concurrency and rate hold over all processes, and each job is done once', async () => {
+test('concurrency and rate limits apply across processes, and each job runs once', async () => {
   const processes = await Promise.all([startProcess(), startProcess()])
   const queue = processes[0].queue('limits')
   await queue.setGlobalConcurrency(2)
@@ -138,11 +139,11 @@ test('limits of concurrency and rate hold over all processes, and each job is do
   expect(new Set(begun.map(({ id }) => id)).size).toBe(9)
   expect(begun.length).toBe(9)
   expect(activeMax).toBeLessThanOrEqual(2)
-  // Nine jobs, four in each window: the last one begins in the third.
+  // With nine jobs and four per window, the last one starts in the third window.
   expect((begun[8]?.at ?? 0) - (begun[0]?.at ?? 0)).toBeGreaterThan(300)
 })
 
-test('a scheduler goes on from job to job, and one job stands for others with its deduplication id', async () => {
+test('a scheduler produces successive jobs, and jobs with the same deduplication id run once', async () => {
   const { queue, worker } = await startProcess()
   const ticks = queue('ticks')
   await ticks.upsertJobScheduler('clock', { every: 50 }, { name: 'tick' })
@@ -159,7 +160,7 @@ test('a scheduler goes on from job to job, and one job stands for others with it
   expect((await ticks.add('report', {}, { deduplication })).id).not.toBe(one.id)
 })
 
-test('a parent begins when its children are done, in any process, and has what they returned', async () => {
+test('a parent starts when its children complete in any process, and receives their results', async () => {
   const [here, there] = await Promise.all([startProcess(), startProcess()])
   const children = [1, 2, 3].map((n) => ({ name: 'part', queueName: 'parts', data: { n } }))
   const opts = { removeOnComplete: true }
@@ -178,11 +179,11 @@ test('a parent begins when its children are done, in any process, and has what t
   expect(await here.queue('parts').getJobCountByTypes('completed')).toBe(3)
 })
 
-test('a parent begins though the process ends that was about to tell it of its child', async () => {
+test('a parent starts even if a process exits just before notifying it of its child', async () => {
   const { flows, worker } = await startProcess()
   const tree = { name: 'whole', queueName: 'told', children: [{ name: 'part', queueName: 'untold' }] }
   const child = (await flows().add(tree)).children?.[0]?.job.id
-  // As the first of the two steps leaves it.
+  // Recreate the state after the first of the two steps.
   const jobs = cluster.bucket<{ job: object }>('bullmq', { exact: true, indexes })
   const { written } = await jobs.update(`job:bull:untold:${child}`, (stored) => ({
     ...(stored as { job: object }),
@@ -196,7 +197,7 @@ test('a parent begins though the process ends that was about to tell it of its c
   expect(await ended).toEqual([42])
 })
 
-test('what a crash has left of a log or a flow is removed, and nothing else', async () => {
+test('removeOrphanedJobs removes only the logs and flow links that a crash left behind', async () => {
   const { flows, queue } = await startProcess()
   const tree = { name: 'whole', queueName: 'left', children: [{ name: 'part', queueName: 'left' }] }
   const { job } = await flows().add(tree)
@@ -211,7 +212,7 @@ test('what a crash has left of a log or a flow is removed, and nothing else', as
   expect((await queue('left').getJobLogs(job.id as string)).logs).toEqual(['kept'])
 })
 
-test('a child that fails has its parent fail, go on or wait, as the flow says', async () => {
+test('a failed child makes its parent fail, continue or wait, depending on the flow options', async () => {
   const { flows, queue, worker } = await startProcess()
   worker('bad-parts', async () => {
     throw new UnrecoverableError('no part')
@@ -234,7 +235,7 @@ test('a child that fails has its parent fail, go on or wait, as the flow says', 
   expect(await (await queue('wholes').getJob(waits))?.getState()).toBe('waiting-children')
 })
 
-test('a delayed job begins though its timer fires before the clock says that it is due', async () => {
+test('a delayed job starts even if its timer fires before the clock says that it is due', async () => {
   const { queue, worker } = await startProcess()
   const idle = worker('early', async () => {}, { drainDelay: 3_600 })
   await once(idle, 'drained')
@@ -260,7 +261,7 @@ test('cleaning a state that has no list removes no job of another state', async 
   expect(await mail.clean(0, 0, 'completed')).toEqual([job.id])
 })
 
-test('progress is kept as its JSON, whatever the object holds', async () => {
+test('progress is stored as JSON, whatever the object contains', async () => {
   const mail = (await startProcess()).queue('progress')
   const job = await mail.add('long', {})
   await job.updateProgress({ at: new Date(0), seen: new Set([1]), share: Number.NaN })
@@ -268,7 +269,7 @@ test('progress is kept as its JSON, whatever the object holds', async () => {
   expect(progress).toEqual({ at: '1970-01-01T00:00:00.000Z', seen: {}, share: null })
 })
 
-test('the largest job that is accepted runs, and fails with errors that are cut to fit', async () => {
+test('the largest accepted job runs, and its errors are truncated to fit', async () => {
   const { queue, worker } = await startProcess()
   const mail = queue('largest')
   const { valueBytesMax } = cluster.options
@@ -289,7 +290,7 @@ test('the largest job that is accepted runs, and fails with errors that are cut 
   expect(errors).toEqual([])
 })
 
-test('what cannot be kept is refused', async () => {
+test('a job with a missing parent is refused, and so is a missing cluster', async () => {
   const { flows, queue } = await startProcess()
   const parent = { id: '1', queue: 'bull:flows' }
   await expect(queue('flows').add('child', {}, { parent })).rejects.toThrow('Missing key for parent job')

@@ -1,4 +1,4 @@
-// JetStream keeps what the carrier needs of every home, on one server and on three.
+// JetStream satisfies the contract of a home, with one server and with three.
 
 import { describe } from 'vitest'
 import { jetstream } from '../../dist/adapters/jetstream.js'

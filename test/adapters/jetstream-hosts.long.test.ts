@@ -1,4 +1,4 @@
-// Hosts share a bucket by a real JetStream, through the death of its server and the loss of its stream.
+// Hosts share a bucket through a real JetStream, and survive a server crash and the loss of the stream.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -34,7 +34,7 @@ async function expectEqual(
 }
 
 test.skipIf(!hasNats)(
-  'hosts go on without their home, and are equal when it is back',
+  'hosts keep working without their home, and converge when it is back',
   async () => {
     const nats = await startNats()
     const hosts = [await openHost(nats, 'web-1'), await openHost(nats, 'web-2')]
@@ -61,7 +61,8 @@ test.skipIf(!hasNats)(
     await nats.restart(0)
     await expectEqual([one, two], { ann: 'milk', cem: 'figs' })
 
-    // An operator has deleted the stream: the hosts bring back what was in it. A new host that comes first makes no other home.
+    // An operator deletes the stream, and the hosts restore its contents. A new host that gets there first
+    // must not create a different home.
     const connection = await nats.connect()
     const { streams } = await jetstreamManager(connection)
     await streams.delete('shop-0')

@@ -1,4 +1,5 @@
-// The home in NATS JetStream, on real servers: what it refuses, and how it goes on when connections, consumers and servers end.
+// Tests the JetStream home on real NATS servers: what it refuses, and how it recovers from lost connections,
+// consumers and servers.
 
 import { randomBytes } from 'node:crypto'
 import { jetstreamManager } from '@nats-io/jetstream'
@@ -15,7 +16,7 @@ const nowhere = () => Promise.reject(new Error('no server'))
 const key = (name: string) => name.padEnd(22, '_')
 const soon = { timeout: 20_000, interval: 50 }
 
-/** A home with a name of its own, closed when the test is over. */
+/** Opens a home with a unique name, which is closed when the test finishes. */
 function open(nats: TestNats, options: Partial<JetstreamOptions> = {}): { home: Home; name: string } {
   const name = options.name ?? `test-${randomBytes(6).toString('hex')}`
   const { home } = jetstream({ host: 'one', connect: () => nats.connect(), ...options, name })
@@ -29,7 +30,7 @@ async function managerOf(nats: TestNats) {
   return jetstreamManager(connection)
 }
 
-/** The names of the keys that a watch has told, in their order. */
+/** Watches the home, and records each delivered key and its value in order. */
 async function follow(home: Home, after = 0): Promise<string[]> {
   const told: string[] = []
   const watch = await home.watch(after, (news: HomeNews) => {
@@ -45,7 +46,7 @@ async function put(home: Home, name: string, value: number, expected = 0): Promi
   return revision as number
 }
 
-test('wrong options are refused', async () => {
+test('invalid options are refused', async () => {
   const good = { name: 'shop', host: 'one', connect: nowhere }
   for (const wrong of [undefined, 'shop', { ...good, name: 'a.b' }, { ...good, host: '' }])
     await expectRefused(() => jetstream(wrong as never), 'option-invalid')
@@ -54,14 +55,14 @@ test('wrong options are refused', async () => {
   await expectRefused(() => jetstream({ ...good, hosts: 1 } as never), 'option-unknown')
 })
 
-test('a home that is away answers at once, again and again', async () => {
+test('every call to an unreachable home fails immediately', async () => {
   const { home } = jetstream({ name: 'shop', host: 'one', connect: nowhere })
   for (let tries = 0; tries < 100; tries++) await expect(home.get(key('ann'))).rejects.toThrow('no server')
   await expect(home.join('text')).rejects.toThrow('no server')
   await home.close()
 })
 
-test('a function that returns no connection is refused', async () => {
+test('a connect function that returns no connection is refused', async () => {
   const { home } = jetstream({ name: 'shop', host: 'one', connect: () => undefined as never })
   await expectRefused(() => home.join('text'), 'option-invalid')
   await home.close()
@@ -73,7 +74,7 @@ describe.skipIf(!hasNats)('one server', () => {
     nats = await startNats()
   })
 
-  test('all hosts find the text that the first one has written', async () => {
+  test('all hosts get the descriptor that the first one wrote', async () => {
     const { home, name } = open(nats)
     const { home: other } = open(nats, { name, host: 'two' })
     const texts = await Promise.all([home.join('mine'), other.join('yours')])
@@ -82,7 +83,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect((await manager.streams.info(`${name}-0`)).config.num_replicas).toBe(1)
   })
 
-  test('a stream that forgets is refused, and the message names why', async () => {
+  test('a stream that discards messages is refused, and the error says why', async () => {
     const manager = await managerOf(nats)
     const { home, name } = open(nats)
     await manager.streams.add({ name: `${name}-0`, subjects: [`${name}.0.>`], max_age: 3.6e12 })
@@ -91,7 +92,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(message).toContain('max_msgs_per_subject 1')
   })
 
-  test('an old server is warned of', async () => {
+  test('an old server version triggers a warning', async () => {
     const warnings: string[] = []
     const note = ({ message }: Error) => warnings.push(message)
     process.on('warning', note)
@@ -99,7 +100,7 @@ describe.skipIf(!hasNats)('one server', () => {
     const connection = await nats.connect()
     const { version } = connection.info as { version: string }
     await connection.close()
-    // Each version is warned of once: this one has not been seen yet.
+    // Each version triggers only one warning, so use a version that has not been seen yet.
     const connect = async () => {
       const connection = await nats.connect()
       const info = { ...connection.info, version: '2.9.20' }
@@ -115,7 +116,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(version).toMatch(/^2\./)
   })
 
-  test('an entry may have as many bytes as the home says', async () => {
+  test('an entry may be as large as entryBytesMax', async () => {
     const { home } = open(nats)
     await home.join('text')
     expect(home.entryBytesMax).toBeGreaterThan(1_000_000)
@@ -127,7 +128,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(await errorOf(() => home.put(key('bob'), randomBytes(2 ** 20 + 1), 0))).toBeInstanceOf(Error)
   })
 
-  test('a watch goes on when its consumer is gone', async () => {
+  test('a watch continues after its consumer is deleted', async () => {
     const { home, name } = open(nats)
     await home.join('text')
     const told = await follow(home)
@@ -143,7 +144,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(consumers).toBe(1)
   })
 
-  test('a watch uses the inboxes to which the connection has a right', async () => {
+  test("a watch uses the connection's inbox prefix", async () => {
     const { home, name } = open(nats, { connect: () => nats.connect({ inboxPrefix: '_INBOX_shop' }) })
     await home.join('text')
     const told = await follow(home)
@@ -154,7 +155,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(consumer?.config.deliver_subject).toMatch(/^_INBOX_shop\./)
   })
 
-  test('a watch waits for a host that is slow', async () => {
+  test('a watch applies backpressure for a slow host', async () => {
     const { home } = open(nats)
     await home.join('text')
     const bytes = randomBytes(500_000)
@@ -177,7 +178,7 @@ describe.skipIf(!hasNats)('one server', () => {
     await vi.waitFor(() => expect(told).toBe(count), soon)
   })
 
-  test('a closed connection is opened again', async () => {
+  test('a closed connection is reopened', async () => {
     const connections: NatsConnection[] = []
     const connect = async () => {
       const connection = await nats.connect()
@@ -196,11 +197,11 @@ describe.skipIf(!hasNats)('one server', () => {
     await put(home, 'bob', 2)
     await vi.waitFor(() => expect(told).toEqual(['ann 1', 'bob 2']), soon)
     expect(connections.length).toBe(2)
-    // It may have been set back meanwhile, so hosts must hear of it.
+    // The home may have been rolled back in the meantime, so hosts must be notified.
     await vi.waitFor(() => expect(interrupted).toHaveBeenCalledOnce(), soon)
   })
 
-  test('a closed home can be joined again, as by a cluster that is opened again', async () => {
+  test('a closed home can be joined again, as when a cluster is reopened', async () => {
     const { home } = open(nats)
     expect(await home.join('text')).toBe('text')
     await home.close()
@@ -209,7 +210,7 @@ describe.skipIf(!hasNats)('one server', () => {
     await put(home, 'ann', 1)
   })
 
-  test('a deleted stream is made again', async () => {
+  test('a deleted stream is recreated', async () => {
     const { home, name } = open(nats)
     await home.join('text')
     const told = await follow(home)
@@ -218,14 +219,15 @@ describe.skipIf(!hasNats)('one server', () => {
     await vi.waitFor(() => put(home, 'bob', 2), soon)
     expect(await home.get(key('ann'))).toBeUndefined()
     expect(await home.join('new text')).toBe('text')
-    // What is stored before the watch is there again shows by beats, not here.
+    // Entries stored before the watch is re-established are detected through heartbeats, so retry until one
+    // is delivered.
     await vi.waitFor(async () => {
       await home.put(key(`new-${told.length}`), Uint8Array.of(3), 0)
       expect(told.at(-1)).toMatch(/ 3$/)
     }, soon)
   })
 
-  test('hosts hear that another one has made their stream again, and a new host waits for its text', async () => {
+  test('hosts are notified when another host recreates their stream, and a new host waits for its descriptor', async () => {
     const { home, name } = open(nats)
     const [other, later] = [open(nats, { name, host: 'two' }).home, open(nats, { name, host: 'three' }).home]
     for (const each of [home, other]) await each.join('text')
@@ -235,14 +237,14 @@ describe.skipIf(!hasNats)('one server', () => {
     const beats = [await home.beat('beat', 0), await other.beat('beat', 0)] as [number, number]
     await (await managerOf(nats)).streams.delete(`${name}-0`)
     const joined = later.join('new text', soon.timeout)
-    // The first answers may be that there is no stream.
+    // The first responses may say that there is no stream.
     await vi.waitFor(async () => expect(await other.beat('beat', beats[1])).toBe('changed'), soon)
     expect(await joined).toBe('text')
     expect(await home.beat('beat', beats[0])).toBe('changed')
     await vi.waitFor(() => expect(interrupted).toHaveBeenCalled(), soon)
   })
 
-  test('a watch says when there is nothing to tell', async () => {
+  test('a watch reports whether it starts at the end of the stream', async () => {
     const { home } = open(nats)
     await home.join('text')
     const revision = await put(home, 'ann', 1)
@@ -253,7 +255,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(watches.map(({ isAtEnd }) => isAtEnd)).toEqual([false, true])
   })
 
-  test('puts that are under way when the server dies are answered, or fail', async () => {
+  test('puts in flight when the server dies are either durably acknowledged or rejected', async () => {
     const own = await startNats()
     const { home } = open(own)
     await home.join('text')
@@ -270,7 +272,7 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(answers.some(({ status }) => status === 'rejected')).toBe(true)
   })
 
-  test('a client needs no more than its own inbox, and hears which subject is closed to it', async () => {
+  test('a client needs permission only for its own inbox, and a denied subject is named in the error', async () => {
     const publish = '{ allow: ["$JS.API.>", "$JS.FC.>", "shop.0.>"], deny: "shop.0.k.closed" }'
     const permissions = `{ publish: ${publish}, subscribe: "_INBOX_one.>" }`
     const users = `[{ user: all, password: x }, { user: one, password: x, permissions: ${permissions} }]`
@@ -288,7 +290,7 @@ describe.skipIf(!hasNats)('one server', () => {
     await vi.waitFor(() => expect(told).toEqual(['ann 1']), soon)
   })
 
-  test('wrong credentials are refused at once', async () => {
+  test('invalid credentials are refused immediately', async () => {
     const own = await startNats(1, [
       'no_auth_user: all',
       'authorization { users: [{ user: all, password: x }] }',
@@ -298,13 +300,13 @@ describe.skipIf(!hasNats)('one server', () => {
     expect((await expectRefused(opening, 'unavailable')).message).toContain('credentials')
   })
 
-  test('a server that is killed and begins again has all', async () => {
+  test('a server that is killed and restarted keeps all entries', async () => {
     const own = await startNats()
     const { home } = open(own)
     await home.join('text')
     const told = await follow(home)
     const revision = await put(home, 'ann', 1)
-    // Later the watch tells only the last entry of a key.
+    // Wait for this entry, since the watch would later deliver only the key's last one.
     await vi.waitFor(() => expect(told).toEqual(['ann 1']), soon)
     await own.kill(0)
     await expect(home.put(key('ann'), Uint8Array.of(9), revision)).rejects.toThrow()
@@ -316,7 +318,7 @@ describe.skipIf(!hasNats)('one server', () => {
 })
 
 describe.skipIf(!hasNats)('three servers', () => {
-  test('go on without one of them', async () => {
+  test('keep working when the leader is killed', async () => {
     const nats = await startNats(3)
     const { home, name } = open(nats)
     await vi.waitFor(() => home.join('text'), soon)
@@ -325,7 +327,7 @@ describe.skipIf(!hasNats)('three servers', () => {
     const { config, cluster } = await (await managerOf(nats)).streams.info(`${name}-0`)
     expect(config.num_replicas).toBe(3)
     await nats.kill(Number(cluster?.leader?.replace('test-', '')))
-    // A put without an answer may have been stored.
+    // A put without a response may still have been stored.
     await vi.waitFor(async () => {
       const found = await home.get(key('ann'))
       expect(found?.revision).toBeGreaterThanOrEqual(revision)

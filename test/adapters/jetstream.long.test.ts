@@ -1,4 +1,5 @@
-// Servers of JetStream die under load, one after the other. Watches die with them, and must go on without a gap.
+// Kills each JetStream server in turn under load. Watches die with their server, and must resume without a
+// gap.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { jetstream } from '../../dist/adapters/jetstream.js'
@@ -10,7 +11,7 @@ const soon = { timeout: 60_000, interval: 100 }
 
 const textOf = (entry: HomeEntry | undefined) => Buffer.from(entry?.bytes ?? []).toString()
 
-/** Writes the keys again and again. An error leaves open whether the home has stored the entry. */
+/** Writes the keys repeatedly. After an error, the home may or may not have stored the entry. */
 async function write(home: Home, isOver: () => boolean): Promise<number> {
   let stored = 0
   await Promise.all(
@@ -30,7 +31,7 @@ async function write(home: Home, isOver: () => boolean): Promise<number> {
 }
 
 test.skipIf(!hasNats)(
-  'a watch tells the last entry of each key, whatever server dies',
+  'a watch delivers the last entry of each key, whichever server dies',
   async () => {
     const nats = await startNats(3)
     const open = async (host: string) => {
@@ -60,7 +61,8 @@ test.skipIf(!hasNats)(
     await new Promise((resolve) => setTimeout(resolve, 3_000))
     isOver = true
     expect(await writing).toBeGreaterThan(keys.length)
-    // Not by revision: servers of 2.9.10 may give one entry different numbers after such deaths.
+    // Compare values, not revisions: after such crashes, 2.9.10 servers may number the same entry
+    // differently.
     for (const key of keys)
       await vi.waitFor(async () => expect(told.get(key)).toBe(textOf(await reader.get(key))), soon)
     expect(isInOrder).toBe(true)

@@ -1,4 +1,5 @@
-// A process of bullmq-kills.long.test.ts: adds jobs, works on them, or both, until it is killed; or it does all that are left. It notes in a file what it has done.
+// A process for bullmq-kills.long.test.ts. It adds jobs, runs them or both until it is killed, or else it
+// runs all remaining jobs and exits. It logs what it does to a file.
 
 import { appendFileSync } from 'node:fs'
 import { FlowProducer, Queue, Worker } from 'bullmq'
@@ -15,7 +16,7 @@ const queue = new Queue('jobs', { connection }, backend)
 const flows = new FlowProducer({ connection }, backend)
 
 async function add() {
-  // Some wait for their time, some are urgent, and some are removed when they are done.
+  // Some jobs are delayed, some are prioritized, and some are removed on completion.
   const kinds = [{}, { delay: 100 }, { priority: 3 }, { removeOnComplete: true }]
   const bulk = Array.from({ length: 50 }, () => ({ name: 'job', data: {} }))
   for (let n = 0; ; n++) {

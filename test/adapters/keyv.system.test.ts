@@ -1,4 +1,4 @@
-// ringspun/keyv by the test suite that Keyv has for stores, and what that suite leaves out.
+// Runs Keyv's own store and iterator test suites against ringspun/keyv.
 
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite'
 import Keyv from 'keyv'
@@ -9,7 +9,7 @@ import { small } from '../client/helpers.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 vitest.afterAll(() => cluster.close())
-/** As docs/guides/adapters.md recommends it. */
+/** The settings that docs/guides/adapters.md recommends. */
 const cache = { durability: 'memory', memory: 8 * 1024 * 1024, n: 1, r: 1, w: 1 } as const
 
 const store = () => keyvStore(cluster.bucket('keyv', cache))

@@ -1,4 +1,5 @@
-// Servers of NATS for a test: one, or a cluster, on loopback and in folders of their own. They end with the test file, by their process ids.
+// Starts one NATS server or a cluster for a test, on loopback and in temporary folders. The servers are
+// killed by pid after the file's last test.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -12,15 +13,18 @@ import { atEndOfFile, endProcess, folderOfFile } from '../support/end-of-file.js
 export const hasNats = spawnSync('nats-server', ['--version']).status === 0
 
 export interface TestNats {
-  /** Their addresses. */
+  /** The addresses of the servers. */
   readonly servers: readonly string[]
   connect(options?: ConnectionOptions): Promise<NatsConnection>
-  /** By SIGKILL. `server` counts from 0. */
+  /** Kills a server with SIGKILL. `server` is a zero-based index. */
   kill(server: number): Promise<void>
   restart(server: number): Promise<void>
 }
 
-/** With more than one server JetStream keeps streams on several of them. `settings`: further lines of their configuration. */
+/**
+ * Starts `count` servers. With more than one, JetStream replicates its streams. `settings` holds extra
+ * configuration lines.
+ */
 export async function startNats(count = 1, settings: readonly string[] = []): Promise<TestNats> {
   const folder = folderOfFile('ringspun-nats-')
   const ports = await freePorts(2 * count)
@@ -39,7 +43,7 @@ export async function startNats(count = 1, settings: readonly string[] = []): Pr
   const open = (options: ConnectionOptions = {}) =>
     connect({ servers: [...servers], reconnectTimeWait: 100, maxReconnectAttempts: -1, ...options })
   const connection = await open()
-  // A cluster elects a leader, which then hears of the others.
+  // A cluster is ready only once it has elected a leader that knows the other servers.
   const probe = { name: 'probe', subjects: ['probe'], num_replicas: count }
   const isReady = async () => {
     const { streams } = await jetstreamManager(connection)
@@ -72,7 +76,7 @@ function start(file: string): Promise<ChildProcess> {
   })
 }
 
-/** All at once, so that no port is named twice. */
+/** Holds all the ports open at once, so that none is returned twice. */
 async function freePorts(count: number): Promise<number[]> {
   const listeners = await Promise.all(
     Array.from(

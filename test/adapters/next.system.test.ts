@@ -1,4 +1,4 @@
-// The contract of the cache handlers of Next.js. scripts/package/check-next.mjs runs a real application.
+// Tests the contract of the Next.js cache handlers. scripts/package/check-next.mjs runs a real application.
 
 import { afterAll, expect, test, vi } from 'vitest'
 import { nextCacheHandler, nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
@@ -20,7 +20,7 @@ const entryOf = (text: string, tags: string[] = []) => ({
 })
 const textOf = async (entry?: { value: ReadableStream }) => entry && (await new Response(entry.value).text())
 
-test('an entry is read as often as Next.js asks, with its times', async () => {
+test('an entry can be read repeatedly, with its lifetimes', async () => {
   const handler = nextCacheHandler(newBucket())
   expect(await handler.get('key', [])).toBeUndefined()
   await handler.set('key', Promise.resolve(entryOf('one')))
@@ -34,7 +34,7 @@ test('an entry is read as often as Next.js asks, with its times', async () => {
   expect(await textOf(await handler.get(long, []))).toBe('two')
 })
 
-test('a get waits for an entry that Next.js is still making', async () => {
+test('a get waits for an entry that Next.js is still generating', async () => {
   const handler = nextCacheHandler(newBucket())
   let finish = (_: ReturnType<typeof entryOf>) => {}
   const set = handler.set('key', new Promise((resolve) => (finish = resolve)))
@@ -42,13 +42,13 @@ test('a get waits for an entry that Next.js is still making', async () => {
   finish(entryOf('late'))
   expect(await textOf(await found)).toBe('late')
   await set
-  // One that fails on the way leaves the old entry.
+  // An entry whose stream fails leaves the old entry in place.
   const value = new ReadableStream({ start: (controller) => controller.error(new Error('half')) })
   await handler.set('key', Promise.resolve({ ...entryOf(''), value }))
   expect(await textOf(await handler.get('key', []))).toBe('late')
 })
 
-test('tags expire entries, or make them stale, also for the handler of another thread', async () => {
+test("tags expire entries or make them stale, including for another thread's handler", async () => {
   const bucket = newBucket()
   const [one, two] = [nextCacheHandler(bucket), nextCacheHandler(bucket)]
   await one.set('key', Promise.resolve(entryOf('old', ['tag'])))
@@ -63,7 +63,7 @@ test('tags expire entries, or make them stale, also for the handler of another t
   expect(await textOf(await two.get('key', []))).toBe('new')
 })
 
-test('what has expired stays expired, whatever is revalidated afterwards and by which thread', async () => {
+test('an expired entry stays expired, whichever thread revalidates its tag afterwards', async () => {
   const bucket = newBucket()
   const [one, two] = [nextCacheHandler(bucket), nextCacheHandler(bucket)]
   await one.set('key', Promise.resolve(entryOf('old', ['tag'])))
@@ -71,13 +71,13 @@ test('what has expired stays expired, whatever is revalidated afterwards and by 
   for (let i = 0; i < 10; i++) await two.updateTags(['tag'], { expire: 3600 + i })
   expect(await one.get('key', [])).toBeUndefined()
   expect(await nextCacheHandler(bucket).get('key', [])).toBeUndefined()
-  // Next.js 15 says it so.
+  // Next.js 15 uses expireTags instead.
   await one.set('key', Promise.resolve(entryOf('new', ['tag'])))
   await two.expireTags('other', 'tag')
   expect(await one.get('key', [])).toBeUndefined()
 })
 
-test('an entry expires when its tag was to expire, and one that is made later does not', async () => {
+test("an entry expires at its tag's deadline, but an entry created later does not", async () => {
   const tags = new RevalidatedTags(newBucket() as never)
   const old = nextTime()
   await tags.revalidate(['tag'], { expire: 0.3 })
@@ -89,7 +89,7 @@ test('an entry expires when its tag was to expire, and one that is made later do
   expect(await tags.stateOf(['tag'], nextTime())).toBe('fresh')
 })
 
-test('the times of tags that an earlier version stored still hold', async () => {
+test('tag timestamps that an earlier version stored still apply', async () => {
   const bucket = newBucket()
   const old = nextTime()
   await bucket.put('tag:gone', { expired: nextTime(), stale: 0 })
@@ -100,7 +100,7 @@ test('the times of tags that an earlier version stored still hold', async () => 
   expect(await tags.stateOf(['gone', 'old'], nextTime())).toBe('fresh')
 })
 
-test('an entry without an end is kept, and one that is not kept leaves no earlier one', async () => {
+test('an entry without an expiry is kept, and one that cannot be stored removes the earlier entry', async () => {
   const handler = nextCacheHandler(newBucket())
   for (const expire of [Number.POSITIVE_INFINITY, 0xfffffffe, Number.MAX_SAFE_INTEGER]) {
     await handler.set('key', Promise.resolve({ ...entryOf('always'), expire }))
@@ -125,7 +125,7 @@ test('a page that was being rendered when its tag was revalidated is not fresh',
   await new Handler().revalidateTag('tag')
   await render.set('/', page, {})
   expect(await new Handler().get('/', {})).toBe(null)
-  // A request that revalidates a tag itself, and then fetches, has what is new.
+  // A request that revalidates a tag and then fetches has fresh data.
   const action = new Handler()
   await action.revalidateTag('tag')
   await action.get('data', { kind: 'FETCH', tags: ['tag'] })
@@ -133,7 +133,7 @@ test('a page that was being rendered when its tag was revalidated is not fresh',
   expect(await new Handler().get('data', { kind: 'FETCH', tags: ['tag'] })).toMatchObject({ tags: ['tag'] })
 })
 
-test('what is stale by its tag has an age at which Next.js serves it once more', async () => {
+test('an entry that is stale by its tag gets an age at which Next.js serves it once more', async () => {
   const Handler = nextIncrementalCacheHandler(newBucket())
   const cacheControl = { revalidate: false, expire: 3600 }
   const data = { kind: 'FETCH', revalidate: 60 }
@@ -155,7 +155,7 @@ test('what is stale by its tag has an age at which Next.js serves it once more',
   expect(ageOf(await new Handler().get('data', { kind: 'FETCH', revalidate: 600 }))).toBeGreaterThan(600)
 })
 
-test('routes belong to the build that made them, and fetched data to all', async () => {
+test('routes are scoped to their build, and fetched data is shared by all builds', async () => {
   const Handler = nextIncrementalCacheHandler(newBucket())
   const server = (build: string) =>
     new Handler({ fs: { readFileSync: () => `${build}\n` }, serverDistDir: build })
@@ -166,7 +166,7 @@ test('routes belong to the build that made them, and fetched data to all', async
   expect(await server('two').get('data', { kind: 'FETCH' })).toMatchObject({ value: { kind: 'FETCH' } })
 })
 
-test('routes and fetched data come back as they were, until a tag is revalidated', async () => {
+test('routes and fetched data round-trip until a tag is revalidated', async () => {
   const Handler = nextIncrementalCacheHandler(newBucket())
   const page = {
     kind: 'APP_PAGE',
@@ -186,7 +186,7 @@ test('routes and fetched data come back as they were, until a tag is revalidated
   expect((await new Handler().get('fetch', { tags: ['c'] })).value).toEqual(data)
   await new Handler().revalidateTag(['c'], { expire: 0 })
   expect(await new Handler().get('fetch', {})).toBe(null)
-  // Next.js stores that a route is not found.
+  // Next.js stores null for a route that was not found.
   await new Handler().set('/none', null, {})
   expect(await new Handler().get('/none', {})).toMatchObject({ value: null })
 })
@@ -203,7 +203,7 @@ test('when too many tags are revalidated, old entries count as expired', async (
   expect(await tags.stateOf(['a'], nextTime())).toBe('fresh')
 })
 
-test('without the cluster there are no entries, and no errors', async () => {
+test('with a closed cluster, gets miss and sets do not throw', async () => {
   const own = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
   const handler = nextCacheHandler(own.bucket('next'))
   const Handler = nextIncrementalCacheHandler(own.bucket('next'))
@@ -211,6 +211,6 @@ test('without the cluster there are no entries, and no errors', async () => {
   await handler.set('key', Promise.resolve(entryOf('one')))
   expect(await handler.get('key', [])).toBeUndefined()
   expect(await new Handler().get('/', {})).toBe(null)
-  // An invalidation that cannot be kept is an error.
+  // An invalidation that cannot be stored does throw.
   await expect(handler.updateTags(['tag'])).rejects.toMatchObject({ code: 'closed' })
 })

@@ -1,4 +1,4 @@
-// The warning that an adapter emits when its library is older than the oldest tested version.
+// Tests the warning that an adapter emits when its library is older than the oldest tested version.
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { oldestTested } from '../../src/adapters/peer-versions.js'
 import { root } from '../docs/pages.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 
-/** Creates two Keyv stores beside a Keyv of this version, and returns the warnings. */
+/** Creates two Keyv stores with this version of Keyv installed, and returns the warnings. */
 function warningsWith(version: string | undefined): string[] {
   const folder = temporary()
   cpSync(join(root, 'dist/adapters/keyv.cjs'), join(folder, 'keyv.cjs'))

@@ -1,5 +1,5 @@
-// ringspun/rate-limit: every request counts once, whichever thread counts it, and a count ends with its window. The tests call the stores as
-// their libraries do.
+// Tests ringspun/rate-limit. Every request is counted once, whichever thread counts it, and a count expires
+// with its window. The tests call the stores as their libraries do.
 
 import { afterAll, expect, test } from 'vitest'
 import {
@@ -15,7 +15,7 @@ const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 afterAll(() => cluster.close())
 const bucket = cluster.bucket('limits')
 
-test('express-rate-limit: a window of hits, which all count', async () => {
+test('express-rate-limit: every hit in a window is counted', async () => {
   const store = expressRateLimitStore(bucket, { prefix: 'express:' })
   store.init({ windowMs: 60_000 })
   const hits = await Promise.all(Array.from({ length: 50 }, () => store.increment('ann')))
@@ -29,7 +29,7 @@ test('express-rate-limit: a window of hits, which all count', async () => {
   expect((await store.increment('ann')).totalHits).toBe(50)
   await store.decrement('bob')
   expect(await store.get('bob')).toBeUndefined()
-  // A hit that is taken back leaves the window where it is.
+  // Decrementing a hit does not move the window.
   const { resetTime } = await store.increment('carl')
   await store.decrement('carl')
   clock.advance(30_000)
@@ -43,7 +43,7 @@ test('express-rate-limit: a window of hits, which all count', async () => {
   expect(await store.get('ann')).toBeUndefined()
 })
 
-test('@fastify/rate-limit: routes count apart, and requests beyond the limit may prolong the window', async () => {
+test('@fastify/rate-limit: routes are counted separately, and requests over the limit can extend the window', async () => {
   const Store = fastifyRateLimitStore(bucket, { prefix: 'fastify:' })
   const count = (store: InstanceType<typeof Store>, max = 2): Promise<{ current: number; ttl: number }> =>
     new Promise((resolve, reject) => {
@@ -61,14 +61,14 @@ test('@fastify/rate-limit: routes count apart, and requests beyond the limit may
   clock.advance(60_001)
   expect((await count(all)).current).toBe(1)
   expect((await count(route)).current).toBe(5)
-  // Two limits without a route, as of createRateLimit.
+  // Two limits without a route, as createRateLimit makes them.
   const [one, two] = [all.child({ routeInfo: {} }), all.child({ routeInfo: {} })]
   expect([(await count(one)).current, (await count(two)).current, (await count(one)).current]).toEqual([
     1, 1, 2,
   ])
 })
 
-test('a window without a length has ended by the next request', async () => {
+test('a zero-length window has expired by the next request', async () => {
   const express = expressRateLimitStore(bucket, { prefix: 'none:' })
   express.init({ windowMs: 0 })
   const fastify = new (fastifyRateLimitStore(bucket, { prefix: 'none:' }))({})
@@ -79,7 +79,7 @@ test('a window without a length has ended by the next request', async () => {
   }
 })
 
-test('rate-limiter-flexible: points, blocks, and keys without an end', async () => {
+test('rate-limiter-flexible: points, blocks and keys without an expiry work', async () => {
   const client = rateLimiterClient(bucket)
   expect(await client.rlflxIncr(['ann', '2', '60'])).toEqual([2, expect.any(Number)])
   expect((await client.rlflxIncr(['ann', '3', '60']))[0]).toBe(5)

@@ -1,4 +1,5 @@
-// Two hosts load and change the same keys at once, with Redis between them. After each change both get the new value, and go on doing so.
+// Two hosts concurrently load and change the same keys, with Redis as their tier. After each change, both
+// converge on the new value.
 
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
@@ -44,7 +45,7 @@ test.skipIf(!hasRedis)(
         for (; !isOver; await pause(random() * 2)) await read(cache, draw(keys))
       }),
     )
-    // One change of a key at a time: the order of two is not the cache's to know.
+    // Change each key sequentially, since the cache cannot know the order of two concurrent changes.
     const changes = keys.map(async (key) => {
       for (let value = 1; value <= runs(400); value++) {
         await pause(random() * 20)

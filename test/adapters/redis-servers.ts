@@ -1,4 +1,5 @@
-// Redis servers of a test: on a Unix socket, or as a cluster on loopback, in a folder of their own. They end with the test file.
+// Starts Redis servers for a test, on a Unix socket or as a cluster on loopback, in temporary folders. They
+// are killed after the file's last test.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { type AddressInfo, createServer } from 'node:net'
@@ -53,7 +54,7 @@ function freePort(): Promise<number> {
   })
 }
 
-/** A cluster of two masters, each with half of the slots. Returns their ports. */
+/** Starts a cluster of two primaries, each with half of the slots, and returns their ports. */
 export async function startRedisCluster(): Promise<readonly number[]> {
   const ports: number[] = []
   const clients: Redis[] = []

@@ -1,4 +1,5 @@
-// A thread of redis.long.test.ts: attaches to the cluster, opens the cache with a tier of its own, and sets the values that it is told.
+// A thread for redis.long.test.ts. It attaches to the cluster, opens the cache with its own tier, and sets
+// the values that it receives.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { Redis } from 'ioredis'

@@ -1,4 +1,5 @@
-// A cache of several hosts: clusters that share one Redis, each with a client of its own, as two machines would.
+// Tests a cache across several hosts: clusters that share one Redis, each with its own client, as separate
+// machines would.
 
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -73,8 +74,8 @@ async function expectSharing(make: Make): Promise<void> {
   await one.clear()
 }
 
-describe.skipIf(!hasRedis)('caches of several hosts', () => {
-  test('share what one of them has loaded, and hear its changes, through ioredis', async () => {
+describe.skipIf(!hasRedis)('caches on several hosts', () => {
+  test('share loads and changes through ioredis', async () => {
     const manual = readFileSync(new URL('../../docs/guides/hosts.md', import.meta.url), 'utf8')
     const [, commands = '', channel = ''] =
       /needs\s+`(\+get [^`]+)`,\s+the channel `([^`]+)`/.exec(manual) ?? []
@@ -84,12 +85,12 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     await expectSharing(ioredis(path, { ...user, keyPrefix: 'app:' }))
   })
 
-  test('the same through node-redis', async () => {
+  test('share loads and changes through node-redis', async () => {
     const { path } = await startRedis()
     await expectSharing(nodeRedis(path))
   })
 
-  test('the same through a cluster of Redis', async () => {
+  test('share loads and changes through Redis Cluster', async () => {
     const ports = await startRedisCluster()
     const nodes = ports.map((port) => ({ host: '127.0.0.1', port }))
     await expectSharing(async () => {
@@ -105,7 +106,7 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     })
   })
 
-  test('keep their own writes, and lose what another program writes or deletes', async () => {
+  test('keep their own writes, and drop keys that another program writes or deletes', async () => {
     const { path } = await startRedis()
     const [one, other] = [await openHost(ioredis(path)), await openHost(ioredis(path))]
     const program = new Redis(path)
@@ -125,7 +126,7 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     await vi.waitFor(() => expect(one.peek('a')).toBeUndefined(), 10_000)
   })
 
-  test('know the writes of all their threads', async () => {
+  test('recognize the writes of all their threads as their own', async () => {
     const { path } = await startRedis()
     const cluster = await openSmall()
     const tier = redisTier<string>(await ioredis(path)(), { prefix })
@@ -139,12 +140,12 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     await once(thread, 'message')
     await one.set('b', 'of this thread')
     await other.delete('b')
-    // This thread hears of the changes in their order.
+    // This thread is notified of the changes in order.
     await vi.waitFor(() => expect(one.peek('b')).toBeUndefined(), 10_000)
     expect(one.peek('a')).toMatchObject({ value: 'of another thread', state: 'fresh' })
   })
 
-  test('never store what was loaded before another host changed it', async () => {
+  test('never store a value that was loaded before another host changed it', async () => {
     const { path } = await startRedis()
     const [one, other] = [await openHost(ioredis(path)), await openHost(ioredis(path))]
     const loaded = one.getOrSet('ann', async () => {
@@ -156,7 +157,7 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     expect(await other.getOrSet('ann', never)).toBe('new')
   })
 
-  test('never replace a value in Redis by one that was loaded before it', async () => {
+  test('never overwrite a value in Redis with one that was loaded earlier', async () => {
     const { path } = await startRedis()
     const [one, other] = [
       redisTier(await ioredis(path)(), { prefix }),
@@ -174,7 +175,7 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
       await one.set?.('ann', 'old', loaded)
       expect(await other.get('ann', signal)).toEqual(known)
     }
-    // A value that was invalidated after its load began is void, though it is written later.
+    // A value that was invalidated after its load started is invalid, even though it is written later.
     await one.get('eve', signal)
     await other.invalidate?.(['tag'], 'stale')
     await one.set?.('eve', 'old', { ...loaded, tags: ['tag'] })
@@ -183,14 +184,14 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
     expect(await other.get('eve', signal)).toMatchObject({ value: 'new', tags: ['tag'] })
   })
 
-  test('keep expired values for their grace, also when Redis has dropped them', async () => {
+  test('keep expired values during grace, even after Redis has dropped them', async () => {
     const { path } = await startRedis()
     const one = await openHost(ioredis(path), { ttl: 50, grace: 60_000, retryAfter: 0 })
     const program = new Redis(path)
     onTestFinished(() => program.disconnect())
     await one.set('ann', 'Oslo')
     await vi.waitFor(async () => expect(await program.exists('users:ann')).toBe(0), 10_000)
-    // Heard after the expiry.
+    // The notification for this key arrives after the one for the expiry.
     await one.set('bob', 'Rome')
     await program.del('users:bob')
     await vi.waitFor(() => expect(one.peek('bob')?.state).not.toBe('fresh'), 10_000)
@@ -198,8 +199,8 @@ describe.skipIf(!hasRedis)('caches of several hosts', () => {
   })
 })
 
-describe.skipIf(!hasRedis)('a cache goes on without its Redis', () => {
-  test('that is killed and comes back: everything is stale, and changes are heard again', async () => {
+describe.skipIf(!hasRedis)('a cache keeps working with a Redis', () => {
+  test('that is killed and restarted: its entries become stale, and notifications resume', async () => {
     const server = await startRedis()
     const options = { stale: 60_000 }
     const make = nodeRedis(server.path)
@@ -216,7 +217,7 @@ describe.skipIf(!hasRedis)('a cache goes on without its Redis', () => {
     await vi.waitFor(async () => expect(await other.getOrSet('ann', never)).toBe('Bern'), 10_000)
   })
 
-  test('that does not answer: one load waits for it, others do not', async () => {
+  test('that hangs: only the first load waits for it', async () => {
     const server = await startRedis()
     const cluster = await openSmall()
     const tier = redisTier<string>(await ioredis(server.path)(), { prefix, timeout: 1_500 })
@@ -232,7 +233,7 @@ describe.skipIf(!hasRedis)('a cache goes on without its Redis', () => {
     await vi.waitFor(() => cache.delete('ann'), 10_000)
   })
 
-  test('that has no CLIENT TRACKING: a set says so', async () => {
+  test('that forbids CLIENT TRACKING: loads succeed, and set reports the problem', async () => {
     const { path } = await startRedis(
       '--user',
       'default',
@@ -249,7 +250,7 @@ describe.skipIf(!hasRedis)('a cache goes on without its Redis', () => {
   })
 })
 
-test('a tier whose sentinels are silent closes each connection before it tries again', async () => {
+test('a tier with unresponsive sentinels closes each connection before it retries', async () => {
   let [opened, open, openMax] = [0, 0, 0]
   const sentinel = createServer((socket) => {
     opened++
@@ -271,7 +272,7 @@ test('a tier whose sentinels are silent closes each connection before it tries a
   expect(openMax).toBeLessThanOrEqual(2)
 })
 
-test('a tier refuses what it cannot use', async () => {
+test('a tier refuses unsupported clients and invalid options', async () => {
   const client = new Redis({ lazyConnect: true })
   const refused = { code: 'option-invalid' }
   expect(() => redisTier(client, {} as never)).toThrow(expect.objectContaining(refused))

@@ -1,4 +1,4 @@
-// What is not a bucket, and a bucket that keeps siblings, is refused when the adapter is made.
+// Creating an adapter fails for anything that is not a bucket, and for a bucket that keeps siblings.
 
 import { test } from 'vitest'
 import { bentocacheDriver } from '../../dist/adapters/bentocache.js'
@@ -19,7 +19,7 @@ const adapters = {
   unstorageDriver,
 }
 
-test('every adapter needs a bucket in which the last write wins', async () => {
+test('every adapter requires a last-write-wins bucket', async () => {
   const cluster = await openSmall()
   for (const adapter of Object.values(adapters))
     for (const wrong of [undefined, 'users', cluster, cluster.cache('users'), cluster.bucket('siblings')])

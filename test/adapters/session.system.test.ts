@@ -1,4 +1,4 @@
-// ringspun/session behind express-session, by HTTP.
+// Tests ringspun/session behind express-session, over HTTP.
 
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -17,7 +17,7 @@ type Request = IncomingMessage & { session: session.Session & { views?: number }
 
 type Options = Partial<session.SessionOptions>
 
-/** A server that counts the views of each session, and a client that keeps its cookie. */
+/** Starts a server that counts the views of each session, and a client that keeps its cookie. */
 async function serve(cookie: session.CookieOptions) {
   const bucket = cluster.bucket<string>(`sessions-${++servers}`)
   const store = sessionStore(bucket)
@@ -68,7 +68,7 @@ async function serveWith(store: session.Store, options: Options) {
   return { request, visit: async (path: string) => (await request(path)).text }
 }
 
-test('a session lives from request to request, until its user logs out', async () => {
+test('a session persists across requests until its user logs out', async () => {
   const { bucket, store, visit } = await serve({})
   expect(await visit('/')).toBe('1')
   expect(await visit('/')).toBe('2')
@@ -98,12 +98,12 @@ test('a session expires with its cookie, and each request renews it', async () =
   expect(await visit('/look')).toBe('undefined')
 })
 
-test('without a lifetime of the cookie, a session lives for a day', async () => {
+test('a session whose cookie has no lifetime expires after a day', async () => {
   const { visit } = await serve({})
   await visit('/')
   clock.advance(86_000_000)
   expect(await visit('/look')).toBe('1')
-  // That request has renewed it.
+  // The previous request renewed the session.
   clock.advance(86_400_000)
   expect(await visit('/look')).toBe('undefined')
 })
@@ -120,7 +120,7 @@ const optionSets: Options[] = [
   { unset: 'destroy', cookie: { maxAge: 150_000, httpOnly: false } },
 ]
 
-test.each(optionSets)('visitors see what they see with the store of express-session: %j', async (options) => {
+test.each(optionSets)("responses match those with express-session's MemoryStore: %j", async (options) => {
   const store = sessionStore(cluster.bucket(`sessions-${++servers}`)) as unknown as session.Store
   const [own, ours] = [await serveWith(new session.MemoryStore(), options), await serveWith(store, options)]
   const visits = [
@@ -151,7 +151,7 @@ test.each(optionSets)('visitors see what they see with the store of express-sess
   }
 })
 
-test('a session that was loaded has all that express-session gives it', async () => {
+test('a loaded session has all the members that express-session provides', async () => {
   const cookie = {
     originalMaxAge: 60_000,
     expires: new Date(Date.now() + 60_000),
@@ -159,7 +159,7 @@ test('a session that was loaded has all that express-session gives it', async ()
     secure: true,
   }
   const load = async (store: session.Store) => {
-    // Options that need a request must not matter: there is none.
+    // There is no request here, so options that need one must not be used.
     session({
       store,
       secret: 's',

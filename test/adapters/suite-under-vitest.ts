@@ -1,11 +1,11 @@
-// Runs the suite that BentoCache has for drivers, which is written for the test runner Japa, under vitest.
+// Lets BentoCache's driver test suite, which is written for the Japa test runner, run under vitest.
 
 import { afterEach, assert, beforeAll, it } from 'vitest'
 
 type Cleanup = () => unknown
 type Run = (context: { assert: typeof assert; cleanup: (after: Cleanup) => void }) => unknown
 
-/** The functions of Japa that the suite uses. */
+/** The Japa functions that the suite uses. */
 export const japa = {
   test(name: string, run: Run): void {
     it(name, async ({ onTestFinished }) => {

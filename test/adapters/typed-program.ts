@@ -1,4 +1,4 @@
-// Gives each adapter to its library, as a user does. test/adapters/types.system.test.ts compiles it.
+// Passes each adapter to its library, as a user would. test/adapters/types.system.test.ts compiles this file.
 
 import { connect } from '@nats-io/transport-node'
 import { bentostore } from 'bentocache'

@@ -1,11 +1,12 @@
-// TypeScript compiles what a user writes: the types of the adapters fit those of the libraries, and those of caches their loaders.
+// Typical user code compiles. The adapters' types match their libraries, and the types of caches match their
+// loaders.
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { root } from '../docs/pages.js'
 
-test.each(['adapters', 'client/cache', 'client'])('a strict program of a user compiles: %s', (folder) => {
+test.each(['adapters', 'client/cache', 'client'])('a user program compiles in strict mode: %s', (folder) => {
   const tsc = join(root, 'node_modules/typescript/bin/tsc')
   const options =
     '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --target es2023 --types node'.split(

@@ -1,5 +1,5 @@
-// ringspun/undici behind undici's cache interceptor, by HTTP. The package does not export its test suite for stores; these tests
-// cover the same contract.
+// Tests ringspun/undici behind undici's cache interceptor, over HTTP. undici does not export its test suite
+// for stores, so these tests cover the same contract.
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -16,7 +16,7 @@ let stores = 0
 
 type Answer = (request: IncomingMessage, response: ServerResponse) => unknown
 
-/** A client with an empty cache, and a server that counts the requests that reach it. */
+/** Starts a client with an empty cache, and a server that counts the requests that reach it. */
 async function serve(answer: Answer, options = {}, of = cluster) {
   let requests = 0
   const server = createServer((request, response) => {
@@ -38,7 +38,7 @@ async function serve(answer: Answer, options = {}, of = cluster) {
   return { send, requests: () => requests }
 }
 
-test('a response is answered from the bucket until it expires', async () => {
+test('a response is served from the bucket until it expires', async () => {
   const { send, requests } = await serve((_, response) => {
     response.setHeader('cache-control', 'max-age=60')
     response.write('one ')
@@ -49,14 +49,15 @@ test('a response is answered from the bucket until it expires', async () => {
   await send('/other')
   expect(requests()).toBe(2)
   clock.advance(600_000)
-  // The store answers with its own write until the nodes have acknowledged it, and such an answer needs no turn of the event loop.
+  // The store serves its own write until the nodes acknowledge it, and does so without yielding to the event
+  // loop.
   while (requests() === 2) {
     expect(await send('/')).toBe('one page')
     await new Promise(setImmediate)
   }
 })
 
-test('variants stay apart, and a POST removes them all', async () => {
+test('variants are stored separately, and a POST removes them all', async () => {
   const { send, requests } = await serve(({ headers }, response) => {
     response.setHeader('cache-control', 'max-age=60')
     response.setHeader('vary', 'accept-language')
@@ -73,10 +74,10 @@ test('variants stay apart, and a POST removes them all', async () => {
   expect(requests()).toBe(6)
 })
 
-/** Of a busy machine. */
+/** A generous timeout, since the machine may be busy. */
 const patient = { timeout: 10_000 }
 
-/** A request for a language, and its response, as undici passes them to a store. */
+/** Creates a request for a language and its response, as undici passes them to a store. */
 function variant(language: string) {
   const headers = { 'accept-language': language }
   const key = { origin: 'http://origin.test', method: 'GET', path: '/', headers }
@@ -86,15 +87,15 @@ function variant(language: string) {
 }
 
 test.each(['shared', 'not shared'])(
-  'variants that are stored together stay apart, with memory that is %s',
+  'concurrently stored variants stay separate when memory is %s',
   async (memory) => {
     const bucket = cluster.bucket(`http-${++stores}`)
     const seen =
       memory === 'shared' ? bucket : Object.assign(Object.create(bucket), { getSync: () => undefined })
-    // As of two threads.
+    // Two stores, as two threads would have.
     const both = [undiciStore(seen), undiciStore(seen)] as const
     const languages = Array.from({ length: 20 }, (_, i) => `language ${i}`)
-    // All together are longer than a value may be.
+    // Together, the bodies exceed the maximum value size.
     const bodyOf = (language: string) => language.padEnd(100_000)
     for (const [i, language] of languages.entries()) {
       const { key, value } = variant(language)
@@ -110,7 +111,7 @@ test.each(['shared', 'not shared'])(
   },
 )
 
-test('variants that an earlier version has stored in one value are found', async () => {
+test('variants that an earlier version stored in one value are found', async () => {
   const bucket = cluster.bucket(`http-${++stores}`)
   const stored = ['it', 'no'].map((language) => {
     return { ...variant(language).value, method: 'GET', body: Buffer.from(language) }
@@ -126,7 +127,7 @@ test('variants that an earlier version has stored in one value are found', async
     .toBe('de')
 })
 
-test('a response that has not changed is revalidated, and one that is too long is passed on', async () => {
+test('an unchanged response is revalidated, and an oversized one is passed through', async () => {
   const { send, requests } = await serve(({ url, headers }, response) => {
     response.setHeader('cache-control', url === '/long' ? 'max-age=60' : 'max-age=0, stale-if-error=60')
     response.setHeader('etag', '"1"')
@@ -138,7 +139,7 @@ test('a response that has not changed is revalidated, and one that is too long i
   expect(requests()).toBe(4)
 })
 
-test('a response that the bucket refuses is passed on, and the process is warned once', async () => {
+test('a response that the bucket refuses is passed through, with one process warning', async () => {
   const warnings: Error[] = []
   const onWarning = (warning: Error) => warnings.push(warning)
   process.on('warning', onWarning)
@@ -158,7 +159,7 @@ test('a response that the bucket refuses is passed on, and the process is warned
   }
 })
 
-test('requests go on when the cluster is closed', async () => {
+test('requests still succeed after the cluster is closed', async () => {
   const own = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
   const { send, requests } = await serve(
     (_, response) => {

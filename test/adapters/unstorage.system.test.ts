@@ -1,5 +1,5 @@
-// ringspun/unstorage behind a storage of unstorage. The package does not export its test suite for drivers; these tests cover the same
-// contract.
+// Tests ringspun/unstorage behind an unstorage instance. unstorage does not export its test suite for
+// drivers, so these tests cover the same contract.
 
 import { createStorage } from 'unstorage'
 import { afterAll, expect, test } from 'vitest'
@@ -17,7 +17,7 @@ function open() {
   return { bucket, storage: createStorage({ driver: unstorageDriver(bucket) }) }
 }
 
-test('items of every kind come back', async () => {
+test('items of every type round-trip', async () => {
   const { storage, bucket } = open()
   expect(await storage.getItem('user:ann')).toBe(null)
   await storage.setItem('user:ann', { city: 'Oslo' })
@@ -31,20 +31,20 @@ test('items of every kind come back', async () => {
     { key: 'user:eve', value: null },
   ])
   expect(await storage.hasItem('user:bob')).toBe(true)
-  // Other programs read the text that unstorage makes.
+  // Other programs see the string that unstorage serialized.
   expect((await bucket.get('user:ann')).value).toBe('{"city":"Oslo"}')
   const bytes = new Uint8Array([0, 200, 255])
   await storage.setItemRaw('image', bytes)
   expect(new Uint8Array((await storage.getItemRaw('image')) as Uint8Array)).toEqual(bytes)
 })
 
-test('a base lists and clears what is under it, and nothing beside it', async () => {
+test('listing or clearing a base affects only the keys under it', async () => {
   const { storage, bucket } = open()
   for (const key of ['a:1', 'a:b:2', 'ab:3', 'c']) await storage.setItem(key, 'x')
   expect((await storage.getKeys('a')).sort()).toEqual(['a:1', 'a:b:2'])
   expect((await storage.getKeys()).sort()).toEqual(['a:1', 'a:b:2', 'ab:3', 'c'])
   await storage.removeItem('a:1')
-  // unstorage itself clears whole mounts only.
+  // unstorage itself clears only whole mounts.
   await unstorageDriver(bucket).clear('a:')
   expect((await storage.getKeys()).sort()).toEqual(['ab:3', 'c'])
   await storage.clear()

@@ -1,4 +1,4 @@
-// Behavior of the BullMQ backend that the two checkers do not reach, on the in-memory stand-in.
+// Tests the behavior of the BullMQ backend that the two checkers do not reach, on the in-memory stand-in.
 
 import { readFileSync } from 'node:fs'
 import { type Job, type Processor, withBackend } from 'bullmq'
@@ -24,7 +24,10 @@ async function startProcess(store = new MemoryStore(), faults: Faults = noFaults
   }
 }
 
-/** Counts the calls of a method. A loop that never yields is broken up after 1,000 calls, so that it fails. */
+/**
+ * Counts the calls of a method. After 1,000 calls it yields to the event loop, so that a busy loop fails the
+ * test instead of hanging it.
+ */
 function countCalls(object: object, name: string): () => number {
   const methods = object as Record<string, (...all: unknown[]) => Promise<unknown>>
   const method = methods[name]?.bind(object) as (...all: unknown[]) => Promise<unknown>

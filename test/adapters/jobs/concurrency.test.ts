@@ -6,7 +6,10 @@ import { bullmq } from '../../../src/adapters/bullmq.js'
 import { seeds } from '../../support/runs.js'
 import { simulate } from './simulation.js'
 
-/** These seeds once failed. races.test.ts holds their interleavings, which a change of the backend can shift. */
+/**
+ * Regression seeds. races.test.ts pins their interleavings, since a change to the backend can shift what a
+ * seed does.
+ */
 const pinned = [80, 100, 103, 201, 409]
 
 test.each([...new Set([...seeds(1, 40), ...pinned])])(

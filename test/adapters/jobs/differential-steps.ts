@@ -22,7 +22,7 @@ type Run = (side: Side) => Promise<unknown>
 
 const token = 'token'
 const hourMs = 3_600_000
-/** A string that was cut in the middle of an emoji. */
+/** A string that was truncated in the middle of an emoji. */
 const cut = 'cut 😀'.slice(0, -1)
 const asText = (value: number) => String(value) as never
 

@@ -38,7 +38,10 @@ export class Ledger {
     store.onWrite = (before, after) => this.observe(before, after)
   }
 
-  /** The ledger for a backup that ran between two moments: it promises what was accepted before the first. */
+  /**
+   * Returns the ledger for a backup that ran from `from` to `to`. It guarantees only the jobs accepted before
+   * `from`.
+   */
   restored(store: MemoryStore, from: number, to: number): Ledger {
     const ledger = new Ledger(store)
     ledger.offers = this.offers.filter(({ acceptedAt }) => acceptedAt < from)
@@ -150,7 +153,10 @@ export class Ledger {
       this.fail(`a parent continued before its child ${uid}`)
   }
 
-  /** The records that must disappear when the queues run dry. Schedulers go on for ever. */
+  /**
+   * Returns the records that must be gone once the queues are drained. Schedulers are excluded, since they
+   * run forever.
+   */
   unfinished(): string[] {
     const isPending = ({ list, job }: Stored) =>
       list === 'flows' ||

@@ -139,7 +139,7 @@ class World {
     if (!(await this.runUntil(() => isOver, 120_000))) this.ledger.fail(`${what} does not return`)
   }
 
-  /** Lets the queues run dry without further faults, checks the outcome, and obliterates them. */
+  /** Drains the queues without further faults, checks the outcome, and obliterates them. */
   async finish(): Promise<void> {
     const { ledger } = this
     this.rates = calm

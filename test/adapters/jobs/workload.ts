@@ -15,12 +15,12 @@ export interface Host {
 
 export interface Payload {
   readonly uid: string
-  /** Jobs of one group stand for each other, by a job id or a deduplication id. */
+  /** Jobs in the same group deduplicate each other, by job id or deduplication id. */
   readonly group?: string
-  /** The `uid` of the root of its flow, and those of its children. */
+  /** The `uid` of the flow's root. `children` holds the uids of this job's children. */
   readonly flow?: string
   readonly children?: readonly string[]
-  /** It adds a child with the same id in each round, and waits for it. */
+  /** The number of rounds. In each round, the job adds a child with the same id and waits for it. */
   readonly rounds?: number
   readonly round?: number
   /** The number of attempts that fail. */
