@@ -96,6 +96,7 @@ export type {
   TierSetOptions,
   UntypedCache,
 } from './client/cache/api.js'
+export type { HeldLock, Locking, LockOptions } from './client/lock/api.js'
 export type {
   AddOptions,
   ChangeOptions,

@@ -68,6 +68,9 @@ export const errorTable = {
   'condition-failed': refused(
     "read the key and decide again: it already has a value ('absent', NX), has no value ('present', XX), has changed ('unchanged'), or the result would be outside `min` and `max`",
   ),
+  'lock-timeout': refused(
+    'retry later, or raise the `timeout`: another owner holds the lock, or too few nodes are up',
+  ),
   unavailable: refused(
     'wait until enough replicas are up, free space if a disk is full, or use a smaller quorum; if the home is unreachable, check its server',
   ),
@@ -103,6 +106,9 @@ export const errorTable = {
   'aborted-in-flight': indeterminate('read the key to see whether the write took effect'),
   'batch-incomplete': indeterminate(
     'read the keys to see which ones were written, or repeat the whole batch if that is safe',
+  ),
+  'lock-lost': indeterminate(
+    'check what the work has done, because another owner may have run at the same time; raise `ttl` if the work blocks the event loop',
   ),
   'tier-failed': indeterminate(
     "check the server behind the cache's shared tier, then repeat the change; loaders keep working without that server",
@@ -216,4 +222,20 @@ export class RingspunError extends Error {
 /** Validates a code that was received over the network. */
 export function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(errorTable, code)
+}
+
+const temporaryCodes: ReadonlySet<ErrorCode> = new Set([
+  'unavailable',
+  'overloaded',
+  'recovering',
+  'decider-changed',
+  'unreadable',
+  'expired',
+])
+
+/** Whether a request that failed with this error may succeed later. It includes all indeterminate errors. */
+export function isTemporary(error: unknown): error is RingspunError {
+  return (
+    error instanceof RingspunError && (error.outcome === 'indeterminate' || temporaryCodes.has(error.code))
+  )
 }

@@ -32,6 +32,7 @@ import type {
   WriteResult,
 } from './api-requests.js'
 import type { Cache, CacheOptions, UntypedCache } from './cache/api.js'
+import type { Locking } from './lock/api.js'
 import type { DataTypes } from './types/api.js'
 
 export type {
@@ -389,7 +390,7 @@ export type AnyCluster = AttachedCluster &
   Readonly<Record<'faults' | 'handle', never> & { admin: AttachedAdmin }>
 
 /** An open cluster, as returned by `Cluster.open`. */
-export interface Cluster extends AsyncDisposable, Messaging {
+export interface Cluster extends AsyncDisposable, Messaging, Locking {
   /** The effective options, including defaults. */
   readonly options: Readonly<Required<Omit<ClusterOptions, 'dir' | 'log' | 'home' | 'store'>>> & {
     readonly dir: string | undefined

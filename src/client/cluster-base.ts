@@ -14,8 +14,10 @@ import { type OpenedCache, openCache } from './cache/open-cache.js'
 import type { ClientThread } from './client-thread.js'
 import type { ClusterCore } from './core.js'
 import { checkBucketName } from './keys.js'
+import type { HeldLock, LockOptions } from './lock/api.js'
+import { Locks, locksBucket } from './lock/lock.js'
 import type { WithCounters } from './operator/status.js'
-import { checkBucketOptions } from './options.js'
+import { checkBucketOptions, majorityExact } from './options.js'
 import { publish, subscribe } from './watch/messaging.js'
 
 export abstract class ClusterBase implements AttachedCluster, WithCounters {
@@ -23,7 +25,8 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   abstract readonly core: ClusterCore
   abstract readonly ring: Ring
   protected abstract readonly buckets_: Buckets
-  protected abstract readonly client: ClientThread;
+  protected abstract readonly client: ClientThread
+  private locks: Locks | undefined;
 
   /** A summary for `console.log`. The full object is large, and contains the secret that signs contexts. */
   [printed](): object {
@@ -46,6 +49,14 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
 
   cache<T>(name: string, options: CacheOptions<T> = {}): OpenedCache<T> {
     return openCache(this, name, options)
+  }
+
+  lock<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions = {}): Promise<R> {
+    this.locks ??= new Locks(this.core, () => {
+      const first = majorityExact(this.options.n, this.core.diskless)
+      return this.bucket(locksBucket, this.hasBucket(locksBucket) ? { exact: true } : first)
+    })
+    return this.locks.run(name, work, options)
   }
 
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */

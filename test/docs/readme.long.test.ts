@@ -51,6 +51,7 @@ describe('the programs', () => {
       'docs/guides/jobs-integration.md 2',
       'docs/guides/jobs.md 1',
       'docs/guides/load.md 1',
+      'docs/guides/locks.md 1',
       'docs/guides/migrating.md 1',
       'docs/guides/ranges.md 1',
       'docs/guides/ranges.md 2',
