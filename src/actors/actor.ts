@@ -234,7 +234,7 @@ export interface Turn {
    * Whether the cluster is idle: no client has written for a minute, and none is making a request. Optional
    * periodic work should then slow down, so that an idle process uses no CPU.
    */
-  readonly isResting: boolean
+  readonly isIdle: boolean
   /**
    * The node's incarnation number. Together with the partition, it identifies a vnode in the versions that
    * the vnode creates.

@@ -148,11 +148,11 @@ class JetstreamHome implements Home {
     tell: (news: HomeNews) => void | Promise<void>,
     interrupted: () => void = () => {},
   ): Promise<HomeWatch> {
-    const tellMessage = (message: StreamMessage) => {
+    const deliverMessage = (message: StreamMessage) => {
       const news = this.newsOf(message)
       return news && tell(news)
     }
-    const watch = new StreamWatch(this.link, this.stream, after, tellMessage, interrupted)
+    const watch = new StreamWatch(this.link, this.stream, after, deliverMessage, interrupted)
     this.watches.add(watch)
     const close = () => {
       this.watches.delete(watch)

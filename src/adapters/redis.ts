@@ -201,6 +201,6 @@ class RedisTier<T> implements Tier<T> {
 /** Returns the PX argument for a value, or '' if it never expires. */
 function keptMsOf(expiresAt: Millis | undefined): string {
   if (expiresAt === undefined) return ''
-  const lifeMs = Math.max(1, Math.ceil(expiresAt - Date.now()))
-  return String(lifeMs + Math.min(lifeMs, spareMsMax))
+  const lifetimeMs = Math.max(1, Math.ceil(expiresAt - Date.now()))
+  return String(lifetimeMs + Math.min(lifetimeMs, spareMsMax))
 }

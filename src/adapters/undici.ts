@@ -182,11 +182,11 @@ class Responses {
    * undefined if the variant has already expired.
    */
   private async addressFor(key: string, varies: string, variant: Variant): Promise<Address | undefined> {
-    const lifeMs = timeLeft(variant)
-    if (lifeMs <= 0) return undefined
-    const until = expiryAfter(lifeMs)
+    const lifetimeMs = timeLeft(variant)
+    if (lifetimeMs <= 0) return undefined
+    const until = expiryAfter(lifetimeMs)
     // Expire later than necessary, so that few responses have to update the record.
-    const expiresAt = expiryAfter(2 * lifeMs)
+    const expiresAt = expiryAfter(2 * lifetimeMs)
     const change = (stored: Address | readonly Variant[] | undefined) => {
       const known = stored !== undefined && 'id' in stored ? stored : undefined
       const others = known?.varies ?? []

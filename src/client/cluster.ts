@@ -154,7 +154,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private makeClient(shared: SharedState, ring: Ring, messageBytesMax: number): ClientThread {
     const { settings, membership, machine } = this
     const { history } = membership
-    const generation = machine.status.startLife(supervisorThread)
+    const generation = machine.status.startIncarnation(supervisorThread)
     machine.status.setState(supervisorThread, 'up')
     return new ClientThread({
       shared,
@@ -173,9 +173,9 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       outside: (envelope) => this.receiveOutside(envelope),
       more: {
         gossip: { ...gossipDefaults, everyMs: settings.gossipEveryMs, fanout: 0, history, seeds: [] },
-        membershipHeard: (history) => membership.merge(history),
+        membershipReceived: (history) => membership.merge(history),
         news: (message) => this.attached?.broadcast(message),
-        isResting: () => machine.status.isResting,
+        isIdle: () => machine.status.isIdle,
       },
     })
   }

@@ -102,7 +102,7 @@ export class Dispatcher {
         storage,
         (envelope) => this.release(envelope),
         (hash) => partitionOf(this.knownRing(), hash),
-        () => (this.catchingUp ? (ports.life.catchUp?.since ?? lostCopy) : undefined),
+        () => (this.catchingUp ? (ports.incarnationInfo.catchUp?.since ?? lostCopy) : undefined),
       )
       const accounts = new Accounts(
         storage.memory,
@@ -119,7 +119,7 @@ export class Dispatcher {
       const turn = new DispatcherTurn(ports, this.timers, journal, walks, listings, accounts)
       turn.lists = lists
       turn.deadObjects = derived && new DeadObjects(ports, storage, { ...parts, derived })
-      const { incarnation } = ports.life
+      const { incarnation } = ports.incarnationInfo
       journal.lastRows = (sequence) => accounts.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys)
       accounts.onVanish = (entry) => lists.evicted(entry)
       accounts.onExpire = (entry) => turn.changes?.expired(entry)
@@ -421,7 +421,7 @@ export class Dispatcher {
   private nodesChanged(envelope: Envelope<NodesChanged>): void {
     const { message } = envelope
     if (this.nodes !== undefined && message.version < this.nodes.version) return
-    this.ports.heard(message.version)
+    this.ports.viewReceived(message.version)
     this.ports.news?.(message)
     for (const view of message.nodes) {
       // A new incarnation will not respond to old requests, and a node that is down is not probed.
@@ -459,7 +459,7 @@ export class Dispatcher {
    * True while the node may be missing acknowledged writes, which its vnodes are fetching from their peers.
    */
   get catchingUp(): boolean {
-    if (this.ring === undefined && this.ports.life.catchUp !== undefined) return true
+    if (this.ring === undefined && this.ports.incarnationInfo.catchUp !== undefined) return true
     return this.vnodes.areCatchingUp
   }
 

@@ -172,7 +172,7 @@ export class Membership {
     const self = singleAddress('host', this.ports.thread)
     this.turn.self = self
     const kept = { type: 'membership-persisted', version: message.version } as const
-    this.ports.membershipHeard?.(message.history)
+    this.ports.membershipReceived?.(message.history)
     if (this.journal === undefined) return this.turn.send(this.state.self, kept)
     this.journal.writeRow(membershipRow, encodeHistory(message.history))
     this.turn.sendDurable('disk', this.state.self, kept, { type: 'membership-persisted', version: 0 }, 0)
@@ -249,7 +249,7 @@ export class Vnodes {
     if (message.type !== 'ring-changed' || ports.storage === undefined) return
     // All vnodes must exist in order to catch up, or to determine whether a transfer in this ring has reached
     // this node.
-    const needsAll = ports.life.catchUp !== undefined || message.ring.epoch === turn.bornInChange
+    const needsAll = ports.incarnationInfo.catchUp !== undefined || message.ring.epoch === turn.bornInChange
     for (let partition = 0; partition < message.ring.partitions; partition++) {
       if (needsAll) this.get(partition)
       ports.serving?.serve(partition, this.isServing(partition))
@@ -258,7 +258,7 @@ export class Vnodes {
 
   /** True while any vnode of this node is catching up. */
   get areCatchingUp(): boolean {
-    const { catchUp } = this.ports.life
+    const { catchUp } = this.ports.incarnationInfo
     // A complete node may still find a corrupt replica, and repair that partition.
     if (catchUp === undefined) return this.states.some((state) => state?.catchingUp !== undefined)
     return this.states.some((state) => state !== undefined && isCatchingUp(state, catchUp.copies))

@@ -86,12 +86,12 @@ export interface DispatcherPorts {
   /** Reports that the store has failed. The incarnation exits, or only serves reads if the disk is full. */
   readonly fatal: (error: Error) => void
   /** Reports that part of the store cannot be read. Omitted where a corrupt store cannot be replaced. */
-  readonly damaged?: (error: Error) => void
+  readonly corruptionFound?: (error: Error) => void
   /**
    * Reports that the dispatcher has received this version of the supervisor's node states, and uses it from
    * now on.
    */
-  readonly heard: (version: number) => void
+  readonly viewReceived: (version: number) => void
   /** Adds to one of this thread's counters. Omitted where there is no operator. */
   readonly count?: (what: CounterName, by: number) => void
   /** Records the messages for one key. Omitted where no client can request that. */
@@ -113,8 +113,8 @@ export interface DispatcherPorts {
    * Returns true while the cluster is idle, which takes a minute without writes. Omitted where nodes are
    * never idle.
    */
-  readonly isResting?: () => boolean
-  readonly life: IncarnationInfo
+  readonly isIdle?: () => boolean
+  readonly incarnationInfo: IncarnationInfo
   readonly storage: DispatcherStorage | undefined
   /**
    * Returns the last batch that each node has reported. This node stores the numbers, in case a node loses
@@ -146,5 +146,5 @@ export interface DispatcherPorts {
   /** Makes rare branches likely. Only the simulator provides it. */
   readonly rarely?: (branch: RareBranch) => boolean
   /** Receives the membership history whenever it has grown. It must persist the history before returning. */
-  readonly membershipHeard?: (history: History) => void
+  readonly membershipReceived?: (history: History) => void
 }

@@ -110,17 +110,17 @@ export class DispatcherTurn implements Turn {
     this.journal = journal
     this.walks = walks
     this.cleared = ports.generations && new ClearedKeys(ports.generations)
-    this.incarnation = ports.life.incarnation
-    this.catchUp = ports.life.catchUp
+    this.incarnation = ports.incarnationInfo.incarnation
+    this.catchUp = ports.incarnationInfo.catchUp
     this.deciders = ports.deciders
   }
 
-  get isResting(): boolean {
-    return this.ports.isResting?.() ?? false
+  get isIdle(): boolean {
+    return this.ports.isIdle?.() ?? false
   }
 
   get stampFloor(): Timestamp {
-    return this.journal?.stampFloor ?? this.ports.life.stampFloor
+    return this.journal?.stampFloor ?? this.ports.incarnationInfo.stampFloor
   }
 
   get travelEnd(): Millis {

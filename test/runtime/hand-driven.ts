@@ -167,9 +167,9 @@ export function handDriven(
       driven.wakes++
     },
     fatal: (error) => void fatal.push(error),
-    life: { incarnation: 77, stampFloor: 0, catchUp: undefined, ...options.life },
+    incarnationInfo: { incarnation: 77, stampFloor: 0, catchUp: undefined, ...options.life },
     storage,
-    heard: () => {},
+    viewReceived: () => {},
     deciders: new DeciderTable(createDeciderTable(16)),
     antiEntropyEveryMs: 0,
     travelMsMax: 60_000,

@@ -108,7 +108,7 @@ function arm(state: AntiEntropyState, turn: Turn): void {
   if (state.isArmed || state.syncRequest !== 0 || isDisabled) return
   state.isArmed = true
   const equalPause = Math.min(turn.antiEntropyEveryMs * 4 ** Math.max(0, state.equalRounds), equalPauseMsMax)
-  const idlePause = turn.isResting && state.equalRounds > 0 ? idlePauseMs : 0
+  const idlePause = turn.isIdle && state.equalRounds > 0 ? idlePauseMs : 0
   const mean = Math.max(turn.antiEntropyEveryMs, equalPause, idlePause)
   // Jitter keeps nodes that started together from running in lockstep.
   const urgentPause = turn.overloaded ? overloadedPauseMs : 0

@@ -165,7 +165,7 @@ function gossipDue(state: GossipState, turn: Turn): void {
   const peer = choosePeer(state, turn)
   if (peer !== undefined) sendDigest(state, peer, turn)
   // Jitter keeps the nodes from running in lockstep.
-  const everyMs = turn.isResting ? idleSlowdown * state.everyMs : state.everyMs
+  const everyMs = turn.isIdle ? idleSlowdown * state.everyMs : state.everyMs
   turn.after(everyMs * (0.75 + turn.random() / 2), state.self, { type: 'gossip-due' })
 }
 

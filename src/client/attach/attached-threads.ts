@@ -109,7 +109,7 @@ export class AttachedThreads {
       port.on('message', () => {})
       return undefined
     }
-    const generation = machine.status.startLife(thread)
+    const generation = machine.status.startIncarnation(thread)
     const client: Attached = { generation, port, memories: [], relay: undefined }
     this.attached.set(thread, client)
     port.on('close', () => this.detach(thread, client))

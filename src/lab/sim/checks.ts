@@ -200,7 +200,7 @@ export class Checks {
     const { world } = this
     this.noteWall()
     for (const simNode of world.nodes.values()) {
-      const { node, host: dispatcher, storage, alive } = simNode
+      const { node, dispatcher, storage, alive } = simNode
       const held = heldBy(simNode, world.ring)
       const wrong = wrongAccount(simNode, world.ring, held)
       if (wrong !== undefined) this.fail('an account is wrong', wrong)

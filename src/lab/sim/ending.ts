@@ -138,7 +138,7 @@ export class Ending {
     if (world.ring.change !== undefined) return `the ring is wrong|it is still changing: ${this.transfers()}`
     const wrong = this.ringProblem()
     if (wrong !== undefined) return wrong
-    for (const { node, host: dispatcher } of world.nodes.values()) {
+    for (const { node, dispatcher } of world.nodes.values()) {
       const kept = dispatcher?.hints.filter(({ count }) => count > 0) ?? []
       if (kept.length > 0)
         return `hints are left|node ${node} for ${kept.map(({ owner }) => owner).join(' ')}`
@@ -159,7 +159,7 @@ export class Ending {
   private nodeStates(): string {
     return [...this.world.nodes.values()]
       .map(
-        ({ node, host: dispatcher }) =>
+        ({ node, dispatcher }) =>
           `${node} ${dispatcher === undefined ? 'down' : dispatcher.catchingUp ? 'catching up' : 'up'}`,
       )
       .join(', ')
@@ -180,7 +180,7 @@ export class Ending {
         return `the ring is wrong|partition ${partition} is at ${replicas.join(' ')}`
       }
     }
-    for (const { node, host: dispatcher } of world.nodes.values()) {
+    for (const { node, dispatcher } of world.nodes.values()) {
       if (dispatcher !== undefined && dispatcher.ringEpoch !== ring.epoch && ring.nodes.includes(node)) {
         return `the ring is wrong|node ${node} knows epoch ${dispatcher.ringEpoch}, not ${ring.epoch}`
       }

@@ -81,7 +81,7 @@ export class InvariantChecker {
   private held(node: NodeId, partition: number, key: Key, hash: number): StoredObject | undefined {
     const simNode = this.world.nodes.get(node)
     // A deleted row stays on disk until the next batch.
-    const isDeleted = simNode?.host?.journal?.isDeleted(key) ?? false
+    const isDeleted = simNode?.dispatcher?.journal?.isDeleted(key) ?? false
     const row = isDeleted ? undefined : simNode?.disk.peek(objectRow(partition, key))
     const view = simNode?.storage?.memory.peek(key, hash) ?? row
     if (view === undefined) return undefined
@@ -117,7 +117,7 @@ export class InvariantChecker {
   private checkDelivered(fallback: NodeId, owner: NodeId, { key, hash }: Pending): void {
     const place = `${fallback} ${owner} ${key}`
     const versions = this.kept.get(place)
-    const isThere = this.world.nodes.get(fallback)?.host !== undefined
+    const isThere = this.world.nodes.get(fallback)?.dispatcher !== undefined
     if (versions === undefined || !isThere) return
     if (this.hintAt(fallback, owner, key, hash) !== undefined) return
     this.kept.delete(place)

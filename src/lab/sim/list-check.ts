@@ -19,7 +19,7 @@ type Objects = readonly Pick<Held, 'key' | 'object'>[]
 
 /** Describes the first list of a running node that does not match its objects. */
 export function wrongList(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
-  const { host: dispatcher, disk } = node
+  const { dispatcher, disk } = node
   if (dispatcher?.lists === undefined) return undefined
   let wrong = wrongOnDisk(disk, ring)
   for (const list of dispatcher.lists.all) if (list.isReady) wrong ??= wrongInMemory(list, disk, ring, held)

@@ -45,7 +45,10 @@ export class SimMembership {
   }
 
   /** Returns the options for a thread's gossip actor. */
-  gossip(thread: NodeId, kept: History = emptyHistory): Pick<DispatcherPorts, 'gossip' | 'membershipHeard'> {
+  gossip(
+    thread: NodeId,
+    kept: History = emptyHistory,
+  ): Pick<DispatcherPorts, 'gossip' | 'membershipReceived'> {
     const everyMs = this.world.gossipEveryMs
     const history = mergeHistories(this.founding, kept)
     if (thread !== supervisorThread) {
@@ -54,7 +57,7 @@ export class SimMembership {
       }
     }
     const gossip = { ...gossipDefaults, everyMs, history, seeds: [], fanout: 0 }
-    return { gossip, membershipHeard: (heard) => this.heard(heard) }
+    return { gossip, membershipReceived: (heard) => this.heard(heard) }
   }
 
   /** Writes ring.json. */

@@ -224,7 +224,7 @@ export class Nemesis {
     const { network } = this.world
     for (const [from, to] of links) network.cutLink(from, to)
     this.later(ms, () => {
-      for (const [from, to] of links) network.mendLink(from, to)
+      for (const [from, to] of links) network.repairLink(from, to)
     })
     return true
   }
@@ -261,7 +261,13 @@ export class Nemesis {
     const { generation } = node
     node.die()
     world.threads.resume(node.node)
-    world.tellSupervisor({ type: 'node-exited', node: node.node, generation, reason: 'away', failure: false })
+    world.notifySupervisor({
+      type: 'node-exited',
+      node: node.node,
+      generation,
+      reason: 'away',
+      failure: false,
+    })
     this.later(ms, () => world.spawn(node.node))
   }
 
@@ -275,10 +281,16 @@ export class Nemesis {
     const { world } = this
     const { generation } = node
     this.damages.push({ at: world.now(), kind: 'wipe' })
-    if (amount < 0.5 && this.plan.reapAfterMs === 0) node.damageLog(2 * amount)
+    if (amount < 0.5 && this.plan.reapAfterMs === 0) node.corruptLog(2 * amount)
     else node.wipe()
     world.threads.resume(node.node)
-    world.tellSupervisor({ type: 'node-exited', node: node.node, generation, reason: 'wiped', failure: true })
+    world.notifySupervisor({
+      type: 'node-exited',
+      node: node.node,
+      generation,
+      reason: 'wiped',
+      failure: true,
+    })
     this.nodeLost()
   }
 
@@ -305,7 +317,7 @@ export class Nemesis {
         reason: 'restored',
         failure: true,
       } as const
-      world.tellSupervisor(gone)
+      world.notifySupervisor(gone)
       this.nodeLost()
     })
   }

@@ -108,7 +108,7 @@ export class Network {
   }
 
   /** Undoes one `cutLink`. A link that was cut twice must be restored twice. */
-  mendLink(from: NodeId, to: NodeId): void {
+  repairLink(from: NodeId, to: NodeId): void {
     const link = pair(from, to)
     const left = (this.cut.get(link) ?? 0) - 1
     if (left > 0) this.cut.set(link, left)

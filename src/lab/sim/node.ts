@@ -108,7 +108,7 @@ export interface SimNodeWorld {
 export class SimNode {
   readonly node: NodeId
   /** The dispatcher of the node's thread. Undefined until the node has recovered, and while it is down. */
-  host: Dispatcher | undefined
+  dispatcher: Dispatcher | undefined
   /** The node's start count. */
   generation = 0
   disk: MemoryStore
@@ -139,13 +139,13 @@ export class SimNode {
 
   /** The sequence number of the last synced batch. */
   get sequence(): number {
-    return this.host?.journal?.syncedSequence ?? this.meta?.sequence ?? 0
+    return this.dispatcher?.journal?.syncedSequence ?? this.meta?.sequence ?? 0
   }
 
   /** The greatest timestamp that this node has written. */
   get stamped(): Timestamp {
     const row = this.disk.peek(metaRow)
-    return this.host?.journal?.stampFloor ?? (row === undefined ? 0 : decodeMeta(row).stampFloor)
+    return this.dispatcher?.journal?.stampFloor ?? (row === undefined ? 0 : decodeMeta(row).stampFloor)
   }
 
   /** Starts a new incarnation: reads the store, recovers, and starts the dispatcher. */
@@ -184,14 +184,18 @@ export class SimNode {
       }
       recover(sources, (outcome) => {
         // If the disk fails here, it has crashed, and this incarnation has died with it.
-        if (this.closed || start !== this.starts || !('life' in outcome)) return
+        if (this.closed || start !== this.starts || !('incarnationInfo' in outcome)) return
         this.run(outcome, memory, !isLeft)
         ready()
       })
     })
   }
 
-  private run({ verdict, life: begun, ...found }: Recovered, memory: ObjectBuffer, logged: boolean): void {
+  private run(
+    { verdict, incarnationInfo: begun, ...found }: Recovered,
+    memory: ObjectBuffer,
+    logged: boolean,
+  ): void {
     this.verdict = verdict
     const { world } = this
     const start = this.starts
@@ -212,7 +216,7 @@ export class SimNode {
         if (isDiskFull(error)) world.full(this, error.message)
         else world.died(this, error.message)
       },
-      heard: () => {},
+      viewReceived: () => {},
       warms: world.warms,
       keepers: world.serving,
       deciders: world.decidersOf(this),
@@ -224,7 +228,7 @@ export class SimNode {
       travelMsMax: travelMsOf(world.reapAfterMs),
       reapAfterMs: world.reapAfterMs,
       ...(world.rarely && { rarely: world.rarely }),
-      life: begun,
+      incarnationInfo: begun,
       storage: {
         memory,
         store: world.wrapStore(this.node, this.disk),
@@ -237,10 +241,10 @@ export class SimNode {
       peers: () => world.sequences(),
     }
     this.storage = ports.storage
-    this.host = new Dispatcher(ports, { supervisor: false })
+    this.dispatcher = new Dispatcher(ports, { supervisor: false })
     const self = singleAddress('host', this.node)
     const message = { type: 'ring-changed', ring: world.ring } as const
-    this.host.receive({ to: self, from: self, request: 0, deadline: 0, message })
+    this.dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
     this.wantCopies()
     world.wake(this)
   }
@@ -250,17 +254,17 @@ export class SimNode {
     const message = this.world.copiesWanted
     const to = singleAddress('anti-entropy', this.node)
     if (message === undefined) return
-    this.host?.receive({ to, from: to, request: 0, deadline: 0, message })
+    this.dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })
     this.world.wake(this)
   }
 
   /** Kills the thread. Its memory is kept for the next incarnation. */
   die(): void {
     if (this.closed) return
-    if (this.host !== undefined && this.storage !== undefined)
-      this.storage.memory.isNodeComplete = !this.host.catchingUp
+    if (this.dispatcher !== undefined && this.storage !== undefined)
+      this.storage.memory.isNodeComplete = !this.dispatcher.catchingUp
     this.closed = true
-    this.host = undefined
+    this.dispatcher = undefined
     // Pending commits may or may not take effect, and the next incarnation gets no callback for them.
     this.disk = this.disk.crash('process')
   }
@@ -271,7 +275,7 @@ export class SimNode {
    */
   loseMemory(kind: 'process' | 'power', keep = 0): void {
     this.closed = true
-    this.host = undefined
+    this.dispatcher = undefined
     this.memory = undefined
     this.disk = this.disk.crash(kind, keep)
     if (kind === 'power') this.highWater = this.highWaterOnDisk
@@ -285,7 +289,7 @@ export class SimNode {
   /**
    * Kills the process and corrupts one row of the redo log, at the relative position `at`, with 0 <= at < 1.
    */
-  damageLog(at: number): void {
+  corruptLog(at: number): void {
     this.loseMemory('process')
     this.disk.walk(redoBounds.after, redoBounds.before, Number.MAX_SAFE_INTEGER, (_error, rows) => {
       const chosen = rows[Math.floor(at * rows.length)]

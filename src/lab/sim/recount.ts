@@ -21,7 +21,7 @@ const accountFields = Object.keys(new Account()) as (keyof Account)[]
  * Returns all objects of a node, from memory if they are there and otherwise from disk. The bytes are valid
  * until the node's next turn.
  */
-export function objectsOf({ disk, host: dispatcher, storage }: SimNode): ReadonlyMap<Key, Uint8Array> {
+export function objectsOf({ disk, dispatcher, storage }: SimNode): ReadonlyMap<Key, Uint8Array> {
   const objects = new Map<Key, Uint8Array>()
   const after = partitionBounds(0).after
   for (const { row, value } of disk.rowsWithin(after, partitionBounds(0xffff).before)) {
@@ -48,7 +48,7 @@ export interface Held {
 /** Reads the objects of a running node, once for checking both its key statistics and all its lists. */
 export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
   const held: Held[] = []
-  if (node.host === undefined) return held
+  if (node.dispatcher === undefined) return held
   for (const [key, object] of objectsOf(node)) {
     const ends = endOf(object, 0, object.length, Number.NEGATIVE_INFINITY)
     held.push({ key, hash: hashOf(ring, key), object, ends })
@@ -58,7 +58,7 @@ export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
 
 /** Describes the node's first incorrect key statistics, in memory or on disk. */
 export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
-  const accounts = node.host?.accounts
+  const accounts = node.dispatcher?.accounts
   if (accounts === undefined) return undefined
   accounts.advance(accounts.asOf)
   const counted = new Map<string, BucketAccounts>()

@@ -20,7 +20,7 @@ export function copiesOf(world: World, key: string): (StoredObject | undefined |
   return replicas.map((number) => {
     const node = world.nodes.get(number)
     // The row of a purged key stays on disk until the next batch.
-    const stored = node?.host?.journal?.isDeleted(internal)
+    const stored = node?.dispatcher?.journal?.isDeleted(internal)
       ? undefined
       : node?.disk.peek(objectRow(partition, internal))
     const view = node?.storage?.memory.peek(internal, hash) ?? stored

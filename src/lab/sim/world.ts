@@ -93,7 +93,7 @@ export class World implements SimNodeWorld {
   private processRestarts = 0
   private readonly wrap: (node: NodeId, store: Store) => Store
   /** The dispatcher of the clients' thread. */
-  host: Dispatcher
+  dispatcher: Dispatcher
 
   constructor(options: WorldOptions) {
     this.seed = options.seed
@@ -138,15 +138,15 @@ export class World implements SimNodeWorld {
       () => this.timeline.now,
     )
     this.members = new SimMembership(this, nodes)
-    this.host = new Dispatcher(this.ports(), { supervisor: true })
-    this.client.join(this.host, () => this.threads.wake(supervisorThread))
+    this.dispatcher = new Dispatcher(this.ports(), { supervisor: true })
+    this.client.join(this.dispatcher, () => this.threads.wake(supervisorThread))
     this.shared = this.sharedReads()
-    if (options.knowsRing ?? true) this.tellRing()
+    if (options.knowsRing ?? true) this.announceRing()
     for (const node of nodes) this.nodes.set(node, new SimNode(this, node))
   }
 
   private sharedReads(): SharedReads {
-    return new SharedReads(this.host.gateway, {
+    return new SharedReads(this.dispatcher.gateway, {
       serving: this.serving,
       status: statusTableOf(this.nodes),
       memoryOf: (node) => this.nodes.get(node)?.memory,
@@ -157,10 +157,10 @@ export class World implements SimNodeWorld {
   }
 
   /** Sends the ring to the client's thread. */
-  tellRing(): void {
+  announceRing(): void {
     const self = singleAddress('host', supervisorThread)
     const message = { type: 'ring-changed', ring: this.ring } as const
-    this.host.receive({ to: self, from: self, request: 0, deadline: 0, message })
+    this.dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
   }
 
   private ports(): DispatcherPorts {
@@ -179,9 +179,9 @@ export class World implements SimNodeWorld {
       reapAfterMs: 0,
       ...(this.gossipEveryMs > 0 && this.members.gossip(supervisorThread)),
       ...(this.rarely && { rarely: this.rarely }),
-      life: clientIncarnation(this.draws, this.processRestarts + 1, this.nodes),
+      incarnationInfo: clientIncarnation(this.draws, this.processRestarts + 1, this.nodes),
       storage: undefined,
-      heard: () => {},
+      viewReceived: () => {},
       peers: () => [],
       keepers: this.serving,
       deciders: this.decidersOf(undefined),
@@ -241,14 +241,16 @@ export class World implements SimNodeWorld {
   /** Starts every node that is down, and waits until all are up. */
   start(): this {
     for (const node of this.nodes.values()) if (!node.alive) this.spawn(node.node)
-    this.runUntil(() => [...this.nodes.values()].every((node) => node.host !== undefined))
+    this.runUntil(() => [...this.nodes.values()].every((node) => node.dispatcher !== undefined))
     this.pass(5)
     return this
   }
 
   /** True when every node is up and has caught up. */
   get whole(): boolean {
-    return [...this.nodes.values()].every((node) => node.host !== undefined && !node.host.catchingUp)
+    return [...this.nodes.values()].every(
+      (node) => node.dispatcher !== undefined && !node.dispatcher.catchingUp,
+    )
   }
 
   spawn(node: NodeId): void {
@@ -259,7 +261,7 @@ export class World implements SimNodeWorld {
       if (simNode.alive || processRestarts !== this.processRestarts) return
       simNode.begin(generation, () => {
         this.note(`node ${node} is up: ${simNode.verdict?.reason}`)
-        this.tellSupervisor({ type: 'node-ready', node, generation })
+        this.notifySupervisor({ type: 'node-ready', node, generation })
       })
     })
   }
@@ -269,7 +271,7 @@ export class World implements SimNodeWorld {
     this.note(`node ${node.node} died: ${reason}`)
     node.die()
     this.threads.resume(node.node)
-    this.tellSupervisor({ type: 'node-exited', node: node.node, generation, reason, failure: true })
+    this.notifySupervisor({ type: 'node-exited', node: node.node, generation, reason, failure: true })
   }
 
   /** A node with a full disk keeps serving reads, and exits after a while so that it can try again. */
@@ -278,7 +280,7 @@ export class World implements SimNodeWorld {
     const isSame = () => node.alive && node.generation === generation
     this.note(`node ${node.node} takes no writes: ${reason}`)
     this.schedule(fullNoticeMs, () => {
-      if (isSame()) this.tellSupervisor({ type: 'node-full', node: node.node })
+      if (isSame()) this.notifySupervisor({ type: 'node-full', node: node.node })
     })
     this.schedule(fullMs, () => {
       if (isSame()) this.died(node, reason)
@@ -300,7 +302,7 @@ export class World implements SimNodeWorld {
       const { generation } = node
       node.loseMemory(kind, keep)
       const gone = { type: 'node-exited', node: node.node, generation, reason: kind, failure: false } as const
-      this.tellSupervisor(gone)
+      this.notifySupervisor(gone)
     }
     this.deciders.startAbove(latestTimestampOf(this.nodes))
     this.pass(10)
@@ -322,10 +324,10 @@ export class World implements SimNodeWorld {
     this.jammed.clear()
     this.client.forget()
     this.ring = this.members.readRing()
-    this.host = new Dispatcher(this.ports(), { supervisor: true })
-    this.client.join(this.host, () => this.threads.wake(supervisorThread))
+    this.dispatcher = new Dispatcher(this.ports(), { supervisor: true })
+    this.client.join(this.dispatcher, () => this.threads.wake(supervisorThread))
     this.shared = this.sharedReads()
-    this.tellRing()
+    this.announceRing()
     this.threads.wake(supervisorThread)
     const { processRestarts } = this
     const begin = () => {
@@ -342,7 +344,7 @@ export class World implements SimNodeWorld {
     const generation = simNode?.generation
     this.threads.pause(node, ms, (event) => {
       if (simNode?.alive !== true || simNode.generation !== generation) return
-      this.tellSupervisor({ type: event, node, silentMs: noticeMs })
+      this.notifySupervisor({ type: event, node, silentMs: noticeMs })
     })
   }
 
@@ -362,7 +364,7 @@ export class World implements SimNodeWorld {
     this.jammed.set(node, this.now() + ms)
   }
 
-  tellSupervisor(message: SupervisorMessage): void {
+  notifySupervisor(message: SupervisorMessage): void {
     const to = singleAddress('supervisor', supervisorThread)
     const from = singleAddress('machine', supervisorThread)
     this.deliverHere({ to, from, request: 0, deadline: 0, message })
@@ -394,20 +396,20 @@ export class World implements SimNodeWorld {
     const sender = this.nodes.get(from)
     if (sender !== undefined && (!sender.alive || sender.generation !== fromGeneration)) return
     const receiver = this.nodes.get(envelope.to.node)
-    if (receiver !== undefined && (receiver.generation !== toGeneration || receiver.host === undefined))
+    if (receiver !== undefined && (receiver.generation !== toGeneration || receiver.dispatcher === undefined))
       return
     this.transcript.envelope(this.now(), envelope)
     this.watch?.(envelope)
     if (receiver === undefined) this.deliverHere(envelope)
     else {
-      receiver.host?.receive(envelope)
+      receiver.dispatcher?.receive(envelope)
       this.wake(receiver)
     }
   }
 
   /** Delivers an envelope to the clients' thread, bypassing the network. */
   deliverHere(envelope: Envelope): void {
-    this.host.receive(envelope)
+    this.dispatcher.receive(envelope)
     this.threads.wake(supervisorThread)
   }
 
@@ -466,7 +468,7 @@ export class World implements SimNodeWorld {
   /** Starts a new, empty node and waits until it is up. It owns nothing until the ring changes. */
   add(node: NodeId): void {
     this.begin(node)
-    this.runUntil(() => this.nodes.get(node)?.host !== undefined)
+    this.runUntil(() => this.nodes.get(node)?.dispatcher !== undefined)
     this.pass(5)
   }
 
@@ -480,7 +482,7 @@ export class World implements SimNodeWorld {
 
   /** The transfers of the current ring change. */
   get transfers(): readonly TransferState[] {
-    return this.host.transfers
+    return this.dispatcher.transfers
   }
 
   wake(node: SimNode): void {
@@ -488,7 +490,7 @@ export class World implements SimNodeWorld {
   }
 
   private dispatcherOf(thread: NodeId): Dispatcher | undefined {
-    return thread === supervisorThread ? this.host : this.nodes.get(thread)?.host
+    return thread === supervisorThread ? this.dispatcher : this.nodes.get(thread)?.dispatcher
   }
 
   // -- services for nodes -------------------------------------------------------------------------------

@@ -95,7 +95,7 @@ export class DeadObjects {
   }
 
   private fail(wanted: DeadRowsRequest, error: Error): void {
-    if (isCorruption(error)) this.ports.damaged?.(error)
+    if (isCorruption(error)) this.ports.corruptionFound?.(error)
     this.respond(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
   }
 

@@ -217,7 +217,7 @@ export class Walks {
   }
 
   private failed(error: Error): RowsRead {
-    if (isCorruption(error)) this.ports.damaged?.(error)
+    if (isCorruption(error)) this.ports.corruptionFound?.(error)
     return nothingRead
   }
 
@@ -254,7 +254,7 @@ export class Walks {
     const { memory, trees } = this.storage
     const found = new HashList()
     memory.unflushedHashes(found)
-    for (const { hash } of this.journal.underWay) found.add(hash)
+    for (const { hash } of this.journal.inFlight) found.add(hash)
     const hashes = PartitionedHashes.of(found, trees.partitions, (hash) => trees.partitionOf(hash))
     const sums: (readonly number[])[] = []
     for (let partition = 0; withSums && partition < trees.partitions; partition++)

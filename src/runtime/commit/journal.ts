@@ -154,7 +154,7 @@ export class Journal {
     this.failed = storage.full
     this.sequence = storage.sequence
     this.syncedSequence = storage.sequence
-    this.stampFloor = ports.life.stampFloor
+    this.stampFloor = ports.incarnationInfo.stampFloor
     this.flush = new Flush(storage.memory, ports.now())
     this.storedUntil = storage.memory.unflushedObjects === 0 || storage.logged ? ports.wall() : 0
     // An incarnation that crashed may have left objects in memory that it had not logged.
@@ -165,7 +165,7 @@ export class Journal {
   }
 
   /** The objects whose rows are in the batch in flight. The store may or may not have them yet. */
-  get underWay(): readonly { readonly key: Key; readonly hash: number }[] {
+  get inFlight(): readonly { readonly key: Key; readonly hash: number }[] {
     return this.committing?.taken ?? []
   }
 
@@ -382,7 +382,7 @@ export class Journal {
   private meta(): Uint8Array {
     this.stampFloor = Math.max(this.stampFloor, clockTimestamp(this.ports.wall()))
     return encodeMeta({
-      incarnation: this.ports.life.incarnation,
+      incarnation: this.ports.incarnationInfo.incarnation,
       sequence: this.sequence,
       storedUntil: this.storedUntil,
       stampFloor: this.stampFloor,
@@ -419,7 +419,7 @@ export class Journal {
     this.storage.store.commit(rows, 'disk', (error) => {
       if (this.failed !== undefined) return
       if (error !== undefined) return this.fail(error, [])
-      this.storage.highWater.note(this.ports.life.incarnation, this.sequence, true)
+      this.storage.highWater.note(this.ports.incarnationInfo.incarnation, this.sequence, true)
       done(undefined)
     })
     return true
@@ -444,7 +444,7 @@ export class Journal {
       const { key, hash, token } = taken[at] as Taken
       memory.markFlushed(key, hash, token)
     }
-    highWater.note(this.ports.life.incarnation, this.sequence, level === 'disk')
+    highWater.note(this.ports.incarnationInfo.incarnation, this.sequence, level === 'disk')
     for (const gate of gates) this.release(gate.envelope)
     if (endsFlush) this.flushDone(this.ports.now())
     this.follower?.committed()

@@ -232,7 +232,7 @@ export class ListMaker implements JournalFollower {
     // A prefix ends in NUL.
     store.walk(pass.after ?? first, `${first.slice(0, -1)}\u0001`, pass.pageRows, (error, rows) => {
       if (this.pass !== pass) return
-      if (error !== undefined && isCorruption(error)) this.ports.damaged?.(error)
+      if (error !== undefined && isCorruption(error)) this.ports.corruptionFound?.(error)
       const isIntact = ({ row, value }: Row) => hasValidChecksum(value, this.parts.hashOf(keyOfRow(row)))
       if (error !== undefined || !rows.every(isIntact)) this.postpone(pass)
       else if (pass.isStored && rows.length > 0) pass.page = rows

@@ -157,7 +157,7 @@ export class ListReader {
     list.endLoad(undefined, [])
     for (const { request } of waiting) request.answer({ type: 'entries-failed', code: 'storage-failed' })
     if (!isCorruption(error) || !this.lists.has(list)) return
-    this.ports.damaged?.(error)
+    this.ports.corruptionFound?.(error)
     this.lists.rebuild(list, 'its rows are corrupt')
   }
 }

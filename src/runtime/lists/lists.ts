@@ -248,7 +248,7 @@ export class Lists {
   /** Adds the rows of lists to a batch that deletes and writes the rows of these keys, in that order. */
   addWrites(deleted: Iterable<Key>, written: readonly { readonly key: Key }[], writes: Write[]): void {
     if (this.byPrefix.size === 0) return
-    const { incarnation } = this.ports.life
+    const { incarnation } = this.ports.incarnationInfo
     if (this.hasUnsaved) writes.push(ownerWrite(incarnation, incarnation))
     for (const list of this.unsaved) writes.push(headerWrite(list))
     this.unsaved.clear()

@@ -67,7 +67,7 @@ interface Summaries {
 
 export interface Recovered extends Summaries {
   readonly verdict: Verdict
-  readonly life: IncarnationInfo
+  readonly incarnationInfo: IncarnationInfo
   readonly sequence: number
   readonly accounts: StoredAccounts | undefined
   readonly lists?: DispatcherStorage['lists']
@@ -95,7 +95,10 @@ export function recover(sources: RecoverySources, done: Recovery): void {
 function withLists(sources: RecoverySources, done: Recovery): void {
   restoreLists(sources, lossesOf(sources).amnesia, (error, lists) => {
     if (error !== undefined) done({ failed: 'to write', error, damage: sources.damage })
-    else startIncarnation(sources, (outcome) => done('life' in outcome ? { ...outcome, lists } : outcome))
+    else
+      startIncarnation(sources, (outcome) =>
+        done('incarnationInfo' in outcome ? { ...outcome, lists } : outcome),
+      )
   })
 }
 
@@ -205,7 +208,7 @@ function recoveredOf(
   // even if its peers' disks are full too.
   const since = full === undefined ? (lacksSince ?? 0) : 0
   const catchUp = lacksSince === undefined ? undefined : { since, copies }
-  return { verdict, life: { incarnation, stampFloor, catchUp }, ...summaries, sequence, accounts }
+  return { verdict, incarnationInfo: { incarnation, stampFloor, catchUp }, ...summaries, sequence, accounts }
 }
 
 // Replays the previous incarnation's redo log, restoring the objects whose rows are missing or outdated. They

@@ -84,7 +84,7 @@ export class StatusTable {
   }
 
   /** Starts the next incarnation and returns its start count. */
-  startLife(thread: NodeId): number {
+  startIncarnation(thread: NodeId): number {
     const generation = Atomics.add(this.words, thread * wordsPerThread + generationWord, 1) + 1
     this.countChange()
     return generation
@@ -131,11 +131,11 @@ export class StatusTable {
    * True while the cluster is idle: there has been no write for a minute, and no request is reaching the
    * nodes. Nodes then send heartbeats, gossip and compare replicas less often (threads/heartbeat-timer.ts).
    */
-  get isResting(): boolean {
+  get isIdle(): boolean {
     return Atomics.load(this.words, idleWord) === idle
   }
 
-  set isResting(isIdle: boolean) {
+  set isIdle(isIdle: boolean) {
     Atomics.store(this.words, idleWord, isIdle ? idle : waking)
   }
 

@@ -143,7 +143,7 @@ export function storeFailures(
   ring: RingJson,
   held: HeldObjects,
   fail: (error: Error) => void,
-): Required<Pick<DispatcherPorts, 'fatal' | 'damaged'>> {
+): Required<Pick<DispatcherPorts, 'fatal' | 'corruptionFound'>> {
   const notePartitionsAlone = () => {
     let alone = 0
     for (let partition = 0; partition < ring.partitions; partition++) if (held.holds(partition, 1, 1)) alone++
@@ -154,7 +154,7 @@ export function storeFailures(
       notePartitionsAlone()
       fail(error)
     },
-    damaged: (error) => {
+    corruptionFound: (error) => {
       notePartitionsAlone()
       if (obstacleToNewStore(status, node, ring.nodes) === undefined) fail(error)
       else status.setCounter(node, 'damagesMet', status.counter(node, 'damagesMet') + 1)

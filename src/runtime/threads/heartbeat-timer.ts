@@ -38,7 +38,7 @@ export class HeartbeatTimer {
    * called.
    */
   get isLate(): boolean {
-    return this.everyMs !== heartbeatMs && !this.status.isResting
+    return this.everyMs !== heartbeatMs && !this.status.isIdle
   }
 
   /** Fires immediately if the cluster is no longer idle. Call it whenever the thread wakes. */
@@ -63,7 +63,7 @@ export class HeartbeatTimer {
   }
 
   private readonly tick = (): void => {
-    const everyMs = this.status.isResting ? idleHeartbeatMs : heartbeatMs
+    const everyMs = this.status.isIdle ? idleHeartbeatMs : heartbeatMs
     if (everyMs !== this.everyMs) {
       this.everyMs = everyMs
       const isKept = this.timer.hasRef()

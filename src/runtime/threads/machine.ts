@@ -178,7 +178,7 @@ export class Machine {
   }
 
   private startIncarnation(node: NodeId, isEmpty: boolean): NodeIncarnation {
-    const generation = this.status.startLife(node)
+    const generation = this.status.startIncarnation(node)
     this.status.setState(node, 'starting')
     const { incarnation, port, gate } = startThread(generation)
     this.switchboard.join(node, port.near)

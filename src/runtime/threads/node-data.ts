@@ -49,7 +49,7 @@ const noHighWater: HighWater = {
 
 export interface RecoveredNode {
   readonly verdict: Verdict
-  readonly life: IncarnationInfo
+  readonly incarnationInfo: IncarnationInfo
   readonly storage: DispatcherStorage
   /** The modes of all buckets in which the node has objects, if the task asked for them. */
   readonly modes: readonly BucketMode[]
@@ -172,7 +172,7 @@ export class NodeData {
       const outcome = await new Promise<Recovered | NotRecovered>((resolve) => {
         const newborn = task.newborn || (this.isUnused && meta === undefined && sequenceSeen === 0)
         const found = { adopted, meta, highWater, peersSaw: sequenceSeen, latestStamp, damage, full, newborn }
-        const life = { wall: wall(), incarnation: newIncarnation(), copies: task.copies }
+        const incarnationInfo = { wall: wall(), incarnation: newIncarnation(), copies: task.copies }
         const begun = (incarnation: Incarnation, sequence: number) => {
           this.highWater.note(incarnation, sequence, true)
           setOwner(this.objects, { node: task.node, incarnation })
@@ -181,16 +181,19 @@ export class NodeData {
         // it, and the node then recovers as if its disk had been wiped.
         const hasLostRows = () => adopted !== undefined && (!hadAllRows || holdsStoredObjects(memory))
         const isMemoryAlone = task.dir === undefined && !hasLostRows()
-        recover({ store, isMemoryAlone, memory, ring, ...found, ...life, begun }, resolve)
+        recover({ store, isMemoryAlone, memory, ring, ...found, ...incarnationInfo, begun }, resolve)
       })
-      if ('life' in outcome) return this.begin(store, outcome)
+      if ('incarnationInfo' in outcome) return this.begin(store, outcome)
       this.damage = outcome.damage
       if (outcome.failed === 'to read') await this.replaceStore(outcome.error)
       else await this.readOnly(outcome.error)
     }
   }
 
-  private async begin(store: Store, { verdict, life, ...found }: Recovered): Promise<RecoveredNode> {
+  private async begin(
+    store: Store,
+    { verdict, incarnationInfo, ...found }: Recovered,
+  ): Promise<RecoveredNode> {
     const { task, memory, ring, highWater, isLogged: logged, full } = this
     const storage = {
       memory,
@@ -200,7 +203,12 @@ export class NodeData {
       full,
       ...found,
     }
-    return { verdict, life, storage, modes: task.findsModes ? await readModes({ store, memory, ring }) : [] }
+    return {
+      verdict,
+      incarnationInfo,
+      storage,
+      modes: task.findsModes ? await readModes({ store, memory, ring }) : [],
+    }
   }
 
   /**

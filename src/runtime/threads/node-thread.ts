@@ -140,7 +140,7 @@ class NodeThread {
     const message = { type: 'nodes-changed', version: 0, nodes } as const
     dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
     status.setCounter(node, 'ringEpoch', ring.epoch)
-    status.setCounter(node, 'incarnation', recovered.life.incarnation)
+    status.setCounter(node, 'incarnation', recovered.incarnationInfo.incarnation)
     status.setCounter(node, 'full', 0)
     this.dispatcher = dispatcher
     const sync = () => void data.syncHighWater().catch((error: Error) => this.fail(error))
@@ -154,7 +154,7 @@ class NodeThread {
     if (recovered.storage.full !== undefined) this.storeFailed(recovered.storage.full)
   }
 
-  private portsOf(transport: Transport, { life, storage }: RecoveredNode): DispatcherPorts {
+  private portsOf(transport: Transport, { incarnationInfo, storage }: RecoveredNode): DispatcherPorts {
     const { task } = this
     const { shared, node, generation, ring } = task
     const { status } = transport
@@ -169,7 +169,7 @@ class NodeThread {
       outside: () => {},
       wake: () => this.loop?.wake(),
       ...storeFailures(status, node, ring, storage.trees, (error) => this.storeFailed(error)),
-      heard: (version) => status.setCounter(node, 'view', version),
+      viewReceived: (version) => status.setCounter(node, 'view', version),
       count: (what, by) => status.counters.add(node, what, by),
       record: new Recorder(transport, node).record,
       note: (text, detail) => decisions.note(node, wall(), text, detail),
@@ -183,8 +183,8 @@ class NodeThread {
       antiEntropyEveryMs: task.antiEntropyEveryMs,
       travelMsMax: travelMsOf(task.reapAfterMs),
       reapAfterMs: task.reapAfterMs,
-      isResting: () => status.isResting,
-      life,
+      isIdle: () => status.isIdle,
+      incarnationInfo,
       storage,
       peers: () => status.sequences(),
       ...(task.experiment?.yields !== false && { lateness: latenessOf(status, node) }),

@@ -101,7 +101,7 @@ export class NodeWatch {
 
   private checkIdle(at: Millis): void {
     const { status, wasIdle } = this
-    this.wasIdle = status.isResting
+    this.wasIdle = status.isIdle
     if (wasIdle && !this.wasIdle) this.awakeSince = at
     if (at > this.awakeSince + wakeMsMax) status.endWaking()
     let writes = 0
@@ -114,7 +114,7 @@ export class NodeWatch {
     if (at <= requestedAt + idleAfterRequestMs) return
     for (const [node, incarnation] of this.incarnations)
       if (isRunning(incarnation) && at > status.lastBeat(node) + idleHeartbeatAgeMsMax) return
-    status.isResting = true
+    status.isIdle = true
     this.wasIdle = true
   }
 

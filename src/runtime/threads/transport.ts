@@ -170,8 +170,8 @@ export class Transport {
    */
   endIdle(): void {
     const { status, ringer } = this
-    if (!status.isResting) return
-    status.isResting = false
+    if (!status.isIdle) return
+    status.isIdle = false
     ringer.ring(supervisorThread)
     for (const { node } of status.runningNodes()) ringer.ring(node)
   }

@@ -20,7 +20,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }))
 test('a code cache is found by the program that it belongs to, and by no other', () => {
   expect(readCodeCache(file, 1)).toBeUndefined()
   saveCodeCache(file, 1, 1, () => code)
-  expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
+  expect(readCodeCache(file, 1)).toEqual({ code, runs: 1 })
   expect(readCodeCache(file, 2)).toBeUndefined()
 })
 
@@ -45,7 +45,7 @@ test.each([0, 4, 12, 27])('a code cache is not used when it is corrupt or trunca
   writeFileSync(file, whole.subarray(0, at))
   expect(readCodeCache(file, 1)).toBeUndefined()
   saveCodeCache(file, 1, 1, () => code)
-  expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
+  expect(readCodeCache(file, 1)).toEqual({ code, runs: 1 })
 })
 
 test('a code cache is not used when other users can write the file', () => {
@@ -59,7 +59,7 @@ test('a code cache is written by one thread at a time, and a stale temporary fil
     saveCodeCache(file, 1, 1, () => Buffer.from('another'))
     return code
   })
-  expect(readCodeCache(file, 1)).toEqual({ code, lives: 1 })
+  expect(readCodeCache(file, 1)).toEqual({ code, runs: 1 })
   writeFileSync(`${file}.new`, 'half')
   saveCodeCache(file, 1, 2, () => code)
   expect(readCodeCache(file, 1)?.runs).toBe(1)

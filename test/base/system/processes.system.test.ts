@@ -154,7 +154,7 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
     const memory = createStatusTable()
     const counters = createCounters()
     const status = new StatusTable(memory, counters)
-    const life = status.startLife(2)
+    const life = status.startIncarnation(2)
     const other = await Other.start()
     const table = { status: describeMemory(memory), counters: describeMemory(counters), node: 2, life }
     let isOver = false

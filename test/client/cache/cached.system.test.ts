@@ -51,7 +51,7 @@ test('invalid options and tags are refused with a reason', async () => {
   const refusals = [
     [() => cache.cached(run, undefined as never), "cached(run, { name: 'findUser' })"],
     [() => cache.cached(run, {} as never), 'got undefined'],
-    [() => cache.cached('run' as never, { name: 'a' }), 'takes a function'],
+    [() => cache.cached('run' as never, { name: 'a' }), 'must be a function'],
     [() => cache.invalidate(undefined as never), 'with undefined'],
     [() => cache.invalidate([undefined] as never), 'with undefined'],
   ] as const

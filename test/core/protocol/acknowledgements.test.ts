@@ -117,8 +117,8 @@ test('when a node restarts between two acknowledgements of a turn, each incarnat
   })
   const shared = createSharedState(ring, 4 * 1024 * 1024)
   const status = new StatusTable(shared.status, shared.counters)
-  const one = new Transport(shared, 1, status.startLife(1), 1024 * 1024)
-  const early = new Transport(shared, 2, status.startLife(2), 1024 * 1024)
+  const one = new Transport(shared, 1, status.startIncarnation(1), 1024 * 1024)
+  const early = new Transport(shared, 2, status.startIncarnation(2), 1024 * 1024)
   const heard = (transport: Transport) => {
     const found: number[] = []
     transport.gather(({ request }) => found.push(request))
@@ -131,7 +131,7 @@ test('when a node restarts between two acknowledgements of a turn, each incarnat
   one.post(acknowledged(0, 3, 'disk'))
   status.fence(2, status.generation(2))
   expect(one.post(acknowledged(0, 4, 'disk'))).toBe('dead')
-  const late = new Transport(shared, 2, status.startLife(2), 1024 * 1024)
+  const late = new Transport(shared, 2, status.startIncarnation(2), 1024 * 1024)
   one.post(acknowledged(1, 5, 'memory'))
   one.publish()
   expect(heard(late)).toEqual([5])

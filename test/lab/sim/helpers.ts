@@ -177,7 +177,7 @@ export function nodeOf(world: World, node: NodeId): SimNode {
 
 /** Waits until all objects of live nodes are in rows of their stores, and their logs are empty. */
 export function untilFlushed(world: World): void {
-  const isFlushed = ({ host, disk, storage }: SimNode) => {
+  const isFlushed = ({ dispatcher: host, disk, storage }: SimNode) => {
     if (host === undefined || storage === undefined) return true
     const { memory } = storage
     return memory.unflushedObjects === 0 && disk.rowsWithin(redoBounds.after, redoBounds.before).length === 0
@@ -203,7 +203,7 @@ export function diskAt(world: World, node: NodeId, key: string): StoredObject | 
 
 /** Expects that no node has the key, in memory or on disk. */
 export function expectNoTrace(world: World, key: string): void {
-  for (const { node, host } of world.nodes.values()) {
+  for (const { node, dispatcher: host } of world.nodes.values()) {
     if (host !== undefined) {
       expect(fetchFrom(world, node, key), `node ${node}`).toMatchObject({
         type: 'fetched',
@@ -220,7 +220,7 @@ export function sendAway(world: World, nodes: readonly NodeId[]): void {
     const node = nodeOf(world, number)
     const { generation } = node
     node.die()
-    world.tellSupervisor({ type: 'node-exited', node: number, generation, reason: 'away', failure: false })
+    world.notifySupervisor({ type: 'node-exited', node: number, generation, reason: 'away', failure: false })
   }
   world.pass(5)
 }
@@ -228,14 +228,14 @@ export function sendAway(world: World, nodes: readonly NodeId[]): void {
 /** How many hints each living node keeps for the others, as `keeper->owner`. */
 export function hintsOf(world: World): Record<string, number> {
   const kept: Record<string, number> = {}
-  for (const { node, host } of world.nodes.values()) {
+  for (const { node, dispatcher: host } of world.nodes.values()) {
     for (const { owner, count } of host?.hints ?? []) if (count > 0) kept[`${node}->${owner}`] = count
   }
   return kept
 }
 
 /** True when the node is up, keeps no hints, and searches for no hints of an earlier life. It lists paused owners in any case. */
-export function hasNoHints({ host }: SimNode): boolean {
+export function hasNoHints({ dispatcher: host }: SimNode): boolean {
   return host?.hints.every(({ count, paused }) => count === 0 && paused) === true
 }
 

@@ -15,7 +15,7 @@ import { nodeOf, partitionOfKey } from './helpers.js'
 
 /** The host of a node that is up. */
 function hostOf(world: World, node: NodeId): Dispatcher {
-  const { host } = nodeOf(world, node)
+  const { dispatcher: host } = nodeOf(world, node)
   if (host === undefined) throw new Error(`node ${node} is down`)
   return host
 }
@@ -50,7 +50,7 @@ export function refuseCopies(world: World, node: NodeId): void {
 
 /** Every node that keeps hints for this one has no room for more. */
 export function fillHintsFor(world: World, owner: NodeId): void {
-  for (const { host } of world.nodes.values()) {
+  for (const { dispatcher: host } of world.nodes.values()) {
     const owed = host?.['actors'].hintedHandoff?.owners.get(owner)
     if (owed !== undefined) owed.bytes = Number.MAX_SAFE_INTEGER
   }
@@ -70,7 +70,7 @@ export function timersOf(world: World, node: NodeId, type: Message['type']): num
 export function attemptsOf(
   world: World,
 ): readonly Pick<PendingAttempt, 'coordinator' | 'hasSecondCoordinator'>[] {
-  return [...world.host.gateway.pending].flatMap(([, each]) => (each.type === 'attempt' ? [each] : []))
+  return [...world.dispatcher.gateway.pending].flatMap(([, each]) => (each.type === 'attempt' ? [each] : []))
 }
 
 /** The ring as a node knows it. */
@@ -86,7 +86,7 @@ export function hasGivenAway(world: World, node: NodeId, key: string): boolean {
 
 /** Whether some node is about to forget a deleted key, because all others agree. */
 export function isForgetting(world: World): boolean {
-  const candidates = [...world.nodes.values()].flatMap(({ host }) => [
+  const candidates = [...world.nodes.values()].flatMap(({ dispatcher: host }) => [
     ...(host?.['actors'].reaper?.candidates.values() ?? []),
   ])
   return candidates.some(({ stage }) => stage === 'no-hints')

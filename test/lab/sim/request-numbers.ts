@@ -7,8 +7,8 @@ interface Numbered {
 }
 
 function numbered(world: World): Numbered[] {
-  const all: Numbered[] = [world.host.gateway]
-  for (const { host } of world.nodes.values()) {
+  const all: Numbered[] = [world.dispatcher.gateway]
+  for (const { dispatcher: host } of world.nodes.values()) {
     if (host === undefined) continue
     const { gateway, hintedHandoff, antiEntropy, reaper } = host['actors']
     for (const actor of [gateway, hintedHandoff, antiEntropy, reaper, ...host['vnodes']['states']]) {

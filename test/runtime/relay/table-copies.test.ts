@@ -51,7 +51,7 @@ function apply({ generations, invalidations, options, status }: Tables, { kind, 
   else if (kind === 'key') invalidations.raiseKey(keySlot(name), number)
   else if (kind === 'clear') generations.set(name, generations.of(name) + 1)
   else if (kind === 'option') options.set(options.entryOf(name), 'ttl', number)
-  else if (kind === 'life') status.startLife(number)
+  else if (kind === 'life') status.startIncarnation(number)
   else if (kind === 'fence') status.fence(number, status.generation(number))
 }
 

@@ -23,12 +23,12 @@ describe('incarnations', () => {
 
   test('an incarnation is alive until it is fenced, and its successor is alive afterwards', () => {
     const status = table()
-    const first = status.startLife(3)
+    const first = status.startIncarnation(3)
     expect(status.isAlive(3, first)).toBe(true)
     status.fence(3, first)
     expect(status.isAlive(3, first)).toBe(false)
     expect(status.generation(3)).toBe(first)
-    const second = status.startLife(3)
+    const second = status.startIncarnation(3)
     expect(second).toBe(first + 1)
     expect(status.isAlive(3, second)).toBe(true)
     expect(status.isAlive(3, first)).toBe(false)
@@ -37,7 +37,7 @@ describe('incarnations', () => {
   test('a table filled with the maximum value reports every incarnation as dead, and changes the fence count', () => {
     const memory = createStatusTable()
     const status = new StatusTable(memory, createCounters())
-    const life = status.startLife(2)
+    const life = status.startIncarnation(2)
     status.setState(2, 'up')
     status.setComplete(2, true)
     const fences = status.fences()
@@ -54,15 +54,15 @@ describe('incarnations', () => {
 
   test('an unfenced incarnation is dead once the next one starts', () => {
     const status = table()
-    const first = status.startLife(1)
-    status.startLife(1)
+    const first = status.startIncarnation(1)
+    status.startIncarnation(1)
     expect(status.isAlive(1, first)).toBe(false)
   })
 
   test('a late fence for an old incarnation neither affects the new one nor moves the fence back', () => {
     const status = table()
-    const first = status.startLife(1)
-    const second = status.startLife(1)
+    const first = status.startIncarnation(1)
+    const second = status.startIncarnation(1)
     status.fence(1, first)
     expect(status.isAlive(1, second)).toBe(true)
     status.fence(1, second)
@@ -78,7 +78,7 @@ describe('incarnations', () => {
         let last = 0
         let fenced = 0
         for (const next of steps) {
-          if (next === 'begin') expect(status.startLife(5)).toBe(++last)
+          if (next === 'begin') expect(status.startIncarnation(5)).toBe(++last)
           else {
             status.fence(5, next)
             fenced = Math.max(fenced, next)
@@ -128,7 +128,7 @@ describe('the state of a thread', () => {
     ]
     const status = table()
     for (let thread = 0; thread < threadsMax; thread++) {
-      for (let life = 0; life <= thread; life++) status.startLife(thread)
+      for (let life = 0; life <= thread; life++) status.startIncarnation(thread)
       status.fence(thread, thread)
       status.setState(thread, thread % 2 === 0 ? 'up' : 'slow')
       status.setComplete(thread, thread % 3 === 0)

@@ -81,7 +81,7 @@ test('when fifty producers are terminated mid-write, only intact messages of liv
     })
   }
   for (let death = 0; death < 50; death++) {
-    const life = status.startLife(1)
+    const life = status.startIncarnation(1)
     expected = 0
     const producer = start('./mailbox-producer.mjs', { memory, count: 2 ** 32, from: life, to: 1 })
     let isGone = false

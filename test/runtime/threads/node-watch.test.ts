@@ -28,9 +28,9 @@ function watchNode() {
   const asked = { writes: 0, at: Number.POSITIVE_INFINITY }
   const status = {
     lastBeat: () => Math.min(heart.stoodAt, Date.now()),
-    isResting: false,
+    isIdle: false,
     get isAwake() {
-      return !this.isResting
+      return !this.isIdle
     },
     endWaking() {},
     greatest: () => Math.min(asked.at, Date.now()),
@@ -92,19 +92,19 @@ test('a short pause is not logged, and neither is the recovery of a restarted no
 
 test('the cluster becomes idle a minute after a write, and half a second after a read', () => {
   const { watch, asked, status } = watchNode()
-  const isRestingAfter = (ms: number) => vi.advanceTimersByTime(ms) && status.isResting
+  const isIdleAfter = (ms: number) => vi.advanceTimersByTime(ms) && status.isResting
   const ask = (writes: number) => {
     Object.assign(asked, { at: Date.now(), writes: asked.writes + writes })
-    status.isResting = false
+    status.isIdle = false
     watch.heartbeatTimer.adjust()
   }
-  expect(isRestingAfter(100_000)).toBe(false)
+  expect(isIdleAfter(100_000)).toBe(false)
   ask(1)
-  expect([isRestingAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
+  expect([isIdleAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
   ask(0)
-  expect([isRestingAfter(400), isRestingAfter(300)]).toEqual([false, true])
+  expect([isIdleAfter(400), isRestingAfter(300)]).toEqual([false, true])
   ask(1)
-  expect([isRestingAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
+  expect([isIdleAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
   watch.stop()
 })
 
@@ -114,6 +114,6 @@ test('the cluster does not become idle while a node is about to be marked as slo
   asked.at = Date.now()
   heart.stoodAt = Date.now() + 340
   vi.advanceTimersByTime(750)
-  expect([status.isResting, told]).toEqual([false, ['slow']])
+  expect([status.isIdle, told]).toEqual([false, ['slow']])
   watch.stop()
 })

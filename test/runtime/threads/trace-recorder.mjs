@@ -62,7 +62,7 @@ function recorded(Host, ports, dir) {
   const { task, verdict, meta, highWater, peersSaw, logFrom, memory } = life
   trace = new Trace(dir, task.node)
   const { storage, gossip } = ports
-  const { incarnation, stampFloor } = ports.life
+  const { incarnation, stampFloor } = ports.incarnationInfo
   trace.note({
     t: 'life',
     node: task.node,

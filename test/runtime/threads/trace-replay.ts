@@ -238,7 +238,7 @@ export class Replay implements SimNodeWorld {
 
   private entry(): void {
     const line = this.lines[this.at++] as Line
-    const { host } = this.node
+    const { dispatcher: host } = this.node
     if (host === undefined) throw this.fault('the node has died in the world')
     if (line.t === 'digest') return this.compare(line.parts)
     if (line.t === 'receive') {
@@ -256,7 +256,7 @@ export class Replay implements SimNodeWorld {
 
   private compare(parts: Record<string, string | number>): void {
     this.counts.digests++
-    const { host, storage } = this.node
+    const { dispatcher: host, storage } = this.node
     if (host === undefined || storage === undefined) throw this.fault('the node has died in the world')
     const here = digestOf({ host, memory: storage.memory as ObjectBuffer, trees: storage.trees })
     const names = [...new Set([...Object.keys(parts), ...Object.keys(here)])]

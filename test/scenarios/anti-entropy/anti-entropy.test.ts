@@ -62,7 +62,7 @@ function plant(world: World, node: number, key: string, value: string): void {
   const object = encodeObject(oneValue(1, value, 'siblings', 3), hash)
   const message = { type: 'replicate', key: internal, hash, object, level: 'os' } as const
   const deadline = world.now() + 60_000
-  nodeOf(world, node).host?.receive({ to: self, from: self, request: 0, deadline, message })
+  nodeOf(world, node).dispatcher?.receive({ to: self, from: self, request: 0, deadline, message })
   world.wake(nodeOf(world, node))
   settle(world)
 }
@@ -95,7 +95,8 @@ describe('nodes that find no difference', () => {
     const world = filled(5, { antiEntropyEveryMs: 20 })
     const all = [1, 2, 3].map((node) => nodeOf(world, node))
     const comparisonsASecond = (seconds: number): number => {
-      const compared = () => all.reduce((sum, { host }) => sum + (host?.antiEntropy?.compared ?? 0), 0)
+      const compared = () =>
+        all.reduce((sum, { dispatcher: host }) => sum + (host?.antiEntropy?.compared ?? 0), 0)
       const before = compared()
       world.runUntil(() => false, seconds * 1_000)
       return (compared() - before) / seconds
@@ -286,7 +287,7 @@ describe('one differing key', () => {
       const self = vnodeAddress(node, 0)
       const message = { type: 'replicate', key: internalKey(key), hash, object, level: 'os' } as const
       const deadline = world.now() + 60_000
-      nodeOf(world, node).host?.receive({ to: self, from: self, request: 0, deadline, message })
+      nodeOf(world, node).dispatcher?.receive({ to: self, from: self, request: 0, deadline, message })
     }
     for (let i = 0; i < count; i++) {
       const hash = hashOf(world.ring, internalKey(`k${i}`))

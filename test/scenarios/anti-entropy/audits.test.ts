@@ -37,7 +37,7 @@ describe('a partition with more keys than fit in a page', () => {
       }
       world.pass(6_000)
       // Drops the hints for copies that could not be sent.
-      for (const { node, host } of world.nodes.values()) {
+      for (const { node, dispatcher: host } of world.nodes.values()) {
         const to = singleAddress('hinted-handoff', node)
         host?.receive({
           to,

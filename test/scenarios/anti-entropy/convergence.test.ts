@@ -22,7 +22,7 @@ it.each([3, 5])(
         if (random() < 0.1) {
           world.pass(random() * 0.3)
           const node = 1 + Math.floor(random() * nodes)
-          if (world.nodes.get(node)?.host !== undefined) world.kill(node)
+          if (world.nodes.get(node)?.dispatcher !== undefined) world.kill(node)
           world.pass(100)
         } else world.pass(random() * 0.2)
       }

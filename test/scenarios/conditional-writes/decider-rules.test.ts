@@ -158,8 +158,8 @@ class Scenario {
     const { world } = this
     const { generation } = nodeOf(world, node)
     nodeOf(world, node).wipe()
-    world.tellSupervisor({ type: 'node-exited', node, generation, reason: 'wiped', failure: true })
-    expect(world.runUntil(() => nodeOf(world, node).host !== undefined, 10_000)).toBe(true)
+    world.notifySupervisor({ type: 'node-exited', node, generation, reason: 'wiped', failure: true })
+    expect(world.runUntil(() => nodeOf(world, node).dispatcher !== undefined, 10_000)).toBe(true)
   }
 }
 
@@ -183,8 +183,8 @@ it('a restarted node decides nothing until it has taken the ownership word again
   expect(story.put(one, 'first', story.look(one, three))).toMatchObject(won)
   separate(story.world, one, three)
   story.wipe(one)
-  story.world.network.mendLink(one, two)
-  story.world.network.mendLink(two, one)
+  story.world.network.repairLink(one, two)
+  story.world.network.repairLink(two, one)
   for (const value of ['second', 'third'])
     expect(story.put(one, value, early)).toMatchObject({ code: 'decider-changed' })
 })

@@ -42,7 +42,7 @@ function disks(isFull: (node: number) => boolean): (node: number, store: Store) 
 
 function untilKnown(world: World, nodes: readonly number[]): void {
   const isKnown = () =>
-    nodes.every((node) => world.host.view?.nodes.find((each) => each.node === node)?.state === 'full')
+    nodes.every((node) => world.dispatcher.view?.nodes.find((each) => each.node === node)?.state === 'full')
   expect(world.runUntil(isKnown, 10_000)).toBe(true)
 }
 

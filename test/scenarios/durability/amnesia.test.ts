@@ -68,7 +68,7 @@ describe.each(Object.keys(losses))('%s', (name) => {
   it('is detected as amnesia, and the node marks its responses as incomplete', () => {
     const world = filled(1, 'os')
     deaf(world, loss)
-    const { verdict, host } = nodeOf(world, 1)
+    const { verdict, dispatcher: host } = nodeOf(world, 1)
     expect(verdict).toMatchObject({ amnesia: true, lacksSince: 0 })
     expect(host?.catchingUp).toBe(true)
     for (const key of keys) expect(fetchFrom(world, 1, key)).toMatchObject({ complete: false })
@@ -110,7 +110,7 @@ describe.each(Object.keys(losses))('%s', (name) => {
     loss(world)
     world.start()
     const key = keyLedBy(world, 1, 'fresh')
-    expect(nodeOf(world, 1).host?.catchingUp).toBe(true)
+    expect(nodeOf(world, 1).dispatcher?.catchingUp).toBe(true)
     mustPut(world, key, 'v', { condition: 'absent' })
     expect(put(world, key, 'w', { condition: 'absent' })).toMatchObject({ code: 'condition-failed' })
   })
@@ -173,7 +173,7 @@ describe('a restart without data loss', () => {
   it('after a thread crash fetches nothing, because the new incarnation adopts the memory', () => {
     const world = filled(7, 'disk')
     world.kill(1)
-    world.runUntil(() => nodeOf(world, 1).host !== undefined)
+    world.runUntil(() => nodeOf(world, 1).dispatcher !== undefined)
     expect(nodeOf(world, 1).verdict).toMatchObject({ amnesia: false, lacksSince: undefined })
     for (const key of keys) expect(fetchFrom(world, 1, key)).toMatchObject({ complete: true })
   })

@@ -54,7 +54,7 @@ describe.each(['in its row', 'in the log alone'])(
       expectOnNoDisk(world, 'replaced')
       for (const node of world.nodes.keys()) {
         world.kill(node)
-        world.runUntil(() => nodeOf(world, node).host !== undefined)
+        world.runUntil(() => nodeOf(world, node).dispatcher !== undefined)
         settle(world)
       }
       expect(valuesAtEach(world, 'replaced')).toEqual([['cached'], ['cached'], ['cached']])

@@ -11,7 +11,7 @@ const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)
 
 /** Sends the supervisor the message that the machine sends when a node stops or resumes responding. */
 function changePace(world: World, node: NodeId, type: 'node-slow' | 'node-responsive'): void {
-  world.tellSupervisor(type === 'node-slow' ? { type, node, silentMs: 300 } : { type, node })
+  world.notifySupervisor(type === 'node-slow' ? { type, node, silentMs: 300 } : { type, node })
 }
 
 /**

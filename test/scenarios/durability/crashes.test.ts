@@ -13,8 +13,8 @@ import { runs, seeds } from '../../support/runs.js'
 function killer(world: World, random: Random): void {
   if (random() > 0.08) return
   const node = 1 + randomBelow(random, world.nodes.size)
-  const down = [...world.nodes.values()].filter((each) => each.host === undefined).length
-  const { alive, host } = world.nodes.get(node) ?? { alive: false, host: undefined }
+  const down = [...world.nodes.values()].filter((each) => each.dispatcher === undefined).length
+  const { alive, dispatcher: host } = world.nodes.get(node) ?? { alive: false, dispatcher: undefined }
   if (alive && host !== undefined && down < 2) world.kill(node)
 }
 
@@ -134,7 +134,7 @@ describe('threads die, the process dies, links fail and clocks jump', () => {
         const nemesis = (_world: World, random: Random) => {
           const chance = random()
           const node = 1 + randomBelow(random, 4)
-          if (chance < 0.03 && world.nodes.get(node)?.host !== undefined) world.kill(node)
+          if (chance < 0.03 && world.nodes.get(node)?.dispatcher !== undefined) world.kill(node)
           else if (chance < 0.04) {
             world.crash(each.kind)
             world.start()

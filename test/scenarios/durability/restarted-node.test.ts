@@ -25,7 +25,9 @@ const latest = { conflicts: 'last-write-wins' } as const
 function reborn(world: World, node: NodeId): void {
   const { generation } = nodeOf(world, node)
   world.kill(node)
-  world.runUntil(() => nodeOf(world, node).generation > generation && nodeOf(world, node).host !== undefined)
+  world.runUntil(
+    () => nodeOf(world, node).generation > generation && nodeOf(world, node).dispatcher !== undefined,
+  )
   world.pass(5)
 }
 
@@ -88,7 +90,7 @@ describe('a restarted node', () => {
     world.network.cutLink(first, 0)
     expect(get(world, key, { r: 2, timeoutMs: 1_000 })).toMatchObject({ type: 'get-failed' })
     world.network.healAll()
-    const isWhole = () => nodeOf(world, second).host?.catchingUp === false
+    const isWhole = () => nodeOf(world, second).dispatcher?.catchingUp === false
     expect(world.runUntil(isWhole, 60_000)).toBe(true)
     expect(copyAt(world, second, key)?.siblings).toHaveLength(2)
   })
@@ -105,10 +107,10 @@ describe('a restarted node', () => {
       each.wipe()
       // Kill the empty incarnation while it is starting.
       expect(world.runUntil(() => each.generation > generation && each.memory !== undefined)).toBe(true)
-      expect(each.host).toBeUndefined()
+      expect(each.dispatcher).toBeUndefined()
       world.kill(node)
-      expect(world.runUntil(() => each.host !== undefined)).toBe(true)
-      expect(each.host?.catchingUp).toBe(true)
+      expect(world.runUntil(() => each.dispatcher !== undefined)).toBe(true)
+      expect(each.dispatcher?.catchingUp).toBe(true)
     }
     world.network.cutLink(third, 0)
     expect(get(world, key, { r: 2, timeoutMs: 20 })).toMatchObject({ type: 'get-failed' })
@@ -122,7 +124,7 @@ describe('a restarted node', () => {
     world.pass(30_000)
     world.crashAndRestart('process', 1)
     const third = nodeOf(world, 3)
-    const isAlive = () => third.host !== undefined
+    const isAlive = () => third.dispatcher !== undefined
     for (let i = 0; i <= limits.restartsMax; i++) {
       expect(world.runUntil(isAlive)).toBe(true)
       world.kill(3)
@@ -130,6 +132,6 @@ describe('a restarted node', () => {
     world.pass(10_000)
     expect(isAlive()).toBe(false)
     expect(mustGet(world, 'k7', { r: 2 }).object?.siblings).toHaveLength(1)
-    expect([1, 2].map((node) => nodeOf(world, node).host?.catchingUp)).toEqual([false, false])
+    expect([1, 2].map((node) => nodeOf(world, node).dispatcher?.catchingUp)).toEqual([false, false])
   })
 })

@@ -53,10 +53,10 @@ test('a node that is unresponsive for less than a second is not logged as slow',
 test('no node counts as slow at the moment when a request wakes an idle cluster', async () => {
   const cluster = await openCluster()
   const { status } = cluster.machine
-  status.isResting = true
+  status.isIdle = true
   await until('node 1 beats seldom', () => now() - status.lastBeat(1) > 400)
   const read = cluster.bucket('b').scan({ limit: 1 })
-  expect(status.isResting).toBe(false)
+  expect(status.isIdle).toBe(false)
   expect(cluster.status().nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
   await read
   await until('the nodes are awake', () => status.isAwake)
@@ -68,12 +68,12 @@ test('a node that hangs while the cluster is idle is detected, and a request wak
   const seen = (node: number) => cluster.dispatcher.nodesSeen().find((view) => view.node === node)?.state
   const beats = () => status.counter(1, 'beats')
   // Enter the idle state, as the cluster would after a minute without writes.
-  status.isResting = true
+  status.isIdle = true
   await cluster.faults.stall(2, 4_000)
   await until('the opener notices it', () => seen(2) === 'slow')
-  expect(status.isResting).toBe(true)
+  expect(status.isIdle).toBe(true)
   await cluster.bucket('b').put('k', 1)
-  expect(status.isResting).toBe(false)
+  expect(status.isIdle).toBe(false)
   const before = beats()
   await until('node 1 beats as usual', () => beats() > before + 10)
   await until('node 2 is back', () => seen(2) === 'up')

@@ -279,7 +279,7 @@ describe('in the middle of a transfer', () => {
       begin(world, stolenBy(world, 5))
       const { key, giver } = untilTaken(world)
       world.kill(giver)
-      world.runUntil(() => nodeOf(world, giver).host !== undefined)
+      world.runUntil(() => nodeOf(world, giver).dispatcher !== undefined)
       mustPut(world, key, 'acknowledged', { w: 1, conflicts: 'last-write-wins', coordinator: giver })
       untilMoved(world)
       settle(world, 90_000)

@@ -72,16 +72,16 @@ describe('hint delivery timers', () => {
     mustPut(world, key, 'v', { w: 3, conflicts: 'last-write-wins' })
     // The primary is up, but refuses the hint, for example because too much of its buffer is unflushed.
     world.spawn(second)
-    world.runUntil(() => nodeOf(world, second).host !== undefined)
+    world.runUntil(() => nodeOf(world, second).dispatcher !== undefined)
     refuseCopies(world, second)
     const other = [1, 2, 3, 4, 5].find((node) => node !== second && node !== fourth) as NodeId
     world.pass(1_000)
     expect(hintsOf(world)).toEqual({ [`${fourth}->${second}`]: 1 })
     // Another node is slow now and then.
     for (let i = 0; i < 200; i++) {
-      world.tellSupervisor({ type: 'node-slow', node: other, silentMs: 300 })
+      world.notifySupervisor({ type: 'node-slow', node: other, silentMs: 300 })
       world.pass(300)
-      world.tellSupervisor({ type: 'node-responsive', node: other })
+      world.notifySupervisor({ type: 'node-responsive', node: other })
       world.pass(300)
     }
     world.pass(1_000)

@@ -23,7 +23,7 @@ const members = [1, 2, 3, 4]
 function tellKeepers(world: World, message: HintedHandoffMessage): void {
   for (const node of members) {
     const to = singleAddress('hinted-handoff', node)
-    nodeOf(world, node).host?.receive({ to, from: to, request: 0, deadline: 0, message })
+    nodeOf(world, node).dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })
     world.wake(nodeOf(world, node))
   }
   world.pass(1)

@@ -42,7 +42,7 @@ it('a primary that is back does not count in reads while a fallback keeps a hint
   world.network.clog(fourth, first, 500)
   mustPut(world, key, 'new', { w: 2, conflicts: 'last-write-wins', coordinator: second })
   world.start()
-  expect(world.runUntil(() => nodeOf(world, first).host !== undefined)).toBe(true)
+  expect(world.runUntil(() => nodeOf(world, first).dispatcher !== undefined)).toBe(true)
   world.pass(20)
   // The replicas with the old value respond first.
   world.network.clog(second, 0, 20)
@@ -105,7 +105,7 @@ describe('when two of the three primaries are down', () => {
     const before = hintsOf(world)[`${fourth}->${first}`]
     expect(before).toBeGreaterThan(0)
     world.kill(fourth)
-    world.runUntil(() => nodeOf(world, fourth).host !== undefined)
+    world.runUntil(() => nodeOf(world, fourth).dispatcher !== undefined)
     world.pass(1_000)
     expect(hintsOf(world)[`${fourth}->${first}`]).toBe(before)
   })
@@ -114,11 +114,11 @@ describe('when two of the three primaries are down', () => {
     const world = startWorld({ seed: 12, nodes: 5 })
     const key = keyLedBy(world, 1)
     const [first, second, third] = preference(world, key) as [NodeId, NodeId, NodeId]
-    for (const node of [second, third]) world.tellSupervisor({ type: 'node-slow', node, silentMs: 500 })
+    for (const node of [second, third]) world.notifySupervisor({ type: 'node-slow', node, silentMs: 500 })
     world.pass(5)
     expect(
       nodeOf(world, first)
-        .host?.nodesSeen()
+        .dispatcher?.nodesSeen()
         .filter(({ state }) => state === 'slow'),
     ).toHaveLength(2)
     for (let i = 0; i < 5; i++) {
@@ -230,7 +230,7 @@ describe('a hint', () => {
     mustPut(world, key, 'v', { w: 3, level: 'memory' })
     expect(hintsOf(world)).toEqual({ [`${keeper}->1`]: 1 })
     world.pass(5_000)
-    expect(nodeOf(world, keeper).host?.journal?.counters.flushed).toBe(0)
+    expect(nodeOf(world, keeper).dispatcher?.journal?.counters.flushed).toBe(0)
     world.start()
     drainHints(world)
     expect(valuesAtEach(world, key)).toEqual([['v'], ['v'], ['v']])
@@ -300,11 +300,11 @@ describe('when nodes go down and return at any moment', () => {
         nemesis: (each, random) => {
           const chance = random()
           const node = 1 + Math.floor(random() * 5)
-          if (chance < 0.06 && nodeOf(each, node).host !== undefined) {
+          if (chance < 0.06 && nodeOf(each, node).dispatcher !== undefined) {
             sendAway(each, [node])
             away.add(node)
           } else if (chance < 0.12 && away.delete(node)) each.spawn(node)
-          else if (chance > 0.97 && nodeOf(each, node).host !== undefined) each.kill(node)
+          else if (chance > 0.97 && nodeOf(each, node).dispatcher !== undefined) each.kill(node)
         },
       })
       workload.run()

@@ -16,7 +16,7 @@ import {
 } from '../../lab/sim/helpers.js'
 
 function operate(world: World, owner: NodeId, what: 'pause' | 'resume' | 'drop'): void {
-  for (const { node, host } of world.nodes.values()) {
+  for (const { node, dispatcher: host } of world.nodes.values()) {
     if (host === undefined) continue
     const to = singleAddress('hinted-handoff', node)
     const message =
@@ -33,7 +33,7 @@ function operate(world: World, owner: NodeId, what: 'pause' | 'resume' | 'drop')
 function owing(seed: number): { world: World; keys: string[] } {
   const world = startWorld({ seed, nodes: 4 })
   nodeOf(world, 1).die()
-  world.tellSupervisor({ type: 'node-exited', node: 1, generation: 1, reason: 'away', failure: false })
+  world.notifySupervisor({ type: 'node-exited', node: 1, generation: 1, reason: 'away', failure: false })
   world.pass(10)
   const keys = Array.from({ length: 900 }, (_, index) => `k${index}`)
   for (const key of keys) mustPut(world, key, key, { w: 2, dw: 1 })

@@ -67,7 +67,7 @@ function ill(ills: Ills): (node: NodeId, store: Store) => Store {
 }
 
 function dropAll(world: World, owners: readonly NodeId[]): void {
-  for (const { node, host } of world.nodes.values()) {
+  for (const { node, dispatcher: host } of world.nodes.values()) {
     for (const owner of owners) {
       const to = singleAddress('hinted-handoff', node)
       host?.receive({ to, from: to, request: 0, deadline: 0, message: { type: 'drop-hints', owner } })

@@ -29,7 +29,7 @@ describe('a suspected primary without a fallback', () => {
       (node) =>
         world.nodes
           .get(node)
-          ?.host?.nodesSeen()
+          ?.dispatcher?.nodesSeen()
           .find((v) => v.node === 1)?.state,
     )
     expect(seen).toEqual(['suspected', 'suspected'])
@@ -62,7 +62,7 @@ describe('a suspected primary without a fallback', () => {
     // Block its event loop, so that it takes no more turns.
     world.threads.awake.add(third)
     world.pass(300)
-    world.tellSupervisor({ type: 'node-slow', node: third, silentMs: 300 })
+    world.notifySupervisor({ type: 'node-slow', node: third, silentMs: 300 })
     world.pass(5)
     mustPut(world, key, 'v', { w: 2, dw: 2, timeoutMs: 1_000 })
     world.pass(5_000)
@@ -80,7 +80,7 @@ describe('a suspected primary without a fallback', () => {
     world.threads.awake.add(third)
     mustPut(world, key, 'v', { w: 2, dw: 2, timeoutMs: 150 })
     world.pass(300)
-    world.tellSupervisor({ type: 'node-slow', node: third, silentMs: 300 })
+    world.notifySupervisor({ type: 'node-slow', node: third, silentMs: 300 })
     world.pass(1_000)
     world.kill(third)
     world.threads.awake.delete(third)

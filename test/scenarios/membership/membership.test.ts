@@ -47,9 +47,9 @@ function join(node: NodeId): Change {
 }
 
 function isSettled(world: World): boolean {
-  const epochs = new Set([...world.nodes.values()].map(({ host }) => host?.ringEpoch))
+  const epochs = new Set([...world.nodes.values()].map(({ dispatcher: host }) => host?.ringEpoch))
   const digests = new Set(
-    [...world.nodes.values()].map(({ host }) => host?.history && digestOf(host.history)),
+    [...world.nodes.values()].map(({ dispatcher: host }) => host?.history && digestOf(host.history)),
   )
   digests.add(digestOf(world.members.history))
   return world.ring.change === undefined && epochs.size === 1 && digests.size === 1
@@ -60,7 +60,7 @@ function expectSettled(world: World, members: readonly NodeId[]): void {
     true,
   )
   expect(world.ring.nodes).toEqual(members)
-  for (const { node, host } of world.nodes.values()) {
+  for (const { node, dispatcher: host } of world.nodes.values()) {
     const history = host?.history
     expect(history && membersOf(history).map((member) => member.node), `node ${node}`).toEqual(members)
   }
@@ -97,7 +97,7 @@ describe('a join', () => {
     const to = singleAddress('gossip', 4)
     const from = singleAddress('client', 4)
     const message = { type: 'change-membership', changes: [join(5)] } as const
-    nodeOf(world, 4).host?.receive({ to, from, request: 1, deadline: 0, message })
+    nodeOf(world, 4).dispatcher?.receive({ to, from, request: 1, deadline: 0, message })
     world.wake(nodeOf(world, 4))
     world.pass(20_000)
     expect(world.ring.nodes).toEqual([1, 2, 3, 4])
@@ -123,7 +123,7 @@ describe('a membership change', () => {
     world.pass(1_000)
     expect(asked.answer).toBeUndefined()
     world.kill(3)
-    world.runUntil(() => nodeOf(world, 3).host !== undefined)
+    world.runUntil(() => nodeOf(world, 3).dispatcher !== undefined)
     world.network.healAll()
     expectSettled(world, [1, 2, 3, 4, 5])
   })
@@ -153,8 +153,8 @@ describe('the ring', () => {
     world.network.cutLink(supervisorThread, 2)
     wish(world, 3, join(5))
     world.runUntil(() => world.ring.nodes.length === 5 && world.ring.change === undefined, 120_000)
-    world.runUntil(() => nodeOf(world, 2).host?.ringEpoch === world.ring.epoch, 10_000)
-    expect(nodeOf(world, 2).host?.ringEpoch).toBe(world.ring.epoch)
+    world.runUntil(() => nodeOf(world, 2).dispatcher?.ringEpoch === world.ring.epoch, 10_000)
+    expect(nodeOf(world, 2).dispatcher?.ringEpoch).toBe(world.ring.epoch)
     world.network.healAll()
     expectSettled(world, [1, 2, 3, 4, 5])
   })

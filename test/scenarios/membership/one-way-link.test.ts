@@ -39,7 +39,7 @@ it.each([
     if (world.now() - begun > 200) stalled++
     world.pass(100)
     const seen = nodeOf(world, 1)
-      .host?.nodesSeen()
+      .dispatcher?.nodesSeen()
       .find(({ node }) => node === 2)?.state
     if (seen !== last) changes++
     last = seen

@@ -20,7 +20,7 @@ import {
 
 /** The state of `other` as `node` sees it (0: the client). It decides whether `node` uses a fallback. */
 function stateSeen(world: World, node: NodeId, other: NodeId): string | undefined {
-  const host = node === 0 ? world.host : nodeOf(world, node).host
+  const host = node === 0 ? world.dispatcher : nodeOf(world, node).dispatcher
   return host?.nodesSeen().find((view) => view.node === other)?.state
 }
 

@@ -25,7 +25,7 @@ describe('a gateway without a ring', () => {
     // The gateway learns which nodes are up before it gets the ring.
     world.start()
     expect(answerOf(world, client.get('k'))).toMatchObject({ code: 'unavailable' })
-    world.tellRing()
+    world.announceRing()
     world.pass(5)
     mustPut(world, 'k', 'v')
     expect(values(world, 'k')).toEqual(['v'])

@@ -36,7 +36,7 @@ const latest = { conflicts: 'last-write-wins' } as const
 
 /** Counts the puts that vnodes coordinate from now on. */
 function ledPuts(world: World): () => number {
-  const hosts = [...world.nodes.values()].map(({ host }) => host)
+  const hosts = [...world.nodes.values()].map(({ dispatcher: host }) => host)
   const count = () => hosts.reduce((sum, host) => sum + (host?.counters.puts ?? 0), 0)
   const before = count()
   return () => count() - before
@@ -187,7 +187,7 @@ describe('when a replica has a version with a later timestamp', () => {
       world.pass(5_000)
       world.wallOffset = -3_600_000
       world.crashAndRestart('process', 1)
-      world.runUntil(() => [...world.nodes.values()].every(({ host }) => host !== undefined))
+      world.runUntil(() => [...world.nodes.values()].every(({ dispatcher: host }) => host !== undefined))
       settle(world)
       mustPut(world, 'k', 'after', { ...latest, w: 2 })
       settle(world)
@@ -248,7 +248,7 @@ describe('when replicas do not respond', () => {
     world.network.cutLink(0, third)
     const message = { ...(world.client.put('k', 'v', latest).message as object) }
     world.runUntil(() => world.client.unanswered === 0)
-    const { gateway } = world.host
+    const { gateway } = world.dispatcher
     for (const [, pending] of gateway.pending)
       if (pending.type === 'direct-put') Object.assign(pending.envelope, { deadline: 0 })
     expect(gateway.pending.size).toBe(1)

@@ -29,7 +29,7 @@ function say(world: World, to: Address, from: Address, request: number, message:
   const envelope = { to, from, request, deadline: world.now() + 5_000, message } as never
   if (to.node === supervisorThread) world.deliverHere(envelope)
   else {
-    nodeOf(world, to.node).host?.receive(envelope)
+    nodeOf(world, to.node).dispatcher?.receive(envelope)
     world.wake(nodeOf(world, to.node))
   }
 }

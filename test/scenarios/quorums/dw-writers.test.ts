@@ -20,7 +20,7 @@ describe('a put with dw 2', () => {
     const key = keyLedBy(world, 1)
     const [, second] = preference(world, key) as [NodeId, NodeId, NodeId]
     world.threads.awake.add(second)
-    world.tellSupervisor({ type: 'node-slow', node: second, silentMs: 300 })
+    world.notifySupervisor({ type: 'node-slow', node: second, silentMs: 300 })
     world.pass(10)
     expect(put(world, key, 'v', { w: 2, dw: 2 })).toMatchObject({ type: 'put-answered', durable: 2 })
   })

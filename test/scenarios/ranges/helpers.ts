@@ -47,6 +47,6 @@ export function limitLists(
   world: World,
   limits: { pinnedBytesMax?: number; pendingBytesMax?: number },
 ): void {
-  for (const { host } of world.nodes.values())
+  for (const { dispatcher: host } of world.nodes.values())
     Object.assign(host?.['tasks'].find((task) => task instanceof ListMemory) as object, limits)
 }

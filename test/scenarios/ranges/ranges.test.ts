@@ -71,8 +71,8 @@ describe('a range', () => {
     expect(keys(world, {}, 1_000)).toBe('deadline')
     for (const keeper of keepers)
       for (const owner of [second, third]) {
-        world.network.mendLink(keeper, owner)
-        world.network.mendLink(owner, keeper)
+        world.network.repairLink(keeper, owner)
+        world.network.repairLink(owner, keeper)
       }
     expect(keys(world, {}, 30_000)).toEqual([key])
   })
@@ -100,7 +100,8 @@ describe('a range', () => {
     place(world, keyIn(world.generations.of(simBucket), 'key-7'), 7)
     expect(keys(world, byPlace)).toEqual(['key-7'])
     world.pass(1_000)
-    for (const { host } of world.nodes.values()) expect(host?.lists?.all.length).toBeLessThanOrEqual(1)
+    for (const { dispatcher: host } of world.nodes.values())
+      expect(host?.lists?.all.length).toBeLessThanOrEqual(1)
   })
 })
 
@@ -137,7 +138,7 @@ describe('a list', () => {
     place(world, 'a', 1)
     expect(keys(world, byPlace)).toEqual(['a'])
     const lists = () =>
-      [...world.nodes.values()].reduce((sum, { host }) => sum + (host?.lists?.all.length ?? 0), 0)
+      [...world.nodes.values()].reduce((sum, { dispatcher: host }) => sum + (host?.lists?.all.length ?? 0), 0)
     world.pass(590_000)
     expect(lists()).toBeGreaterThan(1)
     world.pass(20_000)

@@ -14,7 +14,8 @@ import { answerOf, mustPut, nodeOf, settle, startWorld, untilFlushed } from '../
 import { seeds } from '../../support/runs.js'
 import { ask, byPlace, expectRight, keys, latest, limitLists, place, valueAt } from './helpers.js'
 
-const listsOf = (world: World) => [...world.nodes.values()].flatMap(({ host }) => host?.lists ?? [])
+const listsOf = (world: World) =>
+  [...world.nodes.values()].flatMap(({ dispatcher: host }) => host?.lists ?? [])
 const listRowsOf = (world: World) => nodeOf(world, 1).disk.rowsWithin('x', 'y')
 
 function declare(world: World): void {

@@ -45,7 +45,7 @@ function reapingWorld(seed: number, nodes = 5): World {
 }
 
 function reaped(world: World): number {
-  return [...world.nodes.values()].reduce((sum, { host }) => sum + (host?.reaped ?? 0), 0)
+  return [...world.nodes.values()].reduce((sum, { dispatcher: host }) => sum + (host?.reaped ?? 0), 0)
 }
 
 /** Reads the key, and deletes the versions that it found. */
@@ -64,14 +64,14 @@ function isTombstone(world: World, node: NodeId, key: string): boolean {
 function forgetByTime(world: World, key: string): void {
   const internal = internalKey(key)
   const hash = hashOf(world.ring, internal)
-  for (const { node, host } of world.nodes.values()) {
+  for (const { node, dispatcher: host } of world.nodes.values()) {
     const copy = host === undefined ? undefined : copyAt(world, node, key)
     if (copy === undefined) continue
     const signature = { high: 0, low: 0 }
     sign(encodeObject(copy, hash), hash, signature)
     const to = vnodeAddress(node, partitionOfKey(world, key))
     const message = { type: 'reap', key: internal, hash, ...signature } as const
-    nodeOf(world, node).host?.receive({ to, from: to, request: 0, deadline: 0, message })
+    nodeOf(world, node).dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })
     world.wake(nodeOf(world, node))
   }
   world.pass(100)
@@ -80,7 +80,7 @@ function forgetByTime(world: World, key: string): void {
 function pauseHints(world: World, keeper: NodeId, owner: NodeId, paused: boolean): void {
   const to = singleAddress('hinted-handoff', keeper)
   const message = { type: 'pause-hints', owner, paused } as const
-  nodeOf(world, keeper).host?.receive({ to, from: to, request: 0, deadline: 0, message })
+  nodeOf(world, keeper).dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })
   world.wake(nodeOf(world, keeper))
   world.pass(1)
 }
@@ -269,7 +269,7 @@ describe('late messages', () => {
     remove(world, 'a', 3)
     world.pass(60_000)
     expectNoTrace(world, 'a')
-    nodeOf(world, first).host?.receive(late)
+    nodeOf(world, first).dispatcher?.receive(late)
     world.wake(nodeOf(world, first))
     world.pass(10)
     expectNoTrace(world, 'a')

@@ -85,7 +85,7 @@ describe('a shared-memory read', () => {
     world.kill(first)
     expect(glance(world, 'k', { r: 3 })).toBeUndefined()
     expect(glance(world, 'k', { r: 2 })).toEqual(['one'])
-    world.runUntil(() => nodeOf(world, first).host !== undefined)
+    world.runUntil(() => nodeOf(world, first).dispatcher !== undefined)
     world.pass(50)
     settled(world, 'k')
     expect(glance(world, 'k', { r: 3 })).toEqual(['one'])
@@ -98,7 +98,7 @@ describe('a shared-memory read', () => {
     const [only] = preference(world, 'k') as [number]
     world.kill(only)
     expect(glance(world, 'k', { n: 1, r: 1 })).toBeUndefined()
-    world.runUntil(() => nodeOf(world, only).host !== undefined)
+    world.runUntil(() => nodeOf(world, only).dispatcher !== undefined)
     world.pass(2_000)
     expect(glance(world, 'k', { n: 1, r: 1 })).toEqual(['one'])
   })
@@ -208,7 +208,7 @@ describe('shared-memory reads never miss an acknowledged write of racing writers
     const nemesis = (_world: World, _random: unknown, step: number) => {
       const node = 1 + randomBelow(random, 5)
       const drawn = random()
-      if (step % 12 === 3 && nodeOf(world, node).host !== undefined) world.kill(node)
+      if (step % 12 === 3 && nodeOf(world, node).dispatcher !== undefined) world.kill(node)
       else if (drawn < 0.08) world.network.cutLink(node, 1 + randomBelow(random, 5))
       else if (drawn < 0.16) world.network.healAll()
       if (random() < 0.1) world.pass(random() * 800)

@@ -26,7 +26,7 @@ describe('after two concurrent puts of 64 KB each', () => {
   it('a node that loses its disk catches up completely', () => {
     const { world, third } = together(1)
     nodeOf(world, third).wipe()
-    world.tellSupervisor({
+    world.notifySupervisor({
       type: 'node-exited',
       node: third,
       generation: 1,
@@ -40,7 +40,7 @@ describe('after two concurrent puts of 64 KB each', () => {
   it('a wiped replica gets both siblings back', () => {
     const { world, key, third } = together(2)
     nodeOf(world, third).wipe()
-    world.tellSupervisor({
+    world.notifySupervisor({
       type: 'node-exited',
       node: third,
       generation: 1,

@@ -51,7 +51,7 @@ it('a write by restarted primaries does not hide a later delete through fallback
     const node = nodeOf(world, number)
     const { generation } = node
     node.die()
-    world.tellSupervisor({ type: 'node-exited', node: number, generation, reason: 'away', failure: false })
+    world.notifySupervisor({ type: 'node-exited', node: number, generation, reason: 'away', failure: false })
   }
   world.pass(1_000)
   mustPut(world, key, '', { ...latest, w: 2, change: 'delete' })
@@ -116,7 +116,7 @@ describe('new timestamps stay ahead of stored ones when the wall clock moves bac
     const before = stampOf(world, 'a')
     world.wallOffset += hour
     const request = world.client.put('a', 'ahead', { ...latest, w: 3 })
-    expect(world.runUntil(() => world.host.gateway.lastStamp > before)).toBe(true)
+    expect(world.runUntil(() => world.dispatcher.gateway.lastStamp > before)).toBe(true)
     world.wallOffset -= hour
     expect(world.runUntil(() => request.answer !== undefined)).toBe(true)
     world.pass(1_000)

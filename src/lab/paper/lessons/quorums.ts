@@ -191,7 +191,7 @@ export function takeDown(world: World, nodes: readonly NodeId[]): void {
     const node = world.nodes.get(number) as SimNode
     const { generation } = node
     node.loseMemory('process')
-    world.tellSupervisor({
+    world.notifySupervisor({
       type: 'node-exited',
       node: number,
       generation,

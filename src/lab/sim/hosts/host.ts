@@ -84,7 +84,7 @@ export class SimHost {
     }
     const copies = new WakingCopies(timeline, clusterOf(world, incarnation, timing), timing)
     const poll = () => {
-      const areUp = [...world.nodes.values()].every(({ host }) => host !== undefined)
+      const areUp = [...world.nodes.values()].every(({ dispatcher: host }) => host !== undefined)
       if (areUp) void this.begin(incarnation, copies)
       else timeline.after(pollMs, () => incarnation.wake(poll))
     }
