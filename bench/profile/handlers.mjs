@@ -128,11 +128,11 @@ function makeHost(thread, serving, post, outside) {
     fatal: (error) => {
       throw error
     },
-    heard: () => {},
+    viewReceived: () => {},
     antiEntropyEveryMs: 0,
     travelMsMax: 60_000,
     reapAfterMs: 0,
-    life: { incarnation: thread + 10, stampFloor: 0, catchUp: undefined, volatile: [] },
+    incarnationInfo: { incarnation: thread + 10, stampFloor: 0, catchUp: undefined, volatile: [] },
     peers: () => [],
     serving: isNode ? new ServingEntries(serving, thread, 1) : undefined,
     storage: isNode ? makeStorage() : undefined,

@@ -134,7 +134,7 @@ export class NodeActors {
 // Runs a dispatcher's gossip actor, and holds the membership history that the actor has merged.
 //
 // Invariant: a node reports the history as persisted only once it is in the node's store. On other threads,
-// the provider of the ports persists it (`membershipHeard`).
+// the provider of the ports persists it (`membershipReceived`).
 
 export class Membership {
   history: History

@@ -21,14 +21,14 @@ const self = singleAddress('gossip', 1)
 const peer = singleAddress('gossip', 2)
 const client = singleAddress('client', 9)
 
-function bench(options: Partial<GossipOptions> = {}, isResting = false) {
+function bench(options: Partial<GossipOptions> = {}, isIdle = false) {
   const sent: { readonly to: string; readonly request: number; readonly message: Message }[] = []
   const timers: number[] = []
   const random = seededRandom(7)
   const turn = {
     now: 0,
     wall: 5_000,
-    isResting,
+    isIdle,
     random,
     send: (to: Address, message: Message, request = 0) =>
       void sent.push({ to: `${to.kind} ${to.node}`, request, message }),

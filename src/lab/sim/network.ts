@@ -101,7 +101,7 @@ export class Network {
     this.deliver = deliver
   }
 
-  /** Drops all envelopes in this direction until `mendLink`. */
+  /** Drops all envelopes in this direction until `repairLink`. */
   cutLink(from: NodeId, to: NodeId): void {
     const link = pair(from, to)
     this.cut.set(link, (this.cut.get(link) ?? 0) + 1)

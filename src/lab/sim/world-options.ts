@@ -23,7 +23,7 @@ export interface WorldOptions {
   readonly gossipEveryMs?: Millis
   /** The ring's hash function. The default is 'halfsip'. */
   readonly hash?: RingHash
-  /** If false, the client's thread has no ring until `tellRing` is called. */
+  /** If false, the client's thread has no ring until `announceRing` is called. */
   readonly knowsRing?: boolean
   /** Plants a bug: nodes keep their incarnation number across restarts. */
   readonly sameIncarnation?: boolean

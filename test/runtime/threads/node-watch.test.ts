@@ -92,7 +92,7 @@ test('a short pause is not logged, and neither is the recovery of a restarted no
 
 test('the cluster becomes idle a minute after a write, and half a second after a read', () => {
   const { watch, asked, status } = watchNode()
-  const isIdleAfter = (ms: number) => vi.advanceTimersByTime(ms) && status.isResting
+  const isIdleAfter = (ms: number) => vi.advanceTimersByTime(ms) && status.isIdle
   const ask = (writes: number) => {
     Object.assign(asked, { at: Date.now(), writes: asked.writes + writes })
     status.isIdle = false
